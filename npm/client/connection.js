@@ -142,6 +142,13 @@ export class Connection {
     this.#session?.forgetToken();
   }
 
+  /** Goes back to the preferred site. Failures while the device was offline say nothing about it. */
+  returnToFirstSite() {
+    if (this.site === this.#sites[0]) return;
+    this.#moves = 0;
+    this.#session?.close({ message: "the device is online again", isLocal: true });
+  }
+
   /** Lets waiting requests try again at once. */
   wake() {
     this.#endPause();

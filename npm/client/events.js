@@ -59,7 +59,7 @@ export class Events {
     if (!connection.site) this.#sender.stop();
 
     connection.onNotice = (notice) => this.#receive(notice);
-    globalThis.addEventListener?.("online", this.wake);
+    globalThis.addEventListener?.("online", this.#onOnline);
   }
 
   /**
@@ -89,17 +89,22 @@ export class Events {
   }
 
   /** Tries at once to connect, and presents the current token. */
-  wake = () => {
+  wake() {
     this.#connection.wake();
     this.#sender.wake();
-  };
+  }
 
   close() {
     this.#sender.stop();
     this.#watchers.clear();
     this.#setOnline(false);
-    globalThis.removeEventListener?.("online", this.wake);
+    globalThis.removeEventListener?.("online", this.#onOnline);
   }
+
+  #onOnline = () => {
+    this.#connection.returnToFirstSite();
+    this.wake();
+  };
 
   #changed() {
     this.#connection.setWatching(this.#watchers.size > 0);

@@ -126,7 +126,10 @@ describe("lasting failures", { concurrency: true }, () => {
     await client.counter("first");
     await client.sync();
 
-    redis(busy, "EVAL", "#!lua flags=no-writes\nwhile true do end", "0").catch(() => {});
+    // A loop without a slow command would reach the limit of instructions too soon.
+    await redis(busy, "SETRANGE", "large", "1000000", "x");
+    const script = "#!lua flags=no-writes\nwhile true do redis.call('BITCOUNT', KEYS[1]) end";
+    redis(busy, "EVAL", script, "1", "large").catch(() => {});
     await eventually(async () => (await redis(busy, "GET", "first")).startsWith("BUSY"));
     await client.counter("second");
     await client.sync();
