@@ -91,7 +91,7 @@ class SocketClient extends Client {
 
   async connect() {
     this.socket = new WebSocket(`ws://127.0.0.1:${this.port}/v1/socket`);
-    this.socket.on("error", () => {}).on("message", (data) => this.read(String(data)));
+    this.socket.on("error", () => {}).on("message", (/** @type {unknown} */ data) => this.read(String(data)));
     await once(this.socket, "open");
 
     const keys = { key: "likes", source: this.source, state: this.key, presence: this.key, client: this.id };
