@@ -55,7 +55,7 @@ import { SocketTransport, openSocket } from "./socket.js";
  */
 
 /**
- * What a transport tells its link.
+ * The callbacks through which a transport reports to its link.
  *
  * @typedef {object} Receiver
  * @property {(channel: number, notice: Notice) => void} deliver

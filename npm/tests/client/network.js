@@ -81,7 +81,7 @@ function forwardLines(link, pass, near, far) {
   near.on("error", () => {}).on("close", () => link.webSockets--);
   far.on("close", () => near.terminate());
 
-  /** What happens to the reply of each POST, by its channel and ID. */
+  /** The fault for the reply of each POST, by its channel and ID. */
   const fates = new Map();
   const selected = new Map();
   onLines(near, (line) => {

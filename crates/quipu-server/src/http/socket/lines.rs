@@ -12,7 +12,7 @@ pub(super) struct Tag {
     pub(super) id: u64,
 }
 
-/// What a request asks for.
+/// The operation of a request, with its arguments.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verb<'a> {
     Auth {
