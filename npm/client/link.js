@@ -1,7 +1,7 @@
 // The connections of a browser: one *link* for each site in use, with a *channel* for each client.
 //
-// A link is a WebSocket if possible, and plain HTTP otherwise. It never retries or changes the site. When it
-// fails, it closes its channels, and each client decides what to do.
+// A link is a WebSocket if possible, and plain HTTP otherwise. It never repeats a request or changes the site.
+// When it fails, it closes its channels, and each client decides what to do.
 import { HttpTransport } from "./http.js";
 import { SocketTransport, openSocket } from "./socket.js";
 
@@ -63,6 +63,9 @@ import { SocketTransport, openSocket } from "./socket.js";
  */
 
 const PROBE_TIMEOUT_MS = 8000;
+
+/** The delays after which a link on HTTP tries a WebSocket again. The last one is repeated. */
+const UPGRADE_DELAYS_MS = [5000, 60_000, 600_000];
 
 /**
  * Returns a function that opens channels. Those to one site share a link.
@@ -156,6 +159,27 @@ class Link {
     for (const [channel, id, request] of this.#waiting.splice(0)) {
       if (this.#channels.has(channel)) this.#transport.send(channel, id, request);
     }
+    if (Socket && !socket) await this.#upgradeLater(Socket, site);
+  }
+
+  /**
+   * Ends the link once a WebSocket opens, so that its clients reconnect with one. The refusal may have been
+   * temporary: the site may have been restarting, or it has been upgraded since.
+   *
+   * @param {typeof WebSocket} Socket
+   * @param {string} site
+   */
+  async #upgradeLater(Socket, site) {
+    const { signal } = this.#ended;
+    for (let attempt = 0; ; attempt++) {
+      await sleep(UPGRADE_DELAYS_MS[Math.min(attempt, UPGRADE_DELAYS_MS.length - 1)], signal);
+      if (signal.aborted) return;
+
+      const socket = await openSocket(Socket, site, signal);
+      if (!socket) continue;
+      socket.close();
+      return this.#fail({ message: "the site accepts a WebSocket now", isLocal: true });
+    }
   }
 
   /** @param {Failure} failure */
@@ -191,4 +215,24 @@ async function probe(site, ended) {
     clearTimeout(timer);
     controller.abort();
   }
+}
+
+/**
+ * Resolves after a delay, or as soon as the signal is aborted.
+ *
+ * @param {number} delay
+ * @param {AbortSignal} signal
+ * @returns {Promise<void>}
+ */
+function sleep(delay, signal) {
+  return new Promise((resolve) => {
+    if (signal.aborted) return resolve();
+    const wake = () => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", wake);
+      resolve();
+    };
+    const timer = setTimeout(wake, delay);
+    signal.addEventListener("abort", wake);
+  });
 }

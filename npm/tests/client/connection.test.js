@@ -166,7 +166,29 @@ describe("lasting failures", { concurrency: true }, () => {
 
     link.status = undefined;
     await client.sync();
-    assert.deepEqual([link.webSockets, client.errors], [globalThis.WebSocket?.name === "Refused" ? 0 : 1, []]);
+    await eventually(() => link.webSockets, globalThis.WebSocket?.name === "Refused" ? 0 : 1);
+    assert.deepEqual(client.errors, []);
+  });
+
+  test("a client leaves the fallback when its proxy starts to pass WebSockets, and no like counts twice", async (t) => {
+    const link = await network(t, paris, { hasWebSocket: false });
+    const client = device(t, link);
+    const likes = await client.counter("upgrade");
+    await client.sync();
+
+    // The attempt's own socket carries no request, so the likes go on until some have used the next one.
+    link.hasWebSocket = true;
+    const sockets = globalThis.WebSocket?.name === "Refused" ? 0 : 1;
+    let count = 0;
+    let onSocket = 0;
+    await eventually(async () => {
+      likes.add();
+      count++;
+      await client.sync();
+      onSocket = link.webSockets === sockets ? onSocket + 1 : 0;
+      return onSocket >= 5;
+    });
+    assert.deepEqual([await redis(paris, "GET", "upgrade"), client.errors], [`${count}`, []]);
   });
 
   test("a site that is only unreachable is no error", async (t) => {

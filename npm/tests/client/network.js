@@ -10,6 +10,8 @@ export async function network(t, site, { hasWebSocket = true } = {}) {
   const sockets = new Set();
   const link = {
     isDown: false,
+    /** False while the proxy refuses WebSockets. */
+    hasWebSocket,
     /** Called with the URL and body of each POST. "request" loses it, and "reply" loses its response. */
     lose: () => undefined,
     /** Delays the "events", or the "replies" to POSTs, until `release`. */
@@ -40,7 +42,7 @@ export async function network(t, site, { hasWebSocket = true } = {}) {
   const upgrader = new WebSocketServer({ noServer: true });
   server.on("upgrade", (incoming, socket, head) => {
     socket.on("error", () => {});
-    if (link.isDown || link.status || !hasWebSocket) return socket.destroy();
+    if (link.isDown || link.status || !link.hasWebSocket) return socket.destroy();
 
     const far = new WebSocket(`${site.url}${incoming.url}`, { origin: incoming.headers.origin });
     far.on("error", () => socket.destroy());

@@ -28,9 +28,22 @@ export async function redis(site, ...command) {
 /** Waits until `read` returns the expected value. */
 export async function eventually(read, expected = true) {
   for (const deadline = Date.now() + 30_000; Date.now() < deadline; await sleep(20)) {
-    if (isDeepStrictEqual(await read(), expected)) return;
+    if (isDeepStrictEqual(await within(60_000, read), expected)) return;
   }
-  assert.deepEqual(await read(), expected);
+  assert.deepEqual(await within(60_000, read), expected);
+}
+
+/** Returns the result of `read`. If it hangs, the test fails with its source, and the other tests still run. */
+async function within(timeout, read) {
+  let timer;
+  const expired = new Promise((_, reject) => {
+    timer = setTimeout(() => reject(new Error(`no result after ${timeout} ms: ${read}`)), timeout);
+  });
+  try {
+    return await Promise.race([read(), expired]);
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
 const root = mkdtempSync(join(tmpdir(), "quipu-client-"));

@@ -176,12 +176,22 @@ test("erase leaves nothing in IndexedDB", async (t) => {
 
 /** Runs in the page. Returns the group of each record, for each database. */
 async function storedGroups() {
-  const result = (request) => new Promise((resolve) => (request.onsuccess = () => resolve(request.result)));
+  const result = (request) =>
+    new Promise((resolve, reject) => {
+      request.onsuccess = () => resolve(request.result);
+      request.onerror = () => reject(request.error);
+    });
   const groupsOf = async ({ name }) => {
     const database = await result(indexedDB.open(name));
     const keys = await result(database.transaction("records").objectStore("records").getAllKeys());
     database.close();
     return keys.map(([group]) => group);
   };
-  return Promise.all((await indexedDB.databases()).map(groupsOf));
+
+  // Chromium sometimes never answers this request while it clears the storage. The client does not make it.
+  let databases;
+  while (!databases) {
+    databases = await Promise.race([indexedDB.databases(), new Promise((resolve) => setTimeout(resolve, 2000))]);
+  }
+  return Promise.all(databases.map(groupsOf));
 }
