@@ -115,7 +115,9 @@ pub use mode::{Mode, prefix_of, prefix_warning};
 pub use notifications::raise_expired;
 pub use number::parse_integer;
 pub use presets::{Preset, presets};
-pub use protocol::{Output, Recording, Replies, Reply, elements_of, fits, play, split_replies};
+pub use protocol::{
+    ErrorReply, Output, Recording, Replies, Reply, elements_of, fits, play, split_replies,
+};
 pub use replay::{PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
 pub use revisions::{Revisions, apply_revisions, set_shared};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};

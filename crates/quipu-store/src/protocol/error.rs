@@ -6,9 +6,11 @@ use std::fmt;
 /// The result of a command, or of a part of one.
 pub(crate) type Result<T = (), E = ErrorReply> = std::result::Result<T, E>;
 
-/// The error reply of a command that was refused.
+/// An error reply of the Redis protocol: a code in upper case, followed by a message.
+///
+/// Callers may branch on the [code](Self::code). The message is only for the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ErrorReply(Cow<'static, str>);
+pub struct ErrorReply(Cow<'static, str>);
 
 /// Maximum number of bytes of an unknown name, and of the arguments after it, that an error repeats.
 const REPEATED: usize = 128;
@@ -38,8 +40,19 @@ impl ErrorReply {
 
     pub(crate) const NO_SCRIPT: Self = Self::new("NOSCRIPT No matching script. Please use EVAL.");
 
-    pub(crate) const fn new(text: &'static str) -> Self {
+    /// Creates the reply with a text that begins with its code.
+    pub const fn new(text: &'static str) -> Self {
         Self(Cow::Borrowed(text))
+    }
+
+    /// Returns the first word, such as `ERR` or `WRONGTYPE`.
+    pub fn code(&self) -> &str {
+        self.0.split_once(' ').map_or(&self.0, |(code, _)| code)
+    }
+
+    /// Returns the code and the message, as the client receives them.
+    pub fn as_str(&self) -> &str {
+        &self.0
     }
 
     pub(crate) fn wrong_number(name: &str) -> Self {
@@ -107,3 +120,5 @@ impl fmt::Display for ErrorReply {
         f.write_str(&self.0)
     }
 }
+
+impl std::error::Error for ErrorReply {}

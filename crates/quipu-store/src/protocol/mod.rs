@@ -21,7 +21,8 @@ pub(crate) use args::{
     pop_count, saturating, seconds, unlimited, unsigned,
 };
 pub(crate) use double::{as_integer, text_of};
-pub(crate) use error::{ErrorReply, Result};
+pub use error::ErrorReply;
+pub(crate) use error::Result;
 pub use glob::fits;
 pub(crate) use output::popped_elements;
 pub use output::{Output, Recording, Replies, Reply, elements_of, play, split_replies};
