@@ -1,5 +1,5 @@
-//! The dependency arrows of ARCHITECTURE.md, checked against the manifests as cargo reads them; and those between the
-//! layers inside a crate, checked against its source. `layers/mod.rs` has the rules for these.
+//! Checks the dependencies between the crates against the arrows of ARCHITECTURE.md, and the imports inside a crate
+//! against the table in `layers/layers.txt`.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -337,14 +337,20 @@ fn a_maelstrom_node_can_leave_out_the_store() {
     }
 }
 
-/// Fails with all violations that `check` finds in a crate.
-fn assert_layers(package: &str, check: impl FnOnce(Crate) -> Vec<String>) {
-    let src = format!("crates/{package}/src");
-    let violations = check(Crate::read(&root().join(&src)));
-    let lines: Vec<String> = violations
-        .iter()
-        .map(|violation| format!("{src}/{violation}"))
-        .collect();
+/// Fails with all violations that `check` finds in the source of the given crates.
+fn assert_no_violations<'a>(
+    packages: impl IntoIterator<Item = &'a str>,
+    check: impl Fn(&str, &Crate) -> Vec<String>,
+) {
+    let mut lines = Vec::new();
+    for package in packages {
+        let src = format!("crates/{package}/src");
+        let code = Crate::read(&root().join(&src));
+        for violation in check(package, &code) {
+            lines.push(format!("{src}/{violation}"));
+        }
+    }
+
     assert!(
         lines.is_empty(),
         "{} violations:\n{}",
@@ -353,31 +359,17 @@ fn assert_layers(package: &str, check: impl FnOnce(Crate) -> Vec<String>) {
     );
 }
 
-fn all_rules(code: Crate) -> Vec<String> {
-    [Crate::import_violations, Crate::type_violations]
-        .into_iter()
-        .flat_map(move |check| check(&code))
-        .collect()
-}
-
 #[test]
-fn the_harness_keeps_its_layers() {
-    assert_layers("quipu-harness", |code| {
-        code.with_shared_files().import_violations()
+fn modules_import_only_from_lower_layers() {
+    let table = layers::table::parse(include_str!("layers/layers.txt"));
+    assert_no_violations(table.keys().map(String::as_str), |package, code| {
+        code.import_violations(&table[package])
     });
 }
 
 #[test]
-fn the_store_keeps_its_layers() {
-    assert_layers("quipu-store", all_rules);
-}
-
-#[test]
-fn the_site_keeps_its_layers() {
-    assert_layers("quipu-site", all_rules);
-}
-
-#[test]
-fn the_server_keeps_its_layers() {
-    assert_layers("quipu-server", all_rules);
+fn the_types_of_the_server_have_unique_names_and_one_directory() {
+    assert_no_violations(["quipu-store", "quipu-site", "quipu-server"], |_, code| {
+        code.type_violations()
+    });
 }

@@ -26,7 +26,7 @@
 //!
 //! # Code map
 //!
-//! The folders are layers. Each imports only those above it in this table, as the first lines of its `mod.rs` say.
+//! The directories are layers. Each imports only those above it in this table.
 //!
 //! | layer | content |
 //! |---|---|

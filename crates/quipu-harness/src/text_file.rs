@@ -1,7 +1,5 @@
 //! Text files as people save and attach them: UTF-8 with or without a byte order mark, UTF-16, any line ends, packed, or
 //! inside a Markdown fence.
-//!
-//! Imports: `packed`.
 
 use std::fmt;
 use std::fs;

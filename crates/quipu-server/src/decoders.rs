@@ -1,6 +1,4 @@
 //! Every decoder of bytes that come from outside, for fuzzing and for the test that replays its corpus.
-//!
-//! Imports: `link`, `net`.
 
 use std::iter::successors;
 

@@ -50,7 +50,7 @@
 //! writes to the disk. The changes of one turn of the event loop form one frame.
 //!
 //! # Layers
-//! Each directory is a layer, and imports only from lower rows. Its `mod.rs` lists files and imports.
+//! Each directory is a layer, and imports only from lower rows. Its `mod.rs` lists its files.
 //!
 //! | layer | content |
 //! |---|---|

@@ -1,6 +1,4 @@
 //! Logging: messages for the operator.
-//!
-//! Imports: `tasks`.
 
 mod events;
 

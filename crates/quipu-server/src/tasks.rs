@@ -2,8 +2,6 @@
 //!
 //! Tokio's code for a task is compiled again for each type of future, at about 10 kB each time. Boxed futures
 //! share one copy. The tasks on the path of a client's command are spawned without a box.
-//!
-//! Imports: `clock`, `error`.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,6 +1,4 @@
 //! The settings of a site.
-//!
-//! Imports: `protocol`.
 
 use std::num::NonZeroU64;
 

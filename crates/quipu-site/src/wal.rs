@@ -1,6 +1,4 @@
 //! The write-ahead log (WAL) of a site, as the state machine sees it.
-//!
-//! Imports: `protocol`.
 
 use quipu_store::Frame;
 

@@ -1,36 +1,34 @@
 //! The rules for the layers inside a crate.
 //!
-//! - Each directory of `src/` is a layer, and so is each file beside `lib.rs`. A line such as ``//! Imports: `a`, `b`.`` in
-//!   its first file names the layers that it may import. A file without the line imports none. The lines form no cycle.
-//! - A module inside a layer may have a line, too. That one must also name the sibling modules that it imports.
-//! - A line ``//! Commands import: ...`` puts the modules `commands` and `writes` of each subdirectory into a higher layer.
-//! - A type has methods only in its own directory, and in at most five files. No two types share a name.
+//! - `layers.txt` assigns each module to a layer. A module may import only from lower layers.
+//! - A type has methods only in the directory of `src/` that defines it. No two types share a name.
 //!
 //! Test code is exempt.
 
 mod source;
+pub(crate) mod table;
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
 use source::{Import, Source};
+use table::Layers;
 
-/// Maximum number of files with inherent `impl` blocks of one type.
-const MAX_IMPL_FILES: usize = 5;
+/// The path of the table, for messages.
+const TABLE_PATH: &str = "xtask/tests/layers/layers.txt";
 
 /// The path of a module or an item, from the root of its crate.
 type ItemPath = Vec<String>;
+
+/// The files in which a name occurs, with its last line in each.
+type Locations<'a> = BTreeMap<&'a str, usize>;
 
 /// The source code of a crate, without its tests.
 pub(crate) struct Crate {
     /// The files by their paths below `src/`.
     files: BTreeMap<String, Source>,
-    /// The names in each `Imports:` line, by module. A `Commands import:` line belongs to the module `LAYER commands`.
-    rules: BTreeMap<ItemPath, BTreeSet<String>>,
-    /// The `mod.rs` files of layers that lack the line.
-    undeclared: Vec<String>,
 }
 
 impl Crate {
@@ -63,115 +61,74 @@ impl Crate {
             (file.clone(), Source::parse(text, &module_of(file)))
         };
         let mut files: BTreeMap<String, Source> = texts.iter().map(parse).collect();
+
         let exempt: Vec<ItemPath> = files
             .values()
             .flat_map(|source| source.test_modules.clone())
             .collect();
         files.retain(|file, _| !exempt.iter().any(|test| module_of(file).starts_with(test)));
-        let mut rules = BTreeMap::new();
-        let mut undeclared = Vec::new();
-        for file in files.keys().filter(|file| *file != "lib.rs") {
-            let module = module_of(file);
-            if let Some(names) = rule(&texts[file], "//! Commands import: ") {
-                rules.insert(
-                    vec![format!("{} commands", module[0])],
-                    &names | &[module[0].clone()].into(),
-                );
-            }
-            let names = rule(&texts[file], "//! Imports: ");
-            if module.len() == 1 && names.is_none() && file.contains('/') {
-                undeclared.push(file.clone());
-            }
-            if module.len() == 1 || names.is_some() {
-                rules.insert(module, names.unwrap_or_default());
-            }
-        }
-        Self {
-            files,
-            rules,
-            undeclared,
-        }
+        Self { files }
     }
 
-    /// Lets every layer import the files beside `lib.rs`.
-    pub(crate) fn with_shared_files(mut self) -> Self {
-        let shared: Vec<&str> = self
-            .files
-            .keys()
-            .filter_map(|file| file.strip_suffix(".rs"))
-            .collect();
-        for (_, names) in self
-            .rules
-            .iter_mut()
-            .filter(|(module, _)| !shared.contains(&&*module[0]))
-        {
-            names.extend(shared.iter().map(|name| (*name).to_owned()));
-        }
-        self
-    }
-
-    /// Returns the imports that no line allows, and the mistakes in the lines.
-    pub(crate) fn import_violations(&self) -> Vec<String> {
-        let missing = |file| format!("{file}:1: the layer has no line `//! Imports: ...`");
-        let mut violations: Vec<String> = self.undeclared.iter().map(missing).collect();
-        for layer in self
-            .rules
-            .keys()
-            .filter(|module| module.len() == 1)
-            .map(|module| &module[0])
-        {
-            if self.layers_below(layer).contains(layer) {
-                let file = self
-                    .files
-                    .keys()
-                    .find(|file| module_of(file) == [layer.clone()])
-                    .unwrap();
+    /// Returns the imports that `layers` forbids, the modules that it lacks, and its entries without a module.
+    pub(crate) fn import_violations(&self, layers: &Layers) -> Vec<String> {
+        let mut violations = Vec::new();
+        for entry in &layers.entries {
+            if !self
+                .files
+                .keys()
+                .any(|file| entry.contains(&module_of(file)))
+            {
                 violations.push(format!(
-                    "{file}:1: the `Imports:` lines form a cycle through `{layer}`"
+                    "lib.rs:1: there is no module `{}`: rename or remove it in {TABLE_PATH}",
+                    entry.pattern
                 ));
             }
         }
+
         for (file, source) in self.files.iter().filter(|(file, _)| *file != "lib.rs") {
+            let module = module_of(file);
+            if module.len() == 1 && layers.entry_of(&module).is_none() {
+                violations.push(format!(
+                    "{file}:1: `{}` has no layer: add it to {TABLE_PATH}, in a row above all that it imports",
+                    module[0]
+                ));
+            }
+
             for import in &source.imports {
-                let problem = self
-                    .resolve(import)
-                    .and_then(|target| self.check(&import.module, &target));
-                violations
-                    .extend(problem.map(|problem| format!("{file}:{}: {problem}", import.line)));
+                if let Some(target) = self.resolve(import)
+                    && let Some(violation) = self.import_violation(layers, &import.module, &target)
+                {
+                    violations.push(format!("{file}:{}: {violation}", import.line));
+                }
             }
         }
         violations.dedup();
         violations
     }
 
-    /// Returns the types that share a name, and those whose methods are scattered.
+    /// Returns the types that share a name, and those with methods outside their directory.
     pub(crate) fn type_violations(&self) -> Vec<String> {
-        let definitions = self.places(|source| &source.types);
+        let definitions = self.locations(|source| &source.types);
         let mut violations = Vec::new();
-        for (name, places) in definitions.iter().filter(|(_, places)| places.len() > 1) {
-            violations.push(report(
-                places,
-                &format!("{} types are called `{name}`", places.len()),
-            ));
-        }
-        for (name, places) in self.places(|source| &source.impls) {
-            if places.len() > MAX_IMPL_FILES {
-                let problem = format!(
-                    "`{name}` has methods in {} files, at most {MAX_IMPL_FILES}",
-                    places.len()
-                );
-                violations.push(report(&places, &problem));
+        for (name, locations) in &definitions {
+            if locations.len() > 1 {
+                let message = format!("{} types are called `{name}`", locations.len());
+                violations.push(report(locations, &message));
             }
+        }
+
+        for (name, impls) in self.locations(|source| &source.impls) {
             let Some(definitions) = definitions.get(name) else {
                 continue;
             };
-            for (file, line) in places {
-                if definitions
+            for (file, line) in impls {
+                let is_beside_definition = definitions
                     .keys()
-                    .all(|home| module_of(home).first() != module_of(file).first())
-                {
+                    .any(|defining| module_of(defining).first() == module_of(file).first());
+                if !is_beside_definition {
                     violations.push(format!(
-                        "{file}:{line}: `{name}` has methods outside its layer"
+                        "{file}:{line}: `{name}` has methods outside its directory"
                     ));
                 }
             }
@@ -179,21 +136,18 @@ impl Crate {
         violations
     }
 
-    /// Returns the files in which each name occurs, with its last line in each.
-    fn places(
-        &self,
-        names: fn(&Source) -> &[(String, usize)],
-    ) -> BTreeMap<&str, BTreeMap<&str, usize>> {
-        let mut places = BTreeMap::<_, BTreeMap<_, _>>::new();
+    /// Returns the locations of each name that `names` selects from a file.
+    fn locations(&self, names: fn(&Source) -> &[(String, usize)]) -> BTreeMap<&str, Locations<'_>> {
+        let mut locations = BTreeMap::<_, Locations<'_>>::new();
         for (file, source) in &self.files {
             for (name, line) in names(source) {
-                places
+                locations
                     .entry(name.as_str())
                     .or_default()
                     .insert(file.as_str(), *line);
             }
         }
-        places
+        locations
     }
 
     /// Returns the path of an imported item from the root, also through a re-export there. Returns `None` for other crates.
@@ -204,12 +158,18 @@ impl Crate {
             "crate" => path[1..].to_vec(),
             "self" => [module, &path[1..]].concat(),
             "super" => [&module[..module.len().checked_sub(ups)?], &path[ups..]].concat(),
-            _ => Some([&module[..], path].concat())
-                .filter(|target| self.is_module(&target[..=module.len()]))?,
+            _ => {
+                let target = [&module[..], path].concat();
+                if !self.is_module(&target[..=module.len()]) {
+                    return None;
+                }
+                target
+            }
         };
         if target.is_empty() || self.is_module(&target[..1]) {
             return Some(target);
         }
+
         let exports = &self.files["lib.rs"].imports;
         match exports
             .iter()
@@ -220,69 +180,34 @@ impl Crate {
         }
     }
 
-    /// Returns the problem if a module may not import an item.
-    fn check(&self, module: &[String], target: &[String]) -> Option<String> {
+    /// Describes the violation if `module` may not import the item `target`.
+    fn import_violation(
+        &self,
+        layers: &Layers,
+        module: &[String],
+        target: &[String],
+    ) -> Option<String> {
         let item = target.join("::");
+        // `#[macro_export]` puts a macro's hidden helpers into the root, wherever they are defined.
+        if item.starts_with("__") {
+            return None;
+        }
         if target.is_empty() || !self.is_module(&target[..1]) {
             return Some(format!(
                 "`{item}` comes from lib.rs, which is above all layers"
             ));
         }
-        let from = self.layer_of(module);
-        let to = self.layer_of(target);
-        let allowed = &self.rules[std::slice::from_ref(&from)];
-        let is_above_commands =
-            allowed.contains(&target[0]) && !self.layers_below(&to).contains(&from);
-        if from != to && !allowed.contains(&to) && !is_above_commands {
-            return Some(format!("`{from}` may not import `{to}` ({item})"));
+
+        // A module without a layer is reported once, not for each import.
+        let from = layers.entry_of(module)?;
+        let to = layers.entry_of(target)?;
+        if from.may_import(to) {
+            return None;
         }
-        // The name at which the paths part is that of a layer or of a sibling. Items of a parent have no such name.
-        let shared = module
-            .iter()
-            .zip(target)
-            .take_while(|(one, other)| one == other)
-            .count();
-        let name = target
-            .get(..=shared)
-            .filter(|path| self.is_module(path) && from == module[0])?
-            .last()?;
-        let mut parents = (shared.max(1)..module.len()).map(|last| &module[..=last]);
-        let parent = parents.find(|parent| {
-            self.rules
-                .get(*parent)
-                .is_some_and(|names| !names.contains(name))
-        })?;
         Some(format!(
-            "`{}` may not import `{name}` ({item})",
-            parent.join("::")
+            "`{}` may not import `{}` ({item}): the layer `{}` is not below `{}` in {TABLE_PATH}",
+            from.pattern, to.pattern, to.layer, from.layer
         ))
-    }
-
-    fn layer_of(&self, path: &[String]) -> String {
-        let commands = format!("{} commands", path[0]);
-        let is_command = path
-            .get(2)
-            .is_some_and(|name| name == "commands" || name == "writes");
-        if is_command && self.rules.contains_key(std::slice::from_ref(&commands)) {
-            commands
-        } else {
-            path[0].clone()
-        }
-    }
-
-    /// Returns the layers that a layer may import, directly or through others.
-    fn layers_below(&self, layer: &str) -> BTreeSet<String> {
-        let mut below = BTreeSet::new();
-        let mut pending = vec![layer.to_owned()];
-        while let Some(layer) = pending.pop() {
-            let names = self.rules.get(&vec![layer.clone()]).into_iter().flatten();
-            pending.extend(
-                names
-                    .filter(|name| **name != layer && below.insert((*name).clone()))
-                    .cloned(),
-            );
-        }
-        below
     }
 
     fn is_module(&self, path: &[String]) -> bool {
@@ -300,31 +225,15 @@ fn module_of(file: &str) -> ItemPath {
     names.map(str::to_owned).collect()
 }
 
-/// Returns the names in backticks in the sentence that begins with `prefix`. It ends at a full stop or a semicolon.
-fn rule(text: &str, prefix: &str) -> Option<BTreeSet<String>> {
-    let (_, rest) = text.split_once(prefix)?;
-    let parts: Vec<&str> = rest.split('`').collect();
-    let pairs = parts
-        .as_chunks()
-        .0
-        .iter()
-        .take_while(|[before, _]| !before.contains(['.', ';']));
-    Some(
-        pairs
-            .map(|[_, name]| {
-                name.trim_end_matches(".rs")
-                    .trim_end_matches('/')
-                    .to_owned()
-            })
-            .collect(),
-    )
-}
-
-/// Describes a problem at the first of several places, and lists the others.
-fn report(places: &BTreeMap<&str, usize>, problem: &str) -> String {
-    let places: Vec<String> = places
+/// Formats a message for the first of several locations, and lists the others.
+fn report(locations: &Locations<'_>, message: &str) -> String {
+    let locations: Vec<String> = locations
         .iter()
         .map(|(file, line)| format!("{file}:{line}"))
         .collect();
-    format!("{}: {problem}: also {}", places[0], places[1..].join(", "))
+    format!(
+        "{}: {message}: also {}",
+        locations[0],
+        locations[1..].join(", ")
+    )
 }

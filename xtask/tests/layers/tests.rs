@@ -1,23 +1,20 @@
 //! The rules, tested on small crates.
 
-use super::Crate;
+use super::{Crate, table};
 
-/// Two layers, and a file between them.
+/// The layers of [`BASE`].
+const LAYERS: &str = "bottom: low\ncenter: middle\ntop: high";
+
+/// Two directories, and a file between them.
 const BASE: [(&str, &str); 6] = [
     (
         "lib.rs",
         "pub use high::{Top, inner::Deep as Alias};\npub use low::Bottom;\npub use std::fmt::Debug;",
     ),
-    (
-        "low/mod.rs",
-        "//! Imports: nothing. It knows no `high`.\npub struct Bottom;",
-    ),
+    ("low/mod.rs", "pub struct Bottom;"),
     ("low/part.rs", ""),
-    ("middle.rs", "//! Imports: `low`."),
-    (
-        "high/mod.rs",
-        "//! Imports: `low`,\n//! `middle.rs`.\npub struct Top;",
-    ),
+    ("middle.rs", ""),
+    ("high/mod.rs", "pub struct Top;"),
     (
         "high/inner.rs",
         "use crate::{Bottom, Debug, middle};\nuse super::Top;\npub struct Deep;",
@@ -25,19 +22,26 @@ const BASE: [(&str, &str); 6] = [
 ];
 
 /// Returns the violations of [`BASE`] with these files added or replaced.
-fn violations(files: &[(&str, &str)]) -> Vec<String> {
+fn violations(rows: &str, files: &[(&str, &str)]) -> Vec<String> {
     let texts = BASE
         .iter()
         .chain(files)
         .map(|(file, text)| ((*file).to_owned(), (*text).to_owned()));
     let code = Crate::new(&texts.collect());
-    [code.import_violations(), code.type_violations()].concat()
+
+    let layers = &table::parse(&format!("# A comment.\n\n[sample]\n{rows}"))["sample"];
+    [code.import_violations(layers), code.type_violations()].concat()
 }
 
-/// Checks that these files have exactly one violation, and that it begins as expected.
+/// Checks that these files have exactly one violation of [`LAYERS`], and that it begins as expected.
 #[track_caller]
 fn assert_finds(files: &[(&str, &str)], expected: &str) {
-    let found = violations(files);
+    assert_finds_with(LAYERS, files, expected);
+}
+
+#[track_caller]
+fn assert_finds_with(rows: &str, files: &[(&str, &str)], expected: &str) {
+    let found = violations(rows, files);
     assert!(
         found.len() == 1 && found[0].starts_with(expected),
         "{files:?}: {found:#?}"
@@ -81,61 +85,101 @@ fn comments_strings_and_tests_import_nothing() {
         ("low/part/checks.rs", exempt),
         ("low/part/checks/more.rs", exempt),
     ];
-    assert_eq!(violations(&files), [""; 0]);
+    assert_eq!(violations(LAYERS, &files), [""; 0]);
 }
 
 #[test]
-fn files_beside_the_root_are_layers() {
+fn files_beside_the_root_have_layers() {
     assert_finds(
         &[("low/part.rs", "use crate::middle::A;")],
         "low/part.rs:1: `low` may not import `middle`",
     );
     assert_finds(
-        &[("plain.rs", "use super::low::Bottom;")],
-        "plain.rs:1: `plain` may not import `low`",
+        &[("middle.rs", "use super::high::Top;")],
+        "middle.rs:1: `middle` may not import `high`",
     );
 }
 
 #[test]
-fn every_directory_has_a_line_and_the_lines_form_no_cycle() {
+fn a_comment_cannot_permit_an_import() {
     assert_finds(
-        &[("new/mod.rs", "//! Something.")],
-        "new/mod.rs:1: the layer has no line",
-    );
-    let found = violations(&[("middle.rs", "//! Imports: `high`.")]);
-    assert!(
-        found.len() == 2 && found.iter().all(|one| one.contains("cycle")),
-        "{found:#?}"
+        &[("middle.rs", "//! Imports: `high`.\nuse crate::high;")],
+        "middle.rs:2: `middle` may not import `high`",
     );
 }
 
 #[test]
-fn a_module_inside_a_layer_can_have_its_own_line() {
-    let file = |text| {
+fn the_table_lists_exactly_the_modules_that_exist() {
+    assert_finds(
+        &[("new/mod.rs", "use crate::low;"), ("new/part.rs", "")],
+        "new/mod.rs:1: `new` has no layer: add it to",
+    );
+    assert_finds(&[("plain.rs", "")], "plain.rs:1: `plain` has no layer");
+
+    for gone in ["gone", "low/gone", "low/*/gone"] {
+        assert_finds_with(
+            &format!("{LAYERS} {gone}"),
+            &[],
+            &format!("lib.rs:1: there is no module `{gone}`: rename or remove it"),
+        );
+    }
+}
+
+#[test]
+#[should_panic(expected = "`low` is listed twice")]
+fn a_module_has_only_one_layer() {
+    violations(&format!("{LAYERS} low"), &[]);
+}
+
+#[test]
+fn modules_of_one_layer_import_each_other_only_in_a_group() {
+    assert_finds_with(
+        "bottom: low\ntop: middle high",
+        &[],
+        "high/inner.rs:1: `high` may not import `middle`",
+    );
+
+    let cycle = [("middle.rs", "use crate::high;")];
+    assert_eq!(
+        violations("bottom: low\ntop: {middle\n  high}", &cycle),
+        [""; 0]
+    );
+    assert_finds_with(
+        "all: {middle high} low",
+        &cycle,
+        "high/inner.rs:1: `high` may not import `low`",
+    );
+}
+
+#[test]
+fn a_part_of_a_directory_can_have_a_lower_layer() {
+    let rows = "bottom: low\nstate: high/sub\ncenter: middle\ntop: high";
+    let with = |text| {
         [
-            ("high/sub/mod.rs", "//! Imports: `low`."),
+            ("middle.rs", "use crate::high::sub::a;"),
+            ("high/sub/mod.rs", ""),
             ("high/sub/a.rs", text),
         ]
     };
-    assert_eq!(violations(&file("use crate::{low, high::Top};")), [""; 0]);
-    assert_finds(
-        &file("use crate::high::inner::Deep;"),
-        "high/sub/a.rs:1: `high::sub` may not import `inner`",
+
+    assert_eq!(violations(rows, &with("use crate::low;")), [""; 0]);
+    assert_finds_with(
+        rows,
+        &with("use crate::high::inner::Deep;"),
+        "high/sub/a.rs:1: `high/sub` may not import `high`",
     );
-    assert_finds(
-        &file("use crate::middle;"),
-        "high/sub/a.rs:1: `high::sub` may not import `middle`",
+    assert_finds_with(
+        rows,
+        &with("use crate::middle;"),
+        "high/sub/a.rs:1: `high/sub` may not import `middle`",
     );
 }
 
 #[test]
 fn the_commands_of_a_type_are_a_higher_layer() {
+    let rows = "bottom: low\ncenter: middle\nhandlers: {low/*/commands low/*/writes}\ntop: high";
     let with = |file, text| {
         [
-            (
-                "low/mod.rs",
-                "//! Imports: nothing.\n//! Commands import: `middle`.",
-            ),
             (
                 "low/set/commands.rs",
                 "use crate::{middle, low::set::writes};",
@@ -144,10 +188,10 @@ fn the_commands_of_a_type_are_a_higher_layer() {
             (file, text),
         ]
     };
-    assert_eq!(
-        violations(&with("high/table.rs", "use crate::low::set::commands;")),
-        [""; 0]
-    );
+
+    let files = with("high/table.rs", "use crate::low::set::commands;");
+    assert_eq!(violations(rows, &files), [""; 0]);
+
     for (file, text, expected) in [
         (
             "low/set/mod.rs",
@@ -157,46 +201,41 @@ fn the_commands_of_a_type_are_a_higher_layer() {
         (
             "low/set/mod.rs",
             "pub use commands::add;",
-            "`low` may not import `low commands`",
+            "`low` may not import `low/*/commands`",
         ),
         (
             "low/set/commands/add.rs",
             "use crate::high;",
-            "`low commands` may not import `high`",
+            "`low/*/commands` may not import `high`",
         ),
         (
             "middle.rs",
-            "/*//! Imports: `low`.*/ use crate::low::set::writes;",
-            "`middle` may not import",
+            "use crate::low::set::writes;",
+            "`middle` may not import `low/*/writes`",
         ),
     ] {
-        assert_finds(&with(file, text), &format!("{file}:1: {expected}"));
+        assert_finds_with(rows, &with(file, text), &format!("{file}:1: {expected}"));
     }
 }
 
 #[test]
-fn a_type_has_methods_in_at_most_five_files_of_its_layer() {
-    let mut files = vec![
-        ("low/a.rs", "impl Bottom {} impl Bottom {}"),
-        (
-            "low/b.rs",
-            "impl<F: Fn() -> u8> Bottom<F> where for<'a> F: Copy {}",
-        ),
-        ("low/c.rs", "use std::fmt; impl super::Bottom {}"),
-        ("low/d.rs", "/// Methods.\nimpl Bottom<'_> {}"),
-        ("low/e.rs", "fn f() {} impl Bottom {}"),
-        (
-            "low/f.rs",
-            "impl Clone for Bottom {} fn f() -> impl Bottom {}",
-        ),
-    ];
-    assert_eq!(violations(&files), [""; 0]);
-    files.push(("low/g.rs", "impl Bottom {}"));
-    assert_finds(&files, "low/a.rs:1: `Bottom` has methods in 6 files");
-    assert_finds(
-        &[("high/a.rs", "impl Bottom {}")],
-        "high/a.rs:1: `Bottom` has methods outside its layer",
-    );
+fn a_type_has_methods_only_in_its_directory() {
+    for text in [
+        "impl Bottom {} impl Bottom {}",
+        "impl<F: Fn() -> u8> Bottom<F> where for<'a> F: Copy {}",
+        "use std::fmt; impl super::Bottom {}",
+        "/** Methods. */ impl Bottom<'_> {}",
+        "fn f() {} impl Bottom {}",
+    ] {
+        assert_eq!(violations(LAYERS, &[("low/a.rs", text)]), [""; 0]);
+        assert_finds(
+            &[("high/a.rs", text)],
+            "high/a.rs:1: `Bottom` has methods outside its directory",
+        );
+    }
+
+    let traits = "impl Clone for Bottom {} fn f() -> impl Bottom {}";
+    assert_eq!(violations(LAYERS, &[("high/a.rs", traits)]), [""; 0]);
 }
 
 #[test]
@@ -209,11 +248,14 @@ fn two_types_do_not_share_a_name() {
     ] {
         assert_finds(
             &[("low/part.rs", text)],
-            "high/mod.rs:3: 2 types are called `Top`: also low/part.rs:1",
+            "high/mod.rs:1: 2 types are called `Top`: also low/part.rs:1",
         );
     }
     assert_eq!(
-        violations(&[("low/part.rs", "impl Iterator for Bottom { type Top = u8; }")]),
+        violations(
+            LAYERS,
+            &[("low/part.rs", "impl Iterator for Bottom { type Top = u8; }")]
+        ),
         [""; 0]
     );
 }

@@ -16,8 +16,6 @@
 //! assert_eq!((stored.type_name(), stored.to_json(0).as_str()), ("OrSet", r#"["milk","tea"]"#));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
-//!
-//! Imports: the data types, `wire`.
 
 mod classes;
 mod erased;

@@ -1,7 +1,5 @@
 //! Judges a run: its verdict, the causes of a failure, and its story.
 //!
-//! Imports: `history`, `check`, `workload`.
-//!
 //! The causes follow from the answers of the services and the events in the network.
 //! A checker reports that a read is wrong. The trace contains more: the state of the store behind each answer, lost
 //! messages, crashed nodes. Each search looks for one kind of mistake and then checks its finding by arithmetic:

@@ -1,6 +1,4 @@
 //! The parts of a verdict: findings, checks of reads, and what several workloads need to judge a history.
-//!
-//! Imports: `history`.
 
 mod acceptable;
 mod cause;

@@ -1,6 +1,4 @@
 //! The parts of a test: its options, the operations of its clients, faults, mistakes, and the record of the run.
-//!
-//! Imports: no other layer.
 
 mod action;
 mod bodies;

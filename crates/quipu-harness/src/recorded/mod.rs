@@ -1,8 +1,6 @@
 //! Histories from files, to be judged again: ours (`history.jsonl`), and those of Maelstrom and Jepsen (`history.edn`,
 //! `history.txt`, the log), as people attach them.
 //!
-//! Imports: `history`, `check`, `workload`, `cause`; its tests also `world` and `run`.
-//!
 //! A history alone does not tell everything. The other files of its folder may: `results.json` has the options of our
 //! runs, and Maelstrom's log those of its own. The rest is guessed from the content, or given by the caller.
 //!

@@ -1,6 +1,4 @@
 //! A run for people and programs: summary, page, results, messages, and the folder with all of them.
-//!
-//! Imports: `history`, `check`, `workload`, `cause`, `run`; its tests also `world`.
 
 #[cfg(not(target_family = "wasm"))]
 pub mod catalog;

@@ -1,6 +1,4 @@
 //! Runs of workloads in worlds: one run, many seeds, a failing run made shorter, a saved run repeated.
-//!
-//! Imports: `history`, `world`, `check`, `workload`, `cause`.
 
 pub mod explore;
 mod fault_nodes;

@@ -1,7 +1,5 @@
 //! The workloads: what clients do, and how the history is judged.
 //!
-//! Imports: `history`, `check`.
-//!
 //! Each workload has a file of its own with everything about it: the mix of operations, the request and the expected
 //! reply of each, and the checks. It implements `Rules`. `verdict.rs` has the verdict on a whole history, and
 //! `goals.rs` the goals of the challenges.

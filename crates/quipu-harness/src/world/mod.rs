@@ -1,7 +1,5 @@
 //! The worlds that a test runs in: the simulator, child processes in real or virtual time, or Redis-compatible servers.
 //! The runner does not know which.
-//!
-//! Imports: `history`.
 
 mod label;
 #[cfg(not(target_family = "wasm"))]

@@ -6,8 +6,6 @@
 //! - `user.rs`: passwords and rules. `selector.rs`: permissions. `catalog.rs`: the commands in rules.
 //! - `file.rs`: the ACL file and `user` lines. `log.rs`: the latest denials. `renames.rs`: `rename-command`.
 //! - `error.rs`: the errors of reading and changing users.
-//!
-//! Imports: `cluster`, `config`, `error`, `net`, `slots`.
 
 mod catalog;
 mod error;

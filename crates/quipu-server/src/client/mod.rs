@@ -7,9 +7,6 @@
 //! 5. `connection.rs` hands the reply over, after what `wait_for.rs` describes. `export.rs` makes RDB files.
 //!
 //! The commands of HTTP clients begin in `proxy/`, which finds their servers, and in `in_memory.rs`.
-//!
-//! Imports: `acl`, `clock`, `cluster`, `config`, `error`, `logging`, `metrics`, `migration`, `net`, `pubsub`,
-//! `registry`, `replication`, `server`, `shard`, `slots`, `status`, `tasks`.
 
 mod admission;
 pub(crate) mod commands;

@@ -5,8 +5,6 @@
 //!
 //! `holders.rs` has the servers that hold each range, and `route.rs` the redirections. `proxies.rs` has
 //! the connections to them for HTTP clients, which are not redirected.
-//!
-//! Imports: `clock`, `config`, `net`, `pubsub`, `registry`, `slots`.
 
 mod holders;
 pub(crate) mod proxies;

@@ -2,8 +2,6 @@
 //!
 //! `network.rs` configures TLS, HTTP and the shared log, and `holding.rs` each process's ranges.
 //! `failover.rs` configures elections, and `url.rs` reads the addresses of other servers.
-//!
-//! Imports: `error`, `logging`, `slots`.
 
 pub(crate) mod failover;
 pub(crate) mod holding;

@@ -12,9 +12,6 @@
 //! - `watch.rs`: a stream of events. `unsent.rs`: its backlog. `values.rs`: the event of a key.
 //! - `source_part.rs`: the transactions of an outbox. `refusals.rs`: the errors that its retry gets again.
 //! - `prefixes.rs`: the prefixes that a sharded server can watch.
-//!
-//! Imports: `acl`, `client`, `clock`, `config`, `error`, `net`, `pubsub`, `registry`, `server`, `slots`,
-//! `status`, `tasks`.
 
 mod caller;
 mod commands;

@@ -2,9 +2,6 @@
 //!
 //! - `start.rs`: opening the shards. `background.rs`: their tasks. `stop.rs`: a clean stop.
 //! - `range_moves.rs`: acquiring and releasing ranges while the server runs.
-//!
-//! Imports: `clock`, `cluster`, `config`, `error`, `logging`, `net`, `registry`, `replication`, `server`,
-//! `shard`, `storage`, `tasks`.
 
 pub(crate) mod background;
 mod range_moves;

@@ -2,8 +2,6 @@
 //!
 //! - `state.rs`: one link. `keepalive.rs`: signs of life during long work.
 //! - `queues.rs`: traffic classes and chunks. `chunks.rs`: reassembly. `window.rs`: flow control.
-//!
-//! Imports: `clock`, `logging`, `metrics`, `net`, `pubsub`, `tasks`.
 
 mod chunks;
 pub(crate) mod fuzzing;

@@ -1,8 +1,6 @@
 //! Measurements: counters, statistics of commands, slow events, and the resources of the process.
 //!
 //! `status` presents them.
-//!
-//! Imports: `clock`.
 
 pub(crate) mod command_stats;
 pub(crate) mod counters;

@@ -6,8 +6,6 @@
 //! - `files.rs` reads RDB and AOF files. `follow.rs` replicates a running Redis, via `source.rs`.
 //! - `import.rs` sends their data to a server or to `scratch.rs`. `summary.rs` is its result.
 //! - `state.rs`: the server's side of a migration.
-//!
-//! Imports: `clock`, `config`, `logging`, `net`, `slots`, `tasks`.
 
 mod files;
 pub(crate) mod follow;

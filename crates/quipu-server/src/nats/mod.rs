@@ -4,8 +4,6 @@
 //! - `login.rs` authenticates the connection, and `provision.rs` creates the stream.
 //! - `thread.rs` runs the client beside the main thread, and `backlog.rs` measures the lag behind the log.
 //! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a session.
-//!
-//! Imports: `clock`, `config`, `net`, `slots`, `tasks`.
 
 mod backlog;
 mod bucket;

@@ -6,8 +6,6 @@
 //! - `resp.rs`: the Redis protocol.
 //! - `framing.rs`, `signal.rs`: the messages between sites, and those about the link itself.
 //! - `frame_queue.rs`: the messages of many tasks over one connection.
-//!
-//! Imports: `config`, `tasks`.
 
 pub(crate) mod frame_queue;
 pub(crate) mod framing;

@@ -6,8 +6,6 @@
 //! - `keyspace_events.rs`, `tracking.rs`, `monitor.rs`: notifications.
 //! - `feed.rs`: queues without a link. `missed.rs`: losses. `congestion.rs`: backpressure.
 //! - `unreported.rs`: losses that outlast a restart.
-//!
-//! Imports: `clock`, `logging`, `net`, `registry`.
 
 pub(crate) mod broker;
 pub(crate) mod channels;

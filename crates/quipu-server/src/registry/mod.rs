@@ -2,8 +2,6 @@
 //!
 //! - `client.rs`: one client, and the messages to it. `buffers.rs`: the limits on its memory.
 //! - `outgoing.rs`: replies, which wait for the WAL. `pause.rs`: `CLIENT PAUSE`.
-//!
-//! Imports: `clock`, `config`, `logging`, `metrics`, `net`.
 
 pub(crate) mod buffers;
 pub(crate) mod client;

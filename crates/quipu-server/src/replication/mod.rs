@@ -4,9 +4,6 @@
 //! - `shared_log.rs`: frames, `tunnel.rs`: links, `read_replicas.rs`: published messages, all through NATS.
 //! - `discovery.rs`, `relay.rs`: the other servers of a sharded cluster, and published messages for them.
 //! - `witness.rs`: how the sites of a shared log find their witnesses.
-//!
-//! Imports: `clock`, `cluster`, `config`, `link`, `logging`, `nats`, `net`, `pubsub`, `server`, `shard`,
-//! `status`, `tasks`.
 
 pub(crate) mod discovery;
 pub(crate) mod handshake;

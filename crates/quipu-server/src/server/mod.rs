@@ -4,9 +4,6 @@
 //! - `users.rs`: users and their permissions. `configured_users.rs`: those of the site's own files.
 //! - `replicated.rs`: the users and functions of all ranges.
 //! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to. `quotas.rs`: the limits of tokens.
-//!
-//! Imports: `acl`, `clock`, `cluster`, `config`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`,
-//! `shard`, `slots`, `tasks`.
 
 mod configured_users;
 pub(crate) mod eviction;

@@ -7,9 +7,6 @@
 //! - `publish.rs`: published messages to and from other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
 //! - `election.rs`: the same for an elected home, and the changes of its leader. `lag.rs`: the sites that are ahead.
-//!
-//! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `net`,
-//! `pubsub`, `registry`, `storage`.
 
 mod backlog;
 mod commit;

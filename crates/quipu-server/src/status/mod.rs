@@ -2,8 +2,6 @@
 //! (`races.rs`) and readiness (`readiness.rs`).
 //!
 //! This file combines the health of all shards, and `election.rs` describes their elected homes.
-//!
-//! Imports: `clock`, `config`, `link`, `metrics`, `migration`, `net`, `registry`, `server`, `shard`.
 
 mod election;
 pub(crate) mod info;

@@ -4,8 +4,6 @@
 //! - `disk.rs`: the thread that writes the WAL. `disk/compactor.rs`: the thread for snapshots and cleanup.
 //! - `recovery.rs`: opening, repairing and copying a directory. `files.rs`: the real file system.
 //! - `watermark.rs`: the position of the latest sync, which reveals a truncated WAL.
-//!
-//! Imports: `clock`, `config`, `error`, `tasks`.
 
 pub(crate) mod disk;
 pub(crate) mod files;

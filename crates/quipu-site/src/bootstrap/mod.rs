@@ -10,8 +10,6 @@
 //!   Otherwise a cluster could move to a site that has answered, from one that then loses its disk.
 //!
 //! An address must not belong to two running processes at once.
-//!
-//! Imports: `protocol`, `settings`.
 
 #[cfg(test)]
 mod tests;

@@ -4,8 +4,6 @@
 //!   clock. Delay thus only widens the bounds, and is not a wrong clock.
 //! - **After a start or a long pause, the time is unverified** and stands still until a linked site has sent
 //!   its own. The monotonic clock says nothing about a start, and can jump together with the wall clock.
-//!
-//! Imports: `protocol`.
 
 mod rule;
 #[cfg(test)]

@@ -21,8 +21,6 @@
 //! | `clock.rs` | the group's clock across leaders, and the uptime for timeouts |
 //!
 //! Every change of term or role is a `tracing` event. `docs/internals/failover-design.md` has the reasons.
-//!
-//! Imports: `protocol`.
 
 mod clock;
 mod commit;

@@ -17,8 +17,6 @@
 //! `open.rs` reads a directory, `writer.rs` writes its WAL, and `keeper.rs` its snapshots and its manifest
 //! (`manifest.rs`). `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs`
 //! copies one, and `repair.rs` salvages a corrupt one.
-//!
-//! Imports: `protocol`, `settings`, `site`.
 
 mod backup;
 mod identity;

@@ -8,8 +8,6 @@
 //!
 //! `host.rs` connects Raft to the WAL and the links. `leader.rs` has the draft. `session.rs` numbers the
 //! messages to the leader, and `routing.rs` carries them. `start.rs` finds the first voters.
-//!
-//! Imports: `consensus`, `home`, `protocol`, `replica`, `replication`.
 
 mod host;
 mod leader;

@@ -19,8 +19,6 @@
 //! - `executor.rs`: runs a task. `watch.rs`: compares watched keys. `scripts.rs`: scripts by hash.
 //! - `previews.rs`: keeps the replies of reads out of the results. `script_reads.rs`: reads for tracking clients.
 //! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of bounded counters. `channels.rs`: Pub/Sub.
-//!
-//! Imports: `protocol`, `replica`, `replication`, `wal`.
 
 mod blocked;
 pub(crate) mod channels;

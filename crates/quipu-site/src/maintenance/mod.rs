@@ -2,8 +2,6 @@
 //!
 //! `membership.rs` dials and chooses the format, `expiry.rs` removes keys, `values.rs` requests values.
 //! `edits.rs` folds the edits of strings.
-//!
-//! Imports: `protocol`, `replica`, `replication`, `shared_log`.
 
 mod edits;
 pub(crate) mod expiry;

@@ -3,8 +3,6 @@
 //! - `event.rs`: inputs and effects, also those of a shared log's engine. `time.rs`: clock readings.
 //! - `message.rs`: messages between sites. `task.rs`: commands for a home. `topic.rs`: channels.
 //! - `raft.rs`: the messages of an elected home. `offset.rs`: positions in the WAL.
-//!
-//! Imports: nothing.
 
 mod event;
 mod message;

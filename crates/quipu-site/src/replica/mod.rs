@@ -3,8 +3,6 @@
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
 //! - `time.rs`: the site's clock, and its effects on the store.
-//!
-//! Imports: `clock`, `protocol`, `settings`, `wal`.
 
 mod causal_buffer;
 mod confirmed;

@@ -3,8 +3,6 @@
 //! `peers.rs` has the handshake, and each site's state and link. `progress.rs` chooses the next frames.
 //! `syncs.rs` asks peers for an fsync. `audience.rs` has the numbers of subscribers.
 //! `vote_links.rs` has the links of witnesses.
-//!
-//! Imports: `protocol`, `replica`, `settings`, `wal`.
 
 mod audience;
 mod peers;

@@ -16,8 +16,6 @@
 //!
 //! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots,
 //! `parts.rs` splits contents, `loss.rs` handles removed messages, and `keepalive.rs` absent members.
-//!
-//! Imports: `protocol`, `replica`, `replication`, `settings`, `snapshot`.
 
 mod keepalive;
 mod loss;

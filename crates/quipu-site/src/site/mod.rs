@@ -2,9 +2,6 @@
 //!
 //! This file has the inputs, the tick and the consequences of the clock's decisions. `links.rs` has what
 //! links send and receive, and `clients.rs` what the host calls for its clients.
-//!
-//! Imports: `bootstrap`, `clock`, `consensus`, `election`, `home`, `maintenance`, `protocol`, `replica`,
-//! `replication`, `settings`, `shared_log`, `snapshot`, `wal`.
 
 mod clients;
 mod links;

@@ -1,8 +1,6 @@
 //! Snapshots: a site saves one on disk, and receives one if it lacks more than a peer's WAL has.
 //!
 //! `rejoin.rs` decides when a received snapshot is merged. `replication/peers.rs` sends them.
-//!
-//! Imports: `protocol`, `replica`, `replication`.
 
 mod rejoin;
 

@@ -6,8 +6,6 @@
 //! version for large values. Sharing changes no result, only the use of memory.
 //!
 //! - `shared.rs`: reference-counted bytes. `rope.rs`: an encoding that contains such bytes.
-//!
-//! Imports: nothing.
 
 mod rope;
 mod shared;

@@ -2,8 +2,6 @@
 //!
 //! - `incarnations.rs`: the starts of all sites, the ids of their changes, and what each had seen.
 //! - `times.rs`: the times at which changes were made, and special times of expiries.
-//!
-//! Imports: nothing.
 
 mod incarnations;
 mod times;

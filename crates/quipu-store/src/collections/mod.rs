@@ -7,8 +7,6 @@
 //! - `chunk_bytes.rs`: the memory of a chunk, which is shared if it has a very long element.
 //! - `order.rs`: the order of a large sorted set. `copy_on_write.rs`: the pieces that clones share.
 //! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: content to free later.
-//!
-//! Imports: `buffer`, `causal`, `varint`.
 
 pub(crate) mod block;
 mod cells;

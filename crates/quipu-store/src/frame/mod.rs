@@ -1,8 +1,6 @@
 //! Frames: the changes that one site made between two moments at which it learned something from others.
 //!
 //! `increments.rs` has the compact encoding of increments at the end of a frame.
-//!
-//! Imports: `buffer`, `database`, `format`, `number`, `types`, `varint`.
 
 mod increments;
 

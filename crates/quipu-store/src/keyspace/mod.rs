@@ -6,8 +6,6 @@
 //! - `increments.rs`, `plain.rs`: the short paths of counters and of strings.
 //! - `edited.rs`: the strings with logged edits.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
-//!
-//! Imports: `causal`, `collections`, `database`, `frame`, `number`, `types`.
 
 mod content;
 mod edited;

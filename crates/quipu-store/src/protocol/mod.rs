@@ -3,8 +3,6 @@
 //! - `args.rs`: options, numbers and times. `glob.rs`: patterns. `double.rs`: scores as text.
 //! - `output.rs`: the receivers of replies. `reply.rs`: values as replies. `error.rs`: errors.
 //! - `scan.rs`, `random.rs`: the options and replies of `SCAN`, `SRANDMEMBER` and their relatives.
-//!
-//! Imports: `collections`, `number`.
 
 mod args;
 mod double;

@@ -9,9 +9,6 @@
 //! - `expiries.rs`: the expiries of a key or a field, and which count.
 //! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
 //! - `scalar_map.rs`: the map from names to scalars that hashes and sorted sets share.
-//!
-//! Imports: `buffer`, `causal`, `collections`, `database`, `format`, `mode`, `number`, `varint`.
-//! Commands import: `causal`, `database`, `format`, `keyspace`, `number`, `protocol`, `store`.
 
 pub(crate) mod chain;
 pub(crate) mod change;
