@@ -8,6 +8,20 @@
 //!
 //! Both commands print each step before it starts, and the time that it took. They start no further step after a failure,
 //! which the last line and the exit code report.
+//!
+//! # Code map
+//!
+//! | module | content |
+//! |---|---|
+//! | [`ci`] | the steps of `test` and `check`, and their runner |
+//! | [`style`] | formatters, linters and `tidy` |
+//! | [`verify`] | proofs, fuzzing, mutation testing, known bugs, asymptotic costs |
+//! | [`interop`] | tests with Redis client packages, Sentinel and other databases |
+//! | [`mod@bench`] | benchmarks |
+//! | [`js`] | the npm package and the course |
+//! | [`release`] | release files, installation tests, previous releases |
+//! | [`tools`] | finding and installing the programs that tasks need |
+//! | [`command`], [`tree`] | helpers for child processes and directories |
 
 #![expect(
     clippy::print_stdout,
@@ -15,59 +29,26 @@
     reason = "a command line talks to people"
 )]
 
-#[expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 mod bench;
-mod bench_crdt;
-#[expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
-mod bench_pauses;
-#[expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
-mod bench_server;
-#[expect(clippy::disallowed_methods, reason = "it waits for real processes")]
-mod clients;
+mod ci;
 mod command;
-mod determinism;
-mod dist;
-mod end_to_end;
-mod engines;
-mod example;
-mod failover;
-mod format;
-mod fuzz;
-mod growth;
-#[expect(clippy::disallowed_methods, reason = "it waits for real processes")]
-mod jobs;
-mod lessons;
-mod lint;
-mod macos;
-mod museum;
-mod mutants;
-mod npm;
-mod packages;
-mod passed;
-mod proofs;
-mod quick;
-mod readme;
-mod record;
-mod releases;
-mod runtimes;
-mod rust_tests;
-#[expect(clippy::disallowed_methods, reason = "it waits for real processes")]
-mod sentinel;
-mod soak;
-mod steps;
-mod study;
-mod tidy;
-mod toolchain;
+mod interop;
+mod js;
+mod release;
+mod style;
 mod tools;
 mod tree;
-mod views;
-mod wasm;
-mod web;
+mod verify;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use steps::Suite;
+use ci::{Suite, quick};
+use interop::{clients, engines, failover, jobs, sentinel};
+use js::{example, npm, web};
+use release::{dist, record};
+use style::{lint, tidy};
+use verify::{fuzz, growth, museum, mutants, proofs};
 
 const HELP: &str = "\
 Chores of the Quipu repository.
@@ -167,7 +148,7 @@ fn main() -> ExitCode {
         return failover(rest);
     }
     if words == ["help"] || words.iter().any(|word| matches!(*word, "-h" | "--help")) {
-        print!("{HELP}{}{EXAMPLES}", steps::help());
+        print!("{HELP}{}{EXAMPLES}", ci::help());
         return ExitCode::SUCCESS;
     }
     match words.as_slice() {
@@ -176,13 +157,13 @@ fn main() -> ExitCode {
         ["check", names @ ..] => run_steps(Suite::Check, names),
         ["setup"] => exit_code(setup(&root())),
         ["bench", "harness"] => {
-            exit_code(steps::build_release(&root()).and_then(|()| bench::harness(&root())))
+            exit_code(ci::build_release(&root()).and_then(|()| bench::harness::measure(&root())))
         }
         ["bench", "pauses"] => exit_code(
-            steps::build_release(&root()).and_then(|()| bench_pauses::pauses(&root(), None)),
+            ci::build_release(&root()).and_then(|()| bench::pauses::measure(&root(), None)),
         ),
         ["bench", "pauses", part] => exit_code(
-            steps::build_release(&root()).and_then(|()| bench_pauses::pauses(&root(), Some(part))),
+            ci::build_release(&root()).and_then(|()| bench::pauses::measure(&root(), Some(part))),
         ),
         ["growth"] => exit_code(growth::print(&root())),
         ["fuzz"] => exit_code(fuzz::look(&root(), "60")),
@@ -222,8 +203,8 @@ fn main() -> ExitCode {
 fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
     let is_ci =
         std::env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"));
-    match steps::select(default, names) {
-        Ok(selected) => exit_code(steps::run_steps(
+    match ci::select(default, names) {
+        Ok(selected) => exit_code(ci::run_steps(
             &root(),
             &selected,
             is_ci || names == ["--all"],
@@ -233,7 +214,7 @@ fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
 }
 
 fn setup(root: &Path) -> Result<String, String> {
-    tools::ensure(root, &steps::test_tools(root)?)?;
+    tools::ensure(root, &ci::test_tools(root)?)?;
     Ok("all tools of `cargo xtask test` are present".to_owned())
 }
 
@@ -242,10 +223,10 @@ fn bench_crdt(arguments: &[&str]) -> ExitCode {
         .iter()
         .any(|word| matches!(*word, "-h" | "--help"))
     {
-        print!("{}", bench_crdt::HELP);
+        print!("{}", bench::crdt::HELP);
         return ExitCode::SUCCESS;
     }
-    bench_crdt::crdt(&root(), arguments).unwrap_or_else(|message| exit_code(Err(message)))
+    bench::crdt::measure(&root(), arguments).unwrap_or_else(|message| exit_code(Err(message)))
 }
 
 fn bench_server(arguments: &[&str]) -> ExitCode {
@@ -253,11 +234,11 @@ fn bench_server(arguments: &[&str]) -> ExitCode {
         .iter()
         .any(|word| matches!(*word, "-h" | "--help"))
     {
-        print!("{}", bench_server::HELP);
+        print!("{}", bench::server::HELP);
         return ExitCode::SUCCESS;
     }
-    match bench_server::Options::parse(&root(), arguments) {
-        Ok(options) => exit_code(bench_server::run(&options)),
+    match bench::server::Options::parse(&root(), arguments) {
+        Ok(options) => exit_code(bench::server::run(&options)),
         Err(message) => {
             eprintln!(
                 "error: {message}; `cargo xtask bench server --help` lists the parts and options"

@@ -1,6 +1,6 @@
 //! `quipu-bindgen MODULE.wasm FOLDER` writes the module with its JavaScript glue and types into a folder.
 //!
-//! `cargo xtask` builds and runs it, with `xtask/src/wasm.rs`. The glue is an ES module for the web, which Node can load
+//! `cargo xtask` builds and runs it, with `xtask/src/js/wasm.rs`. The glue is an ES module for the web, which Node can load
 //! too.
 
 use std::path::PathBuf;

@@ -9,7 +9,8 @@ use std::sync::{Mutex, PoisonError};
 
 use super::{TOOLS, Tool, cache, python_program, requirements};
 use crate::command::{answers_version, run, run_quietly};
-use crate::{releases, toolchain};
+use crate::release::previous;
+use crate::tools::toolchain;
 
 const NPM_OPTIONS: [&str; 4] = [
     "--ignore-scripts",
@@ -90,7 +91,7 @@ fn describe(root: &Path, tool: Tool) -> String {
         Tool::Release(commit) => {
             format!(
                 "built once from the Git history, and kept as {}",
-                releases::cached(root, commit).display()
+                previous::cached(root, commit).display()
             )
         }
     };
@@ -198,7 +199,7 @@ fn install(root: &Path, tool: Tool) -> Result<(), String> {
             run(npm.args(NPM_OPTIONS))?;
         }
         Tool::RustTarget(target) => toolchain::install(root, target)?,
-        Tool::Release(commit) => releases::provide(root, commit)?,
+        Tool::Release(commit) => previous::provide(root, commit)?,
     }
 
     let Some((path, versions)) = tool.stamp(root) else {

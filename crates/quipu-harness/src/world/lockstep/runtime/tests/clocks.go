@@ -1,5 +1,5 @@
 // Uses the clock, files, signals and each source of randomness once. An argument names a way to escape
-// instead. `xtask/src/runtimes.rs` has the expected log.
+// instead. `xtask/src/ci/runtimes.rs` has the expected log.
 package main
 
 import (

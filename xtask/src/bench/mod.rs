@@ -1,0 +1,115 @@
+//! `cargo xtask bench`: the benchmarks, and the result table and CPU timers that they share.
+
+#![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
+
+pub(crate) mod crdt;
+pub(crate) mod harness;
+pub(crate) mod pauses;
+pub(crate) mod server;
+
+use std::fmt::Write as _;
+use std::fs;
+
+/// One measurement, as a row of the table.
+pub(crate) struct Row {
+    pub(crate) what: String,
+    median: f64,
+    lowest: f64,
+    highest: f64,
+    unit: &'static str,
+    target: Target,
+}
+
+/// The target of a measurement.
+#[derive(Clone, Copy)]
+pub(crate) enum Target {
+    /// A figure for comparison.
+    None,
+    AtMost(f64),
+    AtLeast(f64),
+}
+
+impl Row {
+    pub(crate) fn new(what: String, samples: &[f64], unit: &'static str, target: Target) -> Self {
+        let mut sorted = samples.to_vec();
+        sorted.sort_unstable_by(f64::total_cmp);
+        Self {
+            what,
+            median: sorted[sorted.len() / 2],
+            lowest: sorted[0],
+            highest: sorted[sorted.len() - 1],
+            unit,
+            target,
+        }
+    }
+
+    pub(crate) fn is_met(&self) -> bool {
+        match self.target {
+            Target::None => true,
+            Target::AtMost(limit) => self.median <= limit,
+            Target::AtLeast(limit) => self.median >= limit,
+        }
+    }
+}
+
+pub(crate) fn table(rows: &[Row]) -> String {
+    let mut table = String::from(
+        "| what | median | lowest to highest | target | met |\n|---|---|---|---|---|\n",
+    );
+    for row in rows {
+        let digits = if row.median >= 1000.0 { 0 } else { 2 };
+        let target = match row.target {
+            Target::None => String::new(),
+            Target::AtMost(limit) => format!("at most {limit}"),
+            Target::AtLeast(limit) => format!("at least {limit}"),
+        };
+        let met = match row.target {
+            Target::None => "",
+            _ if row.is_met() => "yes",
+            _ => "NO",
+        };
+        let _ = writeln!(
+            table,
+            "| {} | {:.digits$} {} | {:.digits$} to {:.digits$} | {target} | {met} |",
+            row.what, row.median, row.unit, row.lowest, row.highest,
+        );
+    }
+    table
+}
+
+/// The processor's name, the number of cores, and the system.
+pub(crate) fn machine() -> String {
+    let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let model = info
+        .lines()
+        .find_map(|line| line.strip_prefix("model name"))
+        .map_or("unknown processor", |rest| {
+            rest.trim_start_matches([' ', '\t', ':'])
+        });
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    format!(
+        "{model}, {cores} cores, {} {}",
+        std::env::consts::OS,
+        std::env::consts::ARCH
+    )
+}
+
+/// The processor time of a running process in seconds, without its children: in the program, and in the kernel.
+pub(crate) fn processor_seconds(id: u32) -> Option<[f64; 2]> {
+    stat_seconds(id, 11)
+}
+
+/// Returns the CPU time of all child processes of this one that have ended, in seconds.
+pub(crate) fn children_cpu_seconds() -> Result<f64, String> {
+    let [program, kernel] = stat_seconds(std::process::id(), 13).ok_or("/proc cannot be read")?;
+    Ok(program + kernel)
+}
+
+/// Returns two consecutive times in the status of a process, in seconds.
+fn stat_seconds(id: u32, first: usize) -> Option<[f64; 2]> {
+    let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
+    // The command's name may contain any character, so fields are counted from its closing bracket.
+    let fields: Vec<_> = stat[stat.rfind(')')? + 2..].split(' ').collect();
+    let seconds = |field: usize| Some(fields.get(field)?.parse::<f64>().ok()? / 100.0);
+    Some([seconds(first)?, seconds(first + 1)?])
+}

@@ -1,0 +1,377 @@
+//! The parts `decisions` and `plain`: the cost of an elected home, compared with a fixed one.
+//!
+//! Each cluster has three sites. The first is the home, and has the first core. The others share the second with the client.
+
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::client::Client;
+use super::home::thousands;
+use super::servers::{Load, Server};
+use super::{NO_ROW, Options, Table, median};
+use crate::interop::clients::sites::Proxy;
+use crate::tools::ensure_programs;
+
+const LOCK: [&str; 6] = ["set", "k:__rand_int__", "v", "nx", "px", "100"];
+
+/// The length of the measured pipelines.
+const DEPTH: u32 = 100;
+
+/// The approximate duration of each measurement of decisions.
+const SPAN: Duration = Duration::from_millis(800);
+
+/// The most CPU time for a plain write at an elected home, as a multiple of that at a fixed one.
+const CPU_TIME_MAX: f64 = 1.02;
+
+/// Three linked sites.
+struct Sites {
+    servers: Vec<Server>,
+}
+
+impl Sites {
+    /// Starts the sites, and waits until the first one is the home. `wrapper` is a program that runs the first site.
+    fn start(
+        options: &Options,
+        folder: &Path,
+        is_elected: bool,
+        round_trip_ms: u64,
+        wrapper: &[&str],
+    ) -> Result<Self, String> {
+        let program = options.program().display().to_string();
+        let (mut servers, mut first) = (Vec::new(), String::new());
+        for name in ["paris", "tokyo", "oslo"] {
+            let data = folder
+                .join(if is_elected { "elected" } else { "fixed" })
+                .join(name);
+            let data = data.display().to_string();
+            let is_first = servers.is_empty();
+            let mut words = [if is_first { wrapper } else { &[] }, &[&program, "serve"]].concat();
+            words.extend(["--site", name, "--data", &data]);
+            words.extend((is_first && is_elected).then_some("--failover"));
+            words.extend(
+                (!is_first)
+                    .then_some(["--peer", &first])
+                    .into_iter()
+                    .flatten(),
+            );
+            // A home that runs under the wrapper is slow, and must not be deposed for it.
+            words.extend(
+                (!wrapper.is_empty())
+                    .then_some(["--failover-after", "10000"])
+                    .into_iter()
+                    .flatten(),
+            );
+            // The threads of a proxy end with this process.
+            let proxy = (round_trip_ms > 0).then(Proxy::start);
+            let announced = proxy
+                .as_ref()
+                .map(|proxy| format!("127.0.0.1:{}", proxy.port));
+            words.extend(announced.iter().flat_map(|address| ["--announce", address]));
+            let server = Server::start(if is_first { "0" } else { "1" }, &words)?;
+            if let Some(proxy) = proxy {
+                proxy.shape(round_trip_ms / 2, None);
+                proxy.lead_to(server.port);
+            }
+            if is_first {
+                first = announced.unwrap_or_else(|| format!("127.0.0.1:{}", server.port));
+            }
+            servers.push(server);
+        }
+        let sites = Self { servers };
+        sites.settle(is_elected)?;
+        Ok(sites)
+    }
+
+    /// Waits until all sites have all writes. Fails unless the first site is the home.
+    fn settle(&self, is_elected: bool) -> Result<(), String> {
+        for site in &self.servers {
+            site.wait_until("is in sync with two others and the first home", || {
+                let info = site.ask(&["INFO"])?;
+                let has_home = !is_elected || info.lines().any(|line| line == "home_leader:paris");
+                Ok(has_home && info.matches(",link=up,lag_bytes=0,").count() == 2)
+            })?;
+        }
+        Ok(())
+    }
+
+    fn home(&self) -> &Server {
+        &self.servers[0]
+    }
+
+    /// Returns the CPU time of the home, and of all sites.
+    fn cpu_seconds(&self) -> Result<[f64; 2], String> {
+        let each = self
+            .servers
+            .iter()
+            .map(Server::cpu_seconds)
+            .collect::<Result<Vec<_>, _>>()?;
+        Ok([each[0], each.iter().sum()])
+    }
+}
+
+/// Measures the latency and the throughput of `SET NX PX`.
+pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>, String> {
+    let columns = [
+        "home, round trip, client",
+        "one decision",
+        "pipeline of 100",
+        "fsyncs per pipeline",
+        "50 clients",
+        "50 clients, pipelines of 100",
+    ];
+    let mut table = Table::new("Decisions: median latency, and throughput.", &columns);
+    let mut has_rows = false;
+    for (round_trip_ms, is_elected) in [(0, false), (0, true), (80, false), (80, true)] {
+        let home = if is_elected { "elected" } else { "fixed" };
+        let names = ["at the home", "elsewhere"]
+            .map(|place| format!("{home}, {round_trip_ms} ms, {place}"));
+        if !names.iter().any(|name| options.has_row(name)) {
+            continue;
+        }
+        has_rows = true;
+        let sites = Sites::start(options, &options.folder()?, is_elected, round_trip_ms, &[])?;
+        for (name, site) in names
+            .iter()
+            .zip(&sites.servers)
+            .filter(|(name, _)| options.has_row(name))
+        {
+            let round =
+                |_| decide(&sites, site).and_then(|cells| sites.settle(is_elected).map(|()| cells));
+            let rounds = (0..options.rounds(3))
+                .map(round)
+                .collect::<Result<Vec<_>, _>>()?;
+            let [one, pipeline, syncs, rate, pipelined] =
+                [0, 1, 2, 3, 4].map(|column| median(rounds.iter().map(|round| round[column])));
+            let cells = [
+                duration(one),
+                duration(pipeline),
+                format!("{syncs:.1}"),
+                per_second(rate),
+                per_second(pipelined),
+            ];
+            table.add(name, &cells);
+        }
+    }
+    if has_rows {
+        Ok(table.finish())
+    } else {
+        Err(NO_ROW.into())
+    }
+}
+
+/// Measures one round of a row of decisions, with the client at `site`.
+fn decide(sites: &Sites, site: &Server) -> Result<[f64; 5], String> {
+    let one = median(latencies(site, 1)?.into_iter());
+    let syncs = || sites.home().info("log_fsyncs");
+    let before = syncs()?;
+    let pipelines = latencies(site, DEPTH)?;
+    let syncs_each = (syncs()? - before) / pipelines.len() as f64;
+    let pipeline = median(pipelines.into_iter());
+    let rate = |depth: u32, latency: f64, most: u32| {
+        let turns = (1..most)
+            .find(|turns| f64::from(*turns) * latency > SPAN.as_secs_f64())
+            .unwrap_or(most);
+        site.benchmark(
+            Load {
+                names: 100_000_000,
+                ..Load::new(depth, 50 * depth * turns)
+            },
+            &LOCK,
+        )
+    };
+    Ok([
+        one,
+        pipeline,
+        syncs_each,
+        rate(1, one, 1000)?,
+        rate(DEPTH, pipeline, 40)?,
+    ])
+}
+
+/// Sends pipelines of locks one after the other, and returns their latencies in seconds. Fails unless all are granted.
+fn latencies(site: &Server, depth: u32) -> Result<Vec<f64>, String> {
+    // Each call has keys of its own.
+    let prefix = site.number(&["INCR", "measurements"])?;
+    let (mut client, mut latencies, begin) = (Client::new(site.port)?, Vec::new(), Instant::now());
+    while latencies.len() < 5 || begin.elapsed() < SPAN {
+        let lock = |index| {
+            let key = format!("lock:{}:{prefix}:{}:{index}", site.port, latencies.len());
+            [LOCK[0], &key]
+                .into_iter()
+                .chain(LOCK[2..].iter().copied())
+                .map(str::to_owned)
+                .collect()
+        };
+        let (locks, mut granted): (Vec<Vec<String>>, _) = ((0..depth).map(lock).collect(), 0);
+        let sent = Instant::now();
+        client.pipeline(locks, |reply| granted += u32::from(reply == [b"OK"]))?;
+        latencies.push(sent.elapsed().as_secs_f64());
+        if granted != depth {
+            return Err(format!("only {granted} of {depth} free locks were granted"));
+        }
+    }
+    Ok(latencies)
+}
+
+fn duration(seconds: f64) -> String {
+    let milliseconds = seconds * 1000.0;
+    format!(
+        "{milliseconds:.*} ms",
+        if milliseconds < 10.0 { 2 } else { 0 }
+    )
+}
+
+fn per_second(rate: f64) -> String {
+    match rate {
+        ..950.0 => format!("{:.0}0/s", rate / 10.0),
+        ..9950.0 => format!("{:.1}00/s", rate / 1000.0).replace('.', ","),
+        _ => format!("{}/s", thousands(rate)),
+    }
+}
+
+/// A row of the table of plain writes.
+struct PlainWrites {
+    name: &'static str,
+    words: &'static [&'static str],
+    /// True if another client takes locks meanwhile, so that the home keeps a draft.
+    has_decisions: bool,
+}
+
+const PLAIN_WRITES: [PlainWrites; 3] = [
+    PlainWrites {
+        name: "`SET`",
+        words: &["set", "k:__rand_int__", "value"],
+        has_decisions: false,
+    },
+    PlainWrites {
+        name: "`INCR`",
+        words: &["incr", "n:__rand_int__"],
+        has_decisions: false,
+    },
+    PlainWrites {
+        name: "`INCR` beside locks",
+        words: &["incr", "n:__rand_int__"],
+        has_decisions: true,
+    },
+];
+
+/// Measures plain writes at the home.
+pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>, String> {
+    ensure_programs(&[("valgrind", "valgrind")])?;
+    let rows: Vec<_> = PLAIN_WRITES
+        .iter()
+        .filter(|row| options.has_row(row.name))
+        .collect();
+    if rows.is_empty() {
+        return Err(NO_ROW.into());
+    }
+    let mut table = Table::new(
+        "Plain writes at pipeline 16 with an elected home, as multiples of a fixed home.",
+        &[
+            "command",
+            "CPU time of the home",
+            "CPU time of all sites",
+            "instructions of the home",
+        ],
+    );
+    for row in rows {
+        let rounds = row.cpu_ratios(options)?;
+        eprintln!(
+            "  {}: CPU times of the home and of all sites {rounds:.3?}",
+            row.name
+        );
+        let [home, all] = [0, 1].map(|at| median(rounds.iter().map(|round| round[at])));
+        let [fixed, elected] = [
+            row.instructions(options, false)?,
+            row.instructions(options, true)?,
+        ];
+        eprintln!(
+            "  instructions per command: {fixed:.0} with a fixed home, {elected:.0} with an elected one"
+        );
+        // The CPU time of a row with locks includes theirs.
+        let is_met = home < CPU_TIME_MAX || row.has_decisions;
+        let mut cells = vec![table.judged(&format!("CPU time of {}", row.name), home, is_met)];
+        cells.extend([all, elected / fixed].map(|ratio| format!("{ratio:.2}")));
+        table.add(row.name, &cells);
+    }
+    Ok(table.finish())
+}
+
+impl PlainWrites {
+    /// Returns the CPU time of the home and of all sites in each round, as multiples of a fixed home.
+    ///
+    /// Both clusters work at the same time, because the machine's speed changes by more than the difference. Each
+    /// round starts new ones.
+    fn cpu_ratios(&self, options: &Options) -> Result<Vec<[f64; 2]>, String> {
+        let measure = |sites: &Sites, is_elected| {
+            let before = sites.cpu_seconds()?;
+            self.run(
+                sites,
+                options.requests(1_000_000),
+                Duration::from_millis(10),
+            )?;
+            sites.settle(is_elected)?;
+            let after = sites.cpu_seconds()?;
+            Ok::<_, String>([0, 1].map(|at| after[at] - before[at]))
+        };
+        let round = |_| {
+            let folder = options.folder()?;
+            let start = |is_elected| Sites::start(options, &folder, is_elected, 0, &[]);
+            let clusters = [start(false)?, start(true)?];
+            thread::scope(|scope| {
+                let fixed = scope.spawn(|| measure(&clusters[0], false));
+                let elected = measure(&clusters[1], true)?;
+                let fixed = fixed.join().map_err(|_| "a measurement has panicked")??;
+                Ok([0, 1].map(|at| elected[at] / fixed[at]))
+            })
+        };
+        (0..options.rounds(9)).map(round).collect()
+    }
+
+    /// Returns the home's instructions per command, which Valgrind counts. They include the start of the server.
+    ///
+    /// Valgrind slows the server down, so periodic work counts several times as much as it should.
+    fn instructions(&self, options: &Options, is_elected: bool) -> Result<f64, String> {
+        let folder = options.folder()?;
+        let file = folder.join("instructions");
+        let output = format!("--cachegrind-out-file={}", file.display());
+        let valgrind = ["valgrind", "--tool=cachegrind", "--cache-sim=no", &output];
+        let mut sites = Sites::start(options, &folder, is_elected, 0, &valgrind)?;
+        let requests = options.requests(500_000);
+        // The server is about ten times slower, and so are the locks.
+        self.run(&sites, requests, Duration::from_millis(100))?;
+        sites.settle(is_elected)?;
+        sites.servers[0].shut_down()?;
+        let counts = fs::read_to_string(&file).unwrap_or_default();
+        let total = counts
+            .lines()
+            .find_map(|line| line.strip_prefix("summary: ")?.parse::<f64>().ok());
+        total
+            .map(|total| total / f64::from(requests))
+            .ok_or_else(|| "Valgrind has written no count".into())
+    }
+
+    /// Sends the writes to the home. If the row has locks, `pause` lies between two.
+    fn run(&self, sites: &Sites, requests: u32, pause: Duration) -> Result<(), String> {
+        let (port, is_over) = (sites.home().port, AtomicBool::new(!self.has_decisions));
+        thread::scope(|scope| {
+            let locks = scope.spawn(|| {
+                let mut client = Client::new(port)?;
+                while !is_over.load(Ordering::Relaxed) {
+                    client.call(&["SET", "lock", "v", "NX", "PX", "5"])?;
+                    thread::sleep(pause);
+                }
+                Ok(())
+            });
+            let rate = sites.home().benchmark(Load::new(16, requests), self.words);
+            is_over.store(true, Ordering::Relaxed);
+            locks
+                .join()
+                .unwrap_or_else(|_| Err("the client of the locks has panicked".to_owned()))?;
+            rate.map(drop)
+        })
+    }
+}

@@ -1,0 +1,265 @@
+//! `cargo xtask bench server`: measures `quipu serve` beside Redis and Valkey, in the same run.
+//!
+//! Servers run on the first core. Their replicas and `redis-benchmark` share the second. Rounds alternate between the
+//! servers, and each number is compared with the other server's in the same round, so that a slow moment of the machine
+//! affects both. Tables go to stdout, and progress to stderr.
+//!
+//! - `redis.rs`, `valkey.rs`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the parts, each with a table of `docs/benchmarks.md`.
+//! - `servers.rs`: the processes. `client.rs`: a connection to one of them.
+
+mod client;
+mod election;
+mod home;
+mod large;
+mod lua;
+mod redis;
+mod servers;
+mod valkey;
+
+use std::path::{Path, PathBuf};
+
+pub(crate) use client::Client;
+pub(crate) use servers::{Server, emptied, start_quipu, start_redis, valkey_program};
+
+use crate::bench::machine;
+use crate::ci::build_release;
+use crate::tools::ensure_programs;
+
+pub(crate) const HELP: &str = "\
+Measure `quipu serve` beside Redis and Valkey, and print the tables of docs/benchmarks.md. Use a quiet machine with two cores.
+
+Usage: cargo xtask bench server [PART]... [OPTIONS]
+
+Parts (default: all, about 25 minutes):
+  redis      INCR beside Redis without persistence; the memory of small keys; the bytes between sites
+  valkey     18 workloads beside Valkey, both with a replica and a sync each second
+  lua        CPU time of Lua programs that call no command, beside Redis
+  large      Peak memory with one large value, beside Valkey; needs ten times its size on disk
+  home       Pipelines to the home, as a share of the home's own rate
+  decisions  Latency and throughput of locks with a fixed and an elected home, at round trips of 0 and 80 ms
+  plain      CPU time and instructions of plain writes with an elected home, as multiples of a fixed one
+
+Options:
+  --program FILE   Measure this `quipu` instead of a new release build
+  --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
+  --rounds N       Rounds of which the median is shown (default: 3 for valkey and decisions, 9 for home and plain, otherwise 5)
+  --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
+                   For valkey, also print the wall time and the CPU times of one command
+  --megabytes N    Size of the large value (default: 512)
+  --quick          Try the command: one round, a twentieth of the requests, 64 MB, and no targets
+
+Examples:
+  cargo xtask bench server
+  cargo xtask bench server valkey --only GET --only script --rounds 5
+  cargo xtask bench server large --megabytes 128 --program ~/.cargo/bin/quipu
+
+Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 2 invalid command line.
+";
+
+/// Measures one part, prints its table, and returns the targets that it has missed.
+type Part = fn(&Options) -> Result<Vec<String>, String>;
+
+const PARTS: [(&str, Part); 7] = [
+    ("redis", redis::measure),
+    ("valkey", valkey::measure),
+    ("lua", lua::measure),
+    ("large", large::measure),
+    ("home", home::measure),
+    ("decisions", election::measure_decisions),
+    ("plain", election::measure_plain_writes),
+];
+
+/// The command line.
+#[derive(Default)]
+pub(crate) struct Options {
+    root: PathBuf,
+    parts: Vec<String>,
+    program: Option<PathBuf>,
+    valkey: Option<PathBuf>,
+    rounds: Option<usize>,
+    only: Vec<String>,
+    megabytes: Option<usize>,
+    is_quick: bool,
+}
+
+impl Options {
+    pub(crate) fn parse(root: &Path, arguments: &[&str]) -> Result<Self, String> {
+        let mut options = Self {
+            root: root.to_owned(),
+            ..Self::default()
+        };
+        let mut arguments = arguments.iter().copied();
+        while let Some(argument) = arguments.next() {
+            let mut value = || {
+                arguments
+                    .next()
+                    .ok_or_else(|| format!("{argument} needs a value"))
+            };
+            let mut count = |max: usize| {
+                let count = value()?
+                    .parse()
+                    .ok()
+                    .filter(|count| (1..=max).contains(count));
+                count.ok_or_else(|| format!("{argument} takes a number from 1 to {max}"))
+            };
+            match argument {
+                "--rounds" => options.rounds = Some(count(1000)?),
+                "--megabytes" => options.megabytes = Some(count(512)?),
+                "--program" => options.program = Some(existing(value()?)?),
+                "--valkey" => options.valkey = Some(existing(value()?)?),
+                "--only" => options.only.push(value()?.to_lowercase()),
+                "--quick" => options.is_quick = true,
+                part if PARTS.iter().any(|(name, _)| *name == part) => {
+                    options.parts.push(part.to_owned());
+                }
+                other => return Err(format!("`{other}` is no part or option")),
+            }
+        }
+        if !options.only.is_empty() && !matches!(&options.parts[..], [part] if part != "redis") {
+            return Err("--only needs one part other than redis, as in `valkey --only GET`".into());
+        }
+        Ok(options)
+    }
+
+    /// Returns the path of `quipu`.
+    fn program(&self) -> PathBuf {
+        self.program
+            .clone()
+            .unwrap_or_else(|| self.root.join("target/release/quipu"))
+    }
+
+    /// Returns an empty directory for data. Earlier servers must have ended.
+    fn folder(&self) -> Result<PathBuf, String> {
+        emptied(&self.root, "bench-server")
+    }
+
+    fn rounds(&self, default: usize) -> usize {
+        self.rounds
+            .unwrap_or(if self.is_quick { 1 } else { default })
+    }
+
+    const fn requests(&self, default: u32) -> u32 {
+        if self.is_quick { default / 20 } else { default }
+    }
+
+    fn has_row(&self, name: &str) -> bool {
+        self.only.is_empty()
+            || self
+                .only
+                .iter()
+                .any(|text| name.to_lowercase().contains(text))
+    }
+}
+
+/// Measures the chosen parts. Fails if a result is wrong, or a target is missed.
+pub(crate) fn run(options: &Options) -> Result<String, String> {
+    ensure_programs(&[
+        ("redis-server", "redis-server"),
+        ("redis-benchmark", "redis-tools"),
+        ("taskset", "util-linux"),
+    ])?;
+    if options.program.is_none() {
+        build_release(&options.root)?;
+    }
+    println!("{}", machine());
+    let mut missed = Vec::new();
+    for (name, measure) in PARTS {
+        if options.parts.is_empty() || options.parts.iter().any(|part| part == name) {
+            missed.extend(measure(options)?);
+            options.folder()?;
+        }
+    }
+    match &missed[..] {
+        _ if options.is_quick => {
+            Ok("\nall results are correct; the numbers of --quick mean little".into())
+        }
+        [] => Ok("\nall targets met".into()),
+        _ => Err(format!("\nmissed: {}", missed.join("; "))),
+    }
+}
+
+fn existing(file: &str) -> Result<PathBuf, String> {
+    std::fs::canonicalize(file).map_err(|error| format!("cannot use {file}: {error}"))
+}
+
+/// A Markdown table, and the targets that its numbers have missed.
+struct Table {
+    text: String,
+    missed: Vec<String>,
+}
+
+impl Table {
+    fn new(title: &str, columns: &[&str]) -> Self {
+        let text = format!(
+            "\n{title}\n\n| {} |\n{}|\n",
+            columns.join(" | "),
+            "|---".repeat(columns.len())
+        );
+        Self {
+            text,
+            missed: Vec::new(),
+        }
+    }
+
+    /// Adds a row, and shows it as progress.
+    fn add(&mut self, name: &str, cells: &[String]) {
+        let row = format!("| {name} | {} |\n", cells.join(" | "));
+        eprint!("  {row}");
+        self.text.push_str(&row);
+    }
+
+    /// Returns the cell for a number with a target. One that misses it is bold.
+    fn judged(&mut self, what: &str, number: f64, is_met: bool) -> String {
+        if is_met {
+            return format!("{number:.2}");
+        }
+        self.missed.push(format!("{what} ({number:.2})"));
+        format!("**{number:.2}**")
+    }
+
+    /// Prints the table, and returns the missed targets.
+    fn finish(self) -> Vec<String> {
+        print!("{}", self.text);
+        self.missed
+    }
+}
+
+const NO_ROW: &str = "--only matches no row of this part; docs/benchmarks.md has their names";
+
+fn median(samples: impl Iterator<Item = f64>) -> f64 {
+    let mut sorted: Vec<f64> = samples.collect();
+    sorted.sort_unstable_by(f64::total_cmp);
+    f64::midpoint(sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2])
+}
+
+fn geometric_mean(numbers: impl ExactSizeIterator<Item = f64>) -> f64 {
+    let count = numbers.len() as f64;
+    numbers.product::<f64>().powf(count.recip())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_command_lines_are_refused_with_the_cause() {
+        let error =
+            |line: &str| Options::parse(Path::new(""), &line.split(' ').collect::<Vec<_>>()).err();
+        assert_eq!(error("valkey --only GET --rounds 3 --quick"), None);
+        assert_eq!(
+            error("--rounds 0").unwrap(),
+            "--rounds takes a number from 1 to 1000"
+        );
+        assert_eq!(error("--only").unwrap(), "--only needs a value");
+        assert_eq!(error("valky").unwrap(), "`valky` is no part or option");
+    }
+
+    #[test]
+    fn medians_and_means() {
+        let close =
+            |number: f64, expected: f64| assert!((number - expected).abs() < 1e-9, "{number}");
+        close(median([9.0, 1.0, 2.0].into_iter()), 2.0);
+        close(median([9.0, 1.0, 2.0, 4.0].into_iter()), 3.0);
+        close(geometric_mean([1.0, 4.0].into_iter()), 2.0);
+    }
+}

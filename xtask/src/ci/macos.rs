@@ -1,0 +1,32 @@
+//! Step `macos`: compiles the workspace and its tests for macOS, on any system. It links and runs nothing.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::command::{forget_own_package, run};
+use crate::tools::toolchain::{self, MACOS};
+use crate::tools::{Tool, python_program};
+
+/// cargo-zigbuild and Zig, which compiles the C code of dependencies.
+pub(crate) const ZIG: Tool = Tool::Python("zig");
+
+pub(crate) fn check(root: &Path) -> Result<(), String> {
+    let mut check = Command::new(python_program(root, "zig", "cargo-zigbuild"));
+    check.current_dir(root).args([
+        "check",
+        "--quiet",
+        "--locked",
+        "--workspace",
+        "--all-targets",
+    ]);
+    check.args(["--target", MACOS, "--target-dir", "target/macos"]);
+    check.env(
+        "CARGO_ZIGBUILD_PYTHON_PATH",
+        python_program(root, "zig", "python"),
+    );
+    check.env("RUSTC", toolchain::compiler(root, MACOS)?);
+    // Code that only Linux uses must say so, or it is dead code here.
+    check.env("RUSTFLAGS", "--deny=unused");
+    forget_own_package(&mut check);
+    run(&mut check)
+}

@@ -1,0 +1,430 @@
+//! The steps of `cargo xtask test` and `cargo xtask check`: their names, their order and their tools.
+
+mod determinism;
+mod end_to_end;
+mod lessons;
+mod macos;
+pub(crate) mod passed;
+pub(crate) mod quick;
+pub(crate) mod readme;
+mod run;
+mod runtimes;
+pub(crate) mod rust_tests;
+mod soak;
+mod study;
+mod views;
+
+use std::fmt::Write;
+use std::path::Path;
+use std::process::Command;
+
+use crate::command::{cargo, run};
+use crate::interop::{clients, engines, failover, jobs, sentinel};
+use crate::js::{npm, web};
+use crate::release::{packages, previous};
+use crate::style::{format, lint};
+use crate::tools::toolchain::{MACOS, WASM};
+use crate::tools::{
+    self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
+};
+use crate::verify::{fuzz, museum, proofs};
+pub(crate) use run::{run as run_steps, test_tools};
+
+/// The program that the step `build` makes.
+pub(crate) const QUIPU: &str = "target/debug/quipu";
+
+/// One check.
+#[derive(Clone, Copy)]
+pub(crate) struct Step {
+    name: &'static str,
+    what: &'static str,
+    tools: &'static [Tool],
+    check: fn(&Path) -> Result<(), String>,
+}
+
+/// A group of steps. Every test of the repository belongs to one.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Suite {
+    /// The README's test command. It needs neither Git nor root, and installs nothing.
+    Test,
+    /// The rest of continuous integration: linters, proofs, other targets and earlier releases.
+    Check,
+    /// The steps that only `--all` runs. Each takes minutes.
+    Long,
+}
+
+impl Suite {
+    const ALL: [Self; 3] = [Self::Test, Self::Check, Self::Long];
+
+    fn steps(self) -> &'static [Step] {
+        match self {
+            Self::Test => TEST,
+            Self::Check => CHECK,
+            Self::Long => LONG,
+        }
+    }
+}
+
+const fn step(
+    name: &'static str,
+    what: &'static str,
+    tools: &'static [Tool],
+    check: fn(&Path) -> Result<(), String>,
+) -> Step {
+    Step {
+        name,
+        what,
+        tools,
+        check,
+    }
+}
+
+const BUILD: Step = step(
+    "build",
+    "Compile all tests and programs",
+    &[],
+    rust_tests::build,
+);
+const TESTS: Step = step(
+    "tests",
+    "Run the tests of the workspace",
+    &[],
+    rust_tests::check,
+);
+
+const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
+const NPM_MODULES: Tool = Tool::NodeModules("npm");
+const WEB_MODULES: Tool = Tool::NodeModules("web");
+const BUNDLER_TOOLS: &[Tool] = &[
+    NODE,
+    NPM,
+    CHROMIUM,
+    REDIS_CLI,
+    NPM_MODULES,
+    Tool::RustTarget(WASM),
+];
+
+#[rustfmt::skip]
+const TEST: &[Step] = &[
+    BUILD,
+    TESTS,
+    step("end-to-end", "Test real processes: maelstrom-counter and examples/nodes",
+        &[CC, NODE, PYTHON], end_to_end::check),
+    step("views", "Count the events of examples/views while its consumers are killed",
+        &[NATS, PYTHON, PYTHON_CLIENTS], views::check),
+    step("doctests", "Run the examples in the documentation", &[], rust_tests::check_doctests),
+    step("rates", "Compare the failure rates of the wrong counters with the reference", &[], rates),
+    step("page", "Compare the committed page of the course with its sources and the program",
+        &[NODE], web::check_committed),
+    step("determinism", "Run seeds twice in virtual time, and compare the files", &[], determinism::check),
+    step("readme", "Run the README's challenge, and the Rust programs of the docs", &[], readme::check),
+];
+
+/// The longest steps come first, so that the last ones end together.
+#[rustfmt::skip]
+const CHECK: &[Step] = &[
+    step("format", "rustfmt, and gofmt on the course", &[GO], format::check),
+    step("workflows", "actionlint on .github/workflows", &[Tool::Conda("actionlint")], workflows),
+    step("clippy", "Clippy on all targets, with all features and with none", &[], clippy),
+    step("course", "Build the course, and test it in Node and Chromium",
+        &[NODE, NPM, CHROMIUM, GO, PYTHON, REDIS_CLI, WEB_MODULES, Tool::RustTarget(WASM)], web::check),
+    step("npm", "Build the npm package, and test it in Node and Chromium",
+        &[NODE, NPM, CHROMIUM, NATS, NGINX, REDIS_CLI, NPM_MODULES, Tool::RustTarget(WASM)], npm::check),
+    step("macos", "Compile the workspace and its tests for macOS",
+        &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check),
+    step("proofs", "Check the proofs with Coq, unless these have passed here before",
+        &[proofs::COQ], proofs::check_if_changed),
+    step("fuzz", "Run each fuzz target on its corpus", &[Tool::Debian("c++", "g++")], fuzz::replay),
+    step("first-run", "Run the README's first command, which builds without the server",
+        &[], readme::check_first_run),
+    step("promises", "Compare public items, flags, settings and npm classes with each release", &[], promises),
+    step("lint", "ESLint, tsc, ruff and mypy", lint::TOOLS, lint::check),
+    step("runtimes", "Run Go and Rust in virtual time, and a task of the course in four languages",
+        &[GO, NODE, PYTHON], runtimes::check),
+    step("upgrade", "Upgrade clusters of each release, one site at a time and under load",
+        previous::TOOLS, previous::check_upgrades),
+    step("deny", "cargo-deny on the licences and sources of dependencies", &[Tool::Conda("cargo-deny")], deny),
+];
+
+#[rustfmt::skip]
+const LONG: &[Step] = &[
+    step("release", "Build the optimized program, and compare its runs with those of `determinism`",
+        &[], determinism::check_release),
+    step("lessons", "Run every lesson of `quipu learn`; check figures, claims and site", &[], lessons::check),
+    step("projects", "`quipu check` on the starter and the solution of each exercise, in four languages",
+        &[GO, NODE, PYTHON], projects),
+    step("full-course", "All tests of the course: every program in every task, and Firefox",
+        &[NODE, NPM, CHROMIUM, GO, PYTHON, REDIS_CLI, WEB_MODULES, Tool::RustTarget(WASM),
+            Tool::Debian("chromedriver", "chromium-driver"), Tool::Debian("firefox", "firefox-esr"),
+            Tool::Conda("geckodriver")],
+        web::check_all),
+    step("bundlers", "Install the npm package in a fresh project of each bundler", BUNDLER_TOOLS,
+        npm::check_bundlers),
+    step("study", "Compare docs/compare with the report of `quipu compare`", &[], study::check),
+    step("docs", "cargo doc on all crates, with warnings denied", &[], docs),
+    step("benchmarks", "Compile the benchmarks beside other libraries", &[], benchmarks),
+    step("engines", "Test quipu-engines, also on PostgreSQL, Redis, etcd and NATS", &[], engines::check_all),
+    step("packages", "Install quipu from its packages outside this directory, and try it", &[], packages::check),
+    step("install", "Install the last commit with `cargo install --git`, and try it", &[GIT], packages::check_git),
+    step("clients", "Race popular Redis packages at two sites, and at three with an elected home",
+        &[], |root| with_both_homes(root, clients::table)),
+    step("jobs", "Run their job queues while sites are killed", &[], |root| with_both_homes(root, jobs::table)),
+    step("sentinel", "Kill the home under their Sentinel clients", &[], |root| print(sentinel::table(root, &[]))),
+    step("failover", "Run `quipu test` against an elected home under faults",
+        &[], |root| print(failover::table(failover::Options::parse(root, &[])?))),
+    step("pairs", "Run every pair of the server's features through each operation",
+        &[NATS, Tool::Debian("openssl", "openssl")], pairs),
+    step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time", &[], soak::check),
+    step("laws", "1,000 random executions of each data type, and the long exhaustive searches", &[], laws),
+    step("seeds", "30 times as many seeds of the nodes, 1,000 of each fault class of the server", &[], seeds),
+    step("museum", "Check that a test finds each known bug", &[GIT, NATS], |root| print(museum::check(root, &[]))),
+    step("all-proofs", "Check the proofs with Coq, changed or not", &[proofs::COQ], |root| print(proofs::check(root))),
+];
+
+/// The part of the help that lists the steps.
+pub(crate) fn help() -> String {
+    let mut text = String::new();
+    for (suite, title) in
+        Suite::ALL
+            .into_iter()
+            .zip(["`test`", "`check`", "`test --all`, after both"])
+    {
+        let _ = writeln!(text, "Steps of {title}:");
+        for step in suite.steps() {
+            let _ = writeln!(text, "  {:<16}{}", step.name, step.what);
+        }
+        text.push('\n');
+    }
+    text
+}
+
+/// Selects the steps that `words` name, all steps for `--all`, or those of `default` if there is no word.
+///
+/// The step `build` is always selected, because most steps run what it has compiled.
+pub(crate) fn select(default: Suite, words: &[&str]) -> Result<Vec<(Suite, Step)>, String> {
+    let in_suite = |suite: Suite| suite.steps().iter().map(move |step| (suite, *step));
+    let mut steps: Vec<_> = Suite::ALL.into_iter().flat_map(in_suite).collect();
+    if words == ["--all"] {
+        return Ok(steps);
+    }
+    if let Some(unknown) = words
+        .iter()
+        .find(|word| steps.iter().all(|(_, step)| step.name != **word))
+    {
+        return Err(format!("unknown step `{unknown}`"));
+    }
+
+    steps.retain(|(suite, step)| {
+        let is_selected = if words.is_empty() {
+            *suite == default
+        } else {
+            words.contains(&step.name)
+        };
+        is_selected || step.name == BUILD.name
+    });
+    Ok(steps)
+}
+
+fn workflows(root: &Path) -> Result<(), String> {
+    // Without file names, actionlint needs a Git repository.
+    run(tools::command(root, "actionlint")?.args(crate::tree::files(root, ".github/workflows")?))
+}
+
+fn clippy(root: &Path) -> Result<(), String> {
+    let selections: [&[&str]; 3] = [
+        &["--workspace", "--all-targets", "--all-features"],
+        &["--package=quipu", "--all-targets", "--no-default-features"],
+        &["--package=quipu-crdt"],
+    ];
+    selections.into_iter().try_for_each(|selection| {
+        // With a directory of its own, it blocks no other step.
+        let options = [
+            "clippy",
+            "--quiet",
+            "--locked",
+            "--target-dir=target/clippy",
+        ];
+        run(cargo(root)
+            .args(options)
+            .args(selection)
+            .args(["--", "-D", "warnings"]))
+    })
+}
+
+/// Checks the dependencies of what is shipped: the crates and the npm package.
+fn deny(root: &Path) -> Result<(), String> {
+    ["Cargo.toml", "npm/Cargo.toml"]
+        .into_iter()
+        .try_for_each(|manifest| {
+            let mut deny = tools::command(root, "cargo-deny")?;
+            deny.args([
+                "--locked",
+                "--all-features",
+                "--manifest-path",
+                manifest,
+                "check",
+                "--config",
+                "deny.toml",
+            ]);
+            run(deny.args(["--allow=license-not-encountered", "licenses", "sources"]))
+        })
+}
+
+fn promises(root: &Path) -> Result<(), String> {
+    run(rust_tests::cargo_test(root).args([
+        "--quiet",
+        "--test",
+        "compatibility",
+        "--",
+        "--ignored",
+    ]))
+}
+
+fn docs(root: &Path) -> Result<(), String> {
+    run(cargo(root)
+        .args(["doc", "--workspace", "--no-deps", "--all-features"])
+        .env("RUSTDOCFLAGS", "-D warnings"))
+}
+
+fn benchmarks(root: &Path) -> Result<(), String> {
+    run(cargo(&root.join("bench")).args(["test", "--locked", "--all-features"]))?;
+    run(cargo(&root.join("bench/rivals")).args(["check", "--locked", "--all-targets"]))
+}
+
+/// Runs the long checks of the data types. Output is not captured, because the numbers of executions and states are
+/// part of the result.
+fn laws(root: &Path) -> Result<(), String> {
+    let mut tests = cargo(root);
+    tests.args([
+        "test",
+        "--release",
+        "--package",
+        "quipu-crdt",
+        "--all-features",
+    ]);
+    tests.args(["--test", "laws", "--test", "cases", "--", "--nocapture"]);
+    run(tests
+        .env("QUIPU_LAWS_SEARCH", "long")
+        .env("QUIPU_LAWS_EXECUTIONS", "1000"))
+}
+
+fn projects(root: &Path) -> Result<(), String> {
+    run(rust_tests::runner_without_timeout(root, "cli")?.arg("projects::exercises::"))
+}
+
+fn pairs(root: &Path) -> Result<(), String> {
+    run(rust_tests::runner_without_timeout(root, "serve")?.arg("pairwise::"))
+}
+
+/// Runs the searches for failures of the built-in nodes, and of sites, for longer.
+fn seeds(root: &Path) -> Result<(), String> {
+    let mut nodes = cargo(root);
+    nodes.args([
+        "test",
+        "--release",
+        "--package",
+        "quipu-harness",
+        "--test",
+        "integration",
+    ]);
+    nodes.args(["--", "exploring::", "searching::"]);
+    run(nodes.env("QUIPU_TIMES", "30").env("QUIPU_EXHAUSTIVE", "1"))?;
+
+    let mut store = cargo(root);
+    store.args([
+        "test",
+        "--release",
+        "--package",
+        "quipu-site",
+        "--test",
+        "faults",
+    ]);
+    run(store.env("QUIPU_SEEDS", "1000"))
+}
+
+/// Measures the failure rates. The seeds are fixed, so the check fails only after a change, not by chance.
+fn rates(root: &Path) -> Result<(), String> {
+    run(Command::new(root.join(QUIPU)).args(["rates", "--seeds", "40"]))
+}
+
+/// Runs a chore on the program of the step `build`, with a fixed and with an elected home.
+fn with_both_homes(
+    root: &Path,
+    chore: fn(&Path, &[&str]) -> Result<String, String>,
+) -> Result<(), String> {
+    let program = root.join(QUIPU);
+    let program = program.to_string_lossy();
+    print(chore(root, &["--program", &program]))?;
+    print(chore(root, &["--program", &program, "--failover"]))
+}
+
+fn print(outcome: Result<String, String>) -> Result<(), String> {
+    outcome.map(|text| println!("{text}"))
+}
+
+/// Builds the program that the tests start, from the same compiled crates.
+pub(crate) fn build_quipu(root: &Path) -> Result<(), String> {
+    run(rust_tests::cargo_test(root).args(["--no-run", "--test", "cli"]))
+}
+
+/// Builds the optimized programs.
+pub(crate) fn build_release(root: &Path) -> Result<(), String> {
+    run(cargo(root).args([
+        "build",
+        "--release",
+        "--locked",
+        "--package",
+        "quipu",
+        "--bins",
+    ]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(default: Suite, words: &[&str]) -> Vec<&'static str> {
+        select(default, words)
+            .unwrap()
+            .iter()
+            .map(|(_, step)| step.name)
+            .collect()
+    }
+
+    #[test]
+    fn all_selects_every_suite() {
+        assert_eq!(names(Suite::Test, &[]).len(), TEST.len());
+        assert_eq!(names(Suite::Check, &[]).len(), 1 + CHECK.len());
+        assert_eq!(
+            names(Suite::Test, &["--all"]).len(),
+            TEST.len() + CHECK.len() + LONG.len()
+        );
+    }
+
+    #[test]
+    fn named_steps_run_in_the_fixed_order_after_the_build() {
+        assert_eq!(
+            names(Suite::Test, &["docs", "format"]),
+            ["build", "format", "docs"]
+        );
+    }
+
+    #[test]
+    fn an_unknown_step_is_refused_by_name() {
+        let refusal = select(Suite::Test, &["format", "polish"]).err().unwrap();
+        assert!(refusal.contains("`polish`"), "{refusal}");
+    }
+
+    #[test]
+    fn tests_that_are_left_to_another_step_run_in_ci() {
+        let tests = rust_tests::ignored::scan(&crate::root()).unwrap();
+        let steps: Vec<String> = tests.into_iter().filter_map(|test| test.step).collect();
+        assert!(!steps.is_empty());
+        for name in steps {
+            assert!(
+                CHECK.iter().any(|step| step.name == name),
+                "`{name}` is no step of `check`"
+            );
+        }
+    }
+}

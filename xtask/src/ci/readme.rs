@@ -1,0 +1,159 @@
+//! Steps `readme` and `first-run`: run the first command of the README and the Rust programs of the documentation, and check their output.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::ci::QUIPU;
+use crate::ci::rust_tests;
+use crate::command::{cargo, run, run_quietly};
+
+/// The beginning of each program.
+const BEGINS: &str = "```rust\nuse quipu_crdt::";
+
+/// The pages with a program, and a text that its output must contain.
+const PROGRAMS: [(&str, &str); 2] = [
+    ("README.md", "alice sees 3, bob sees 3"),
+    ("docs/library/rust.md", "ask alice@1 (10)"),
+];
+
+/// The manifest of a new user's crate. It is its own workspace, so that it does not become a member of this one.
+const MANIFEST: &str = "\
+[package]
+name = \"shop\"
+version = \"0.1.0\"
+edition = \"2024\"
+
+[dependencies]
+quipu-crdt = { path = \"../../crates/quipu-crdt\", features = [\"wire\"] }
+
+[workspace]
+";
+
+/// Runs the first command, and the programs with the library that the step `build` has compiled.
+pub(crate) fn check(root: &Path) -> Result<(), String> {
+    let library = rust_tests::library(root, "quipu_crdt")?;
+    check_programs(root, |directory| {
+        let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
+        rustc.current_dir(directory).args([
+            "--edition=2024",
+            "--deny=warnings",
+            "src/main.rs",
+            "-o",
+            "shop",
+        ]);
+        rustc
+            .arg("--extern")
+            .arg(format!("quipu_crdt={}", library.display()));
+        run_quietly(rustc.arg("-L").arg(library.parent().unwrap_or(root)), &[0])?;
+        Ok(Command::new(directory.join("shop")))
+    })?;
+    check_first_test(root, &root.join(QUIPU), &root.join("target/readme"))
+}
+
+/// Runs the programs in a fresh crate, as a new user would.
+pub(crate) fn check_with_cargo(root: &Path) -> Result<(), String> {
+    check_programs(root, |directory| {
+        let mut run = cargo(directory);
+        run.args(["run", "--quiet"]);
+        Ok(run)
+    })
+}
+
+/// Copies each program into a crate, and runs the command that `prepare` returns for the crate's directory.
+fn check_programs(
+    root: &Path,
+    prepare: impl Fn(&Path) -> Result<Command, String>,
+) -> Result<(), String> {
+    for (page, says) in PROGRAMS {
+        let text = read(root, page)?;
+        let program = program_in(&text)
+            .ok_or_else(|| format!("{page} has no program that begins with `use quipu_crdt::`"))?;
+        let directory = root.join("target/readme");
+        let written = fs::create_dir_all(directory.join("src"))
+            .and_then(|()| fs::write(directory.join("Cargo.toml"), MANIFEST))
+            .and_then(|()| fs::write(directory.join("src/main.rs"), program));
+        written.map_err(|error| format!("{}: {error}", directory.display()))?;
+        let printed = run_quietly(&mut prepare(&directory)?, &[0])?.printed;
+        if !printed.contains(says) {
+            return Err(format!(
+                "{printed}the program in {page} does not print `{says}`"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Runs the README's first command as written, and then the tests of that build, which lacks the server.
+pub(crate) fn check_first_run(root: &Path) -> Result<(), String> {
+    check_output(root, cargo(root).arg("quipu"))?;
+    run(cargo(root).args(["build-counter", "--quiet"]))?;
+
+    let mut tests = cargo(root);
+    tests.args([
+        "test",
+        "--quiet",
+        "--locked",
+        "--profile=quick",
+        "--package=quipu",
+        "--no-default-features",
+    ]);
+    run(tests.args(["--test=cli", "without_server::"]))
+}
+
+/// Runs the README's first command in `directory`, with the program `quipu` in place of the alias.
+pub(crate) fn check_first_test(root: &Path, quipu: &Path, directory: &Path) -> Result<(), String> {
+    check_output(root, Command::new(quipu).current_dir(directory))
+}
+
+/// Runs `quipu` with the arguments of the README's first command, and looks for each line of the output that it shows.
+fn check_output(root: &Path, quipu: &mut Command) -> Result<(), String> {
+    let readme = read(root, "README.md")?;
+    let (arguments, expected) =
+        first_test(&readme).ok_or("README.md shows no `cargo quipu` with its output")?;
+    let printed = run_quietly(quipu.args(arguments.split(' ')), &[0])?.printed;
+    match expected.lines().find(|line| !printed.contains(line)) {
+        Some(line) => Err(format!("{printed}README.md shows another line: {line}")),
+        None => Ok(()),
+    }
+}
+
+fn read(root: &Path, page: &str) -> Result<String, String> {
+    fs::read_to_string(root.join(page)).map_err(|error| format!("{page}: {error}"))
+}
+
+fn program_in(page: &str) -> Option<&str> {
+    let from = page.find(BEGINS)? + "```rust\n".len();
+    let length = page[from..].find("```")?;
+    Some(&page[from..from + length])
+}
+
+/// The arguments of the README's first command, and the output that follows.
+fn first_test(readme: &str) -> Option<(&str, &str)> {
+    let (_, rest) = readme.split_once("\ncargo quipu ")?;
+    let (command, rest) = rest.split_once('\n')?;
+    let (_, output) = rest.split_once("```text\n")?;
+    Some((command, output.split_once("```")?.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_program_is_what_stands_between_the_fences() {
+        let readme = "text\n```rust\nuse other::X;\n```\n```rust\nuse quipu_crdt::Y;\nfn main() {}\n```\nmore";
+        assert_eq!(
+            program_in(readme),
+            Some("use quipu_crdt::Y;\nfn main() {}\n")
+        );
+        assert_eq!(program_in("no program"), None);
+    }
+
+    #[test]
+    fn the_first_test_is_a_command_with_its_output() {
+        let readme = "```sh\ncargo quipu test -w x\n```\n\n```text\nfine\nagain\n```\nmore";
+        assert_eq!(first_test(readme), Some(("test -w x", "fine\nagain\n")));
+        assert_eq!(first_test("quipu serve"), None);
+    }
+}

@@ -1,0 +1,94 @@
+//! Step `runtimes`: tests the hosts of virtual time that need a compiler, which are those for Go and Rust.
+//! It also takes one task of the course in each language; the step `projects` takes all.
+
+use std::fs;
+use std::path::Path;
+
+use crate::ci::QUIPU;
+use crate::ci::rust_tests;
+use crate::command::{cargo, run, run_quietly};
+use crate::tools;
+
+const GO_PROGRAM: &str = "crates/quipu-harness/src/world/lockstep/runtime/tests/clocks.go";
+const OUTPUT: &str = "target/xtask/runtimes";
+
+/// The arguments with which the Go program escapes, and the expected causes.
+const ESCAPES: [(&str, &str); 4] = [
+    ("socket", "opened a socket"),
+    ("process", "started a child process"),
+    ("clock", "reads the clock in an endless loop"),
+    ("memory", "512 MiB of memory"),
+];
+
+pub(crate) fn check(root: &Path) -> Result<(), String> {
+    check_go(root)?;
+    check_rust(root)?;
+
+    let mut tests = rust_tests::runner(root)?;
+    tests
+        .env("QUIPU_PROJECTS", "lost-update")
+        .env("QUIPU_PROJECT_SEEDS", "2");
+    run(tests.arg("projects::exercises::"))
+}
+
+fn check_go(root: &Path) -> Result<(), String> {
+    let options = format!("-w echo --node-count 1 --bin {GO_PROGRAM}");
+    let log_of = |seed: u64| {
+        test(
+            root,
+            &format!("--seed {seed} {options}"),
+            255,
+            "exit status: 3",
+        )?;
+        let log = root.join(OUTPUT).join("node-logs/n0.log");
+        fs::read_to_string(&log).map_err(|error| format!("{}: {error}", log.display()))
+    };
+    let (first, again, other) = (log_of(1)?, log_of(1)?, log_of(2)?);
+    let is_complete = ["2023-11-14 22:13:20\n", "\ngot {", "\n5s\n"]
+        .iter()
+        .all(|text| first.contains(text));
+    let ignores_seed = first
+        .lines()
+        .any(|line| line.starts_with("random") && other.contains(line));
+    if first != again || !is_complete || ignores_seed {
+        return Err(format!(
+            "unexpected logs of {GO_PROGRAM} for seeds 1, 1 and 2:\n{first}\n{again}\n{other}"
+        ));
+    }
+    ESCAPES
+        .iter()
+        .try_for_each(|(how, cause)| test(root, &format!("{options} -- {how}"), 255, cause))
+}
+
+/// Runs the commands of `docs/harness/rust-nodes.md`.
+fn check_rust(root: &Path) -> Result<(), String> {
+    run(cargo(root).args([
+        "build",
+        "--quiet",
+        "--manifest-path",
+        "examples/rust-node/Cargo.toml",
+    ]))?;
+    let options = "-w g-counter --node-count 3 --rate 20 --time-limit 20 --nemesis kill --seed 1 \
+                   --bin examples/rust-node/target/debug/rust-node";
+    test(root, options, 0, "Everything looks good")?;
+    test(
+        root,
+        &format!("{options} -- --volatile"),
+        1,
+        "final reads are wrong",
+    )
+}
+
+/// Runs `quipu test --virtual`, and checks its exit code and its output.
+fn test(root: &Path, options: &str, code: i32, says: &str) -> Result<(), String> {
+    let mut command = tools::command(root, root.join(QUIPU))?;
+    command
+        .args(["test", "--virtual", "--out", OUTPUT])
+        .args(options.split(' '));
+    let printed = run_quietly(&mut command, &[code])?.printed;
+    if printed.contains(says) {
+        Ok(())
+    } else {
+        Err(format!("{printed}\nthe output does not contain `{says}`"))
+    }
+}

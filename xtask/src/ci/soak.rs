@@ -1,0 +1,176 @@
+//! The step `soak`: `BullMQ` and rate limiters run at a constant rate on two sites, whose memory, disk and CPU time must stay flat.
+//!
+//! It takes ten minutes. `QUIPU_SOAK_SECONDS` sets another time.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::thread::sleep;
+use std::time::Duration;
+
+use crate::ci::build_release;
+use crate::interop::clients::scripts::{Language, TARGET, install};
+use crate::interop::clients::sites::Site;
+
+const SECONDS: u32 = 600;
+
+/// The run has this many phases. The first is the warm-up, and the last is compared with the second.
+const PHASES: usize = 4;
+
+/// The tolerated growth of memory, in bytes. A leak of 40 bytes a job exceeds it.
+const MEMORY_GROWTH: f64 = 1e6;
+
+/// The tolerated growth of the data directory and of the CPU time, as factors.
+const DISK_GROWTH: f64 = 1.25;
+const CPU_GROWTH: f64 = 1.5;
+
+/// The resources of a site at one moment.
+#[derive(Clone, Copy)]
+struct Sample {
+    memory: f64,
+    disk: f64,
+    cpu_seconds: f64,
+}
+
+/// The resources of a site in one phase. Buffers fill and logs are compacted in cycles, so extremes are compared.
+#[derive(Clone, Copy, Debug)]
+struct Phase {
+    min_memory: f64,
+    max_disk: f64,
+    cpu_seconds: f64,
+}
+
+#[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
+pub(crate) fn check(root: &Path) -> Result<(), String> {
+    let seconds = std::env::var("QUIPU_SOAK_SECONDS").map_or(Ok(SECONDS), |text| text.parse());
+    let seconds = seconds.map_err(|error| format!("QUIPU_SOAK_SECONDS: {error}"))?;
+    build_release(root)?;
+    let data = root.join(TARGET).join("soak");
+    install(root, &[Language::JavaScript])?;
+    let _ = fs::remove_dir_all(&data);
+    let program = root.join("target/release/quipu");
+    let paris = Site::start(&program, &data, "paris", &[])?;
+    let peer = ["--peer".to_owned(), format!("127.0.0.1:{}", paris.port)];
+    let tokyo = Site::start(&program, &data, "tokyo", &peer)?;
+    let mut load = Language::JavaScript.command(root, "javascript/soak.js", seconds + 60);
+    for (name, site) in [("REDIS_URL", &paris), ("REDIS_URL2", &tokyo)] {
+        load.env(name, format!("redis://127.0.0.1:{}", site.port));
+    }
+    let mut load = load
+        .arg(seconds.to_string())
+        .spawn()
+        .map_err(|error| format!("cannot start node: {error}"))?;
+    let mut sites = [("paris", paris, Vec::new()), ("tokyo", tokyo, Vec::new())];
+    let status = loop {
+        if let Some(status) = load.try_wait().map_err(|error| error.to_string())? {
+            break status;
+        }
+        for (name, site, samples) in &mut sites {
+            samples.push(
+                sample(site.port, &data.join(*name)).ok_or(format!("{name} does not answer"))?,
+            );
+        }
+        if sites[0].2.len() % 60 == 0 {
+            println!("soak: {} of {seconds} s", sites[0].2.len());
+        }
+        sleep(Duration::from_secs(1));
+    };
+    if !status.success() {
+        return Err(format!("the load has failed: {status}"));
+    }
+    println!("site   phase  least memory  most disk  CPU time");
+    let verdicts = sites.map(|(name, _, samples)| {
+        let phases = phases(&samples);
+        for (number, phase) in (1..).zip(&phases) {
+            let (memory, disk) = (phase.min_memory / 1e6, phase.max_disk / 1e6);
+            println!(
+                "{name}  {number:>5}  {memory:>9.2} MB  {disk:>6.0} MB  {:>6.1} s",
+                phase.cpu_seconds
+            );
+        }
+        judge(&phases).map_err(|problem| format!("{name}: {problem}"))
+    });
+    verdicts.into_iter().collect()
+}
+
+fn sample(port: u16, directory: &Path) -> Option<Sample> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
+    stream
+        .set_read_timeout(Some(Duration::from_secs(10)))
+        .ok()?;
+    stream.write_all(b"INFO memory cpu\r\n").ok()?;
+    let (mut reader, mut head, mut info) = (BufReader::new(stream), String::new(), String::new());
+    reader.read_line(&mut head).ok()?;
+    reader
+        .take(head.strip_prefix('$')?.trim().parse().ok()?)
+        .read_to_string(&mut info)
+        .ok()?;
+    let field = |name: &str| {
+        info.lines()
+            .find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok())
+    };
+    // A file can be deleted after it was listed.
+    let sizes = fs::read_dir(directory)
+        .ok()?
+        .filter_map(|file| Some(file.ok()?.metadata().ok()?.len()));
+    Some(Sample {
+        memory: field("allocator_allocated:")?,
+        disk: sizes.sum::<u64>() as f64,
+        cpu_seconds: field("used_cpu_user:")? + field("used_cpu_sys:")?,
+    })
+}
+
+fn phases(samples: &[Sample]) -> Vec<Phase> {
+    let phase = |samples: &[Sample]| Phase {
+        min_memory: samples
+            .iter()
+            .map(|sample| sample.memory)
+            .fold(f64::INFINITY, f64::min),
+        max_disk: samples.iter().map(|sample| sample.disk).fold(0.0, f64::max),
+        cpu_seconds: samples[samples.len() - 1].cpu_seconds - samples[0].cpu_seconds,
+    };
+    samples
+        .chunks_exact((samples.len() / PHASES).max(1))
+        .take(PHASES)
+        .map(phase)
+        .collect()
+}
+
+fn judge(phases: &[Phase]) -> Result<(), &'static str> {
+    let [_, early, _, late] = phases else {
+        return Err("the run is too short");
+    };
+    if late.min_memory > early.min_memory + MEMORY_GROWTH {
+        Err("memory grows")
+    } else if late.max_disk > early.max_disk * DISK_GROWTH {
+        Err("the data directory grows")
+    } else if late.cpu_seconds > early.cpu_seconds * CPU_GROWTH {
+        Err("the CPU time per job grows")
+    } else {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cycles_pass_and_each_kind_of_growth_fails() {
+        let verdict = |[leak, litter, slowdown]: [f64; 3]| {
+            let sample = |second: f64| Sample {
+                memory: 5e6 + second % 7.0 * 1e6 + leak * second,
+                disk: second % 70.0 * 1e6 + litter * second,
+                cpu_seconds: 0.1 * second + slowdown * second * second,
+            };
+            judge(&phases(
+                &(0..600).map(f64::from).map(sample).collect::<Vec<_>>(),
+            ))
+        };
+        assert_eq!(verdict([0.0; 3]), Ok(()));
+        assert_eq!(verdict([4000.0, 0.0, 0.0]), Err("memory grows"));
+        assert_eq!(verdict([0.0, 2e5, 0.0]), Err("the data directory grows"));
+        assert_eq!(verdict([0.0, 0.0, 3e-4]), Err("the CPU time per job grows"));
+    }
+}

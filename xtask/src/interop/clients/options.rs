@@ -1,0 +1,182 @@
+//! The command line of `cargo xtask clients` and `cargo xtask jobs`.
+
+use std::path::{self, Path, PathBuf};
+
+use super::scripts::{self, Script};
+use crate::ci::{QUIPU, build_quipu};
+use crate::command::{cores, in_parallel};
+
+/// A cluster in which a script runs.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Run {
+    OneSite,
+    Loopback,
+    Distant,
+    /// Two distant sites without what the script needs.
+    Control,
+}
+
+impl Run {
+    const ALL: [Self; 4] = [Self::OneSite, Self::Loopback, Self::Distant, Self::Control];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::OneSite => "one-site",
+            Self::Loopback => "loopback",
+            Self::Distant => "distant",
+            Self::Control => "control",
+        }
+    }
+
+    fn parse(name: &str) -> Result<Self, String> {
+        let run = Self::ALL.into_iter().find(|run| run.name() == name);
+        run.ok_or_else(|| {
+            format!(
+                "unknown run `{name}`; use {}",
+                Self::ALL.map(Self::name).join(",")
+            )
+        })
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Options {
+    pub(crate) program: PathBuf,
+    pub(crate) round_trip_ms: u64,
+    /// The value of `quipu serve --consistency`, which replaces the settings of the scripts.
+    pub(crate) consistency: Option<String>,
+    pub(crate) runs: Vec<Run>,
+    /// True if the sites elect their home.
+    pub(crate) has_failover: bool,
+    must_build: bool,
+    /// The number of scripts that run at the same time.
+    parallel: usize,
+    /// Parts of the paths of the selected scripts. Without any, all scripts run.
+    names: Vec<String>,
+}
+
+impl Options {
+    pub(crate) fn parse(root: &Path, words: &[&str]) -> Result<Self, String> {
+        let mut options = Self {
+            program: root.join(QUIPU),
+            round_trip_ms: 80,
+            consistency: None,
+            runs: Run::ALL.to_vec(),
+            has_failover: false,
+            must_build: true,
+            // Scripts mostly wait.
+            parallel: 2 * cores(),
+            names: Vec::new(),
+        };
+        let mut words = words.iter().copied();
+        while let Some(word) = words.next() {
+            let mut value = || words.next().ok_or(format!("{word} needs a value"));
+            let no_number = |error| format!("{word} needs a whole number: {error}");
+            match word {
+                "--program" => {
+                    options.program =
+                        path::absolute(value()?).map_err(|error| format!("{word}: {error}"))?;
+                    options.must_build = false;
+                }
+                "--round-trip" => options.round_trip_ms = value()?.parse().map_err(no_number)?,
+                "--parallel" => options.parallel = value()?.parse().map_err(no_number)?,
+                "--consistency" => options.consistency = Some(value()?.to_owned()),
+                "--runs" => {
+                    options.runs = value()?
+                        .split(',')
+                        .map(Run::parse)
+                        .collect::<Result<_, _>>()?;
+                }
+                _ if word.starts_with('-') => {
+                    return Err(format!(
+                        "unknown option `{word}`; `cargo xtask --help` lists the options"
+                    ));
+                }
+                name => options.names.push(name.to_owned()),
+            }
+        }
+        Ok(options)
+    }
+
+    /// Keeps the scripts that the user named. Fails if a name matches none.
+    pub(crate) fn select(&self, mut scripts: Vec<Script>) -> Result<Vec<Script>, String> {
+        let is_unknown = |name: &&String| !scripts.iter().any(|script| script.path.contains(*name));
+        if let Some(name) = self.names.iter().find(is_unknown) {
+            return Err(format!(
+                "no script in {} has `{name}` in its path",
+                scripts::SOURCES
+            ));
+        }
+        if !self.names.is_empty() {
+            scripts.retain(|script| self.names.iter().any(|name| script.path.contains(name)));
+        }
+        Ok(scripts)
+    }
+
+    /// Installs what the scripts need, and builds the server unless the user named a program.
+    pub(crate) fn prepare(&self, root: &Path, scripts: &[Script]) -> Result<(), String> {
+        scripts::install(
+            root,
+            &scripts
+                .iter()
+                .map(|script| script.language)
+                .collect::<Vec<_>>(),
+        )?;
+        if self.must_build {
+            build_quipu(root)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the options of the site that creates a cluster.
+    pub(crate) fn of_first_site(&self) -> Vec<String> {
+        let modes = self
+            .consistency
+            .iter()
+            .flat_map(|modes| ["--consistency".to_owned(), modes.clone()]);
+        modes
+            .chain(self.has_failover.then(|| "--failover".to_owned()))
+            .collect()
+    }
+
+    /// Calls `run` for several scripts at a time, and returns the results in the order of the scripts.
+    pub(crate) fn run_each<T: Send>(
+        &self,
+        scripts: &[Script],
+        run: impl Fn(&Script) -> T + Sync,
+    ) -> Vec<T> {
+        in_parallel(scripts, self.parallel, run)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selected(words: &[&str]) -> Result<Vec<String>, String> {
+        let scripts =
+            Options::parse(&crate::root(), words)?.select(scripts::packages(&crate::root())?)?;
+        Ok(scripts.into_iter().map(|script| script.package).collect())
+    }
+
+    #[test]
+    fn names_select_scripts() {
+        assert_eq!(
+            selected(&["--runs", "distant", "bull"]).unwrap(),
+            ["bull", "bullmq"]
+        );
+    }
+
+    #[test]
+    fn a_mistake_never_passes_as_an_empty_run() {
+        for words in [
+            &["no-such-package"][..],
+            &["--runs", "far"],
+            &["--round-trip"],
+            &["--delay", "1"],
+        ] {
+            assert!(selected(words).is_err(), "{words:?}");
+        }
+    }
+}

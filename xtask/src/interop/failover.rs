@@ -1,0 +1,441 @@
+//! `cargo xtask failover`: runs `quipu test` against Quipu and against Valkey with Sentinel, under the same faults.
+//!
+//! Each system has three servers, and a third of the clients at each. All faults hit n0, which begins as the home or the
+//! master. A run keeps its history, logs and report in `target/xtask/failover`.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{self, Path, PathBuf};
+use std::process::Command;
+
+use crate::bench::server::{emptied, valkey_program};
+use crate::ci::build_release;
+use crate::command::{cores, in_parallel, run_quietly};
+
+pub(crate) const HELP: &str = "\
+Run the workloads queue and lock against Quipu and against Valkey with Sentinel, under the same faults, and print the table of
+docs/server/failover-measurements.md. Needs Linux. Takes about 4 minutes on two idle cores, without the build.
+
+Usage: cargo xtask failover [SYSTEM]... [FAULT]... [OPTIONS]
+
+Systems (default: all):
+  fixed      quipu serve
+  elected    quipu serve --failover
+  strong     quipu serve --failover --consistency strong
+  sentinel   Valkey, with a Sentinel beside each server and down-after-milliseconds 1000
+
+Faults of the home or master (default: all):
+  kill            It is killed, and never restarted
+  partition-kill  It is cut off for one second, and then killed
+  partition       It is cut off for five seconds
+  one-way         It receives nothing for five seconds, but still sends
+  pause           It is paused for four seconds
+
+Options:
+  --program FILE    Use this `quipu` instead of a new release build
+  --valkey FILE     Use this `valkey-server` instead of the one on the PATH or from conda-forge
+  --round-trip MS   Round trip between the servers (default: 0)
+  --rounds N        Repeat each test, and show the lowest and the highest result (default: 1)
+  --parallel N      Tests that run at the same time (default: three for each core)
+
+Examples:
+  cargo xtask failover
+  cargo xtask failover elected strong kill partition-kill --round-trip 200 --rounds 3
+
+Exit codes: 0 the elected home keeps its promises, 1 it does not or a test cannot run, 2 invalid command line.
+";
+
+/// The load of each test. The faults begin after three seconds.
+const LOAD: &str = "--node-count 3 --concurrency 12 --rate 200 --time-limit 12";
+
+/// The longest outage that an elected home may have, in milliseconds.
+const OUTAGE_MAX: u64 = 3000;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum System {
+    Fixed,
+    Elected,
+    Strong,
+    Sentinel,
+}
+
+/// Each system with its name on the command line and in the table.
+const SYSTEMS: [(System, &str, &str); 4] = [
+    (System::Fixed, "fixed", "Quipu, fixed home"),
+    (System::Elected, "elected", "Quipu, elected home"),
+    (System::Strong, "strong", "Quipu, elected home, `strong`"),
+    (System::Sentinel, "sentinel", "Valkey with Sentinel"),
+];
+
+/// Each fault with its name on the command line and in the table, and its script for `quipu test --faults`.
+const FAULTS: [(&str, &str, &str); 5] = [
+    ("kill", "kill", "3:kill:n0"),
+    (
+        "partition-kill",
+        "partition of 1 s, then kill",
+        "3:isolate:n0,4:kill:n0",
+    ),
+    ("partition", "partition of 5 s", "3:isolate:n0,8:heal"),
+    (
+        "one-way",
+        "receives nothing for 5 s",
+        "3:block-inbound:n0,8:heal",
+    ),
+    ("pause", "pause of 4 s", "3:pause:n0,7:resume:n0"),
+];
+
+/// Each test of a row with its name and its options for `quipu test`.
+const WORKLOADS: [(&str, &str); 3] = [
+    ("queue", "-w queue"),
+    ("pops", "-w queue --delivery at-most-once"),
+    ("lock", "-w lock"),
+];
+
+const COLUMNS: &str = "| fault | servers | outage: queue | outage: lock | popped twice | jobs | lost | run twice | \
+                       overlapping holders | stale tokens |\n|---|---|---|---|---|---|---|---|---|---|\n";
+
+/// The command line.
+pub(crate) struct Options {
+    root: PathBuf,
+    cases: Vec<Case>,
+    program: Option<PathBuf>,
+    valkey: Option<PathBuf>,
+    round_trip_ms: usize,
+    rounds: usize,
+    parallel: usize,
+}
+
+/// One row of the table.
+struct Case {
+    system: System,
+    /// The name of its directory.
+    name: String,
+    /// The first two cells.
+    heading: String,
+    script: &'static str,
+}
+
+impl Case {
+    fn kills(&self) -> bool {
+        self.script.contains("kill")
+    }
+}
+
+impl Options {
+    pub(crate) fn parse(root: &Path, words: &[&str]) -> Result<Self, String> {
+        let (mut program, mut valkey, mut systems, mut faults) =
+            (None, None, Vec::new(), Vec::new());
+        let (mut round_trip_ms, mut rounds, mut parallel) = (0, 1, 3 * cores());
+        let mut words = words.iter().copied();
+        while let Some(word) = words.next() {
+            let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
+            let file = |name| path::absolute(name).map_err(|error| format!("{word}: {error}"));
+            let number = |text: &str, min: usize| {
+                let number = text
+                    .parse()
+                    .ok()
+                    .filter(|number| (min..=1000).contains(number));
+                number.ok_or_else(|| format!("{word} takes a number from {min} to 1000"))
+            };
+            match word {
+                "--program" => program = Some(file(value()?)?),
+                "--valkey" => valkey = Some(file(value()?)?),
+                "--round-trip" => round_trip_ms = number(value()?, 0)?,
+                "--rounds" => rounds = number(value()?, 1)?,
+                "--parallel" => parallel = number(value()?, 1)?,
+                _ if SYSTEMS.iter().any(|(_, name, _)| *name == word) => systems.push(word),
+                _ if FAULTS.iter().any(|(name, ..)| *name == word) => faults.push(word),
+                _ => return Err(format!("`{word}` is no system, fault or option")),
+            }
+        }
+        let is_chosen = |chosen: &[&str], name| chosen.is_empty() || chosen.contains(&name);
+        let mut cases = Vec::new();
+        for (fault, fault_title, script) in FAULTS
+            .into_iter()
+            .filter(|(name, ..)| is_chosen(&faults, name))
+        {
+            for (system, name, title) in SYSTEMS
+                .into_iter()
+                .filter(|(_, name, _)| is_chosen(&systems, name))
+            {
+                let (name, heading) = (
+                    format!("{name}-{fault}"),
+                    format!("{fault_title} | {title}"),
+                );
+                cases.push(Case {
+                    system,
+                    name,
+                    heading,
+                    script,
+                });
+            }
+        }
+        Ok(Self {
+            root: root.to_owned(),
+            cases,
+            program,
+            valkey,
+            round_trip_ms,
+            rounds,
+            parallel,
+        })
+    }
+}
+
+/// Runs the tests and returns their table. Fails if an elected home breaks a promise.
+pub(crate) fn table(mut options: Options) -> Result<String, String> {
+    if options.program.is_none() {
+        build_release(&options.root)?;
+    }
+    if options
+        .cases
+        .iter()
+        .any(|case| case.system == System::Sentinel)
+    {
+        options.valkey = Some(valkey_program(&options.root, options.valkey.take())?);
+    }
+    let directory = emptied(&options.root, "failover")?;
+    let mut tests = Vec::new();
+    for case in &options.cases {
+        for round in 0..options.rounds {
+            tests.extend(WORKLOADS.map(|workload| (case, workload, round)));
+        }
+    }
+    let results = in_parallel(&tests, options.parallel, |(case, workload, round)| {
+        let out = directory.join(format!("{}-{}-{round}", case.name, workload.0));
+        test(&options, case, *workload, &out)
+    });
+    let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let (mut table, mut broken) = (COLUMNS.to_owned(), String::new());
+    for (case, results) in options
+        .cases
+        .iter()
+        .zip(results.chunks(WORKLOADS.len() * options.rounds))
+    {
+        let _ = writeln!(
+            table,
+            "| {} | {} |",
+            case.heading,
+            cells(results)?.join(" | ")
+        );
+        for result in results {
+            if let Some(promise) = result.broken_promise(case)? {
+                let _ = writeln!(broken, "{promise}: see {}", result.directory.display());
+            }
+        }
+    }
+    if broken.is_empty() {
+        Ok(table)
+    } else {
+        Err(format!("{table}\n{broken}"))
+    }
+}
+
+/// Runs `quipu test` once.
+fn test(
+    options: &Options,
+    case: &Case,
+    (workload, flags): (&'static str, &str),
+    out: &Path,
+) -> Result<Results, String> {
+    let start = match case.system {
+        System::Fixed => "exec \"$QUIPU\" serve",
+        System::Elected => "exec \"$QUIPU\" serve --failover",
+        System::Strong => "exec \"$QUIPU\" serve --failover --consistency strong",
+        System::Sentinel => "exec examples/servers/sentinel.sh \"$VALKEY\"",
+    };
+    // Sentinels need about ten seconds to demote a master that has returned.
+    let has_two_masters = case.system == System::Sentinel && !case.kills();
+    let quiet_time = if has_two_masters { "12" } else { "2" };
+    let program = options
+        .program
+        .clone()
+        .unwrap_or_else(|| options.root.join("target/release/quipu"));
+    let mut command = Command::new(&program);
+    command.env("QUIPU", program);
+    command
+        .current_dir(&options.root)
+        .envs(options.valkey.iter().map(|valkey| ("VALKEY", valkey)));
+    command.args(["test", "--start", start, "--faults", case.script]);
+    command.args(flags.split(' ')).args(LOAD.split(' '));
+    command.args([
+        "--quiet-time",
+        quiet_time,
+        "--latency",
+        &(options.round_trip_ms / 2).to_string(),
+    ]);
+    run_quietly(command.arg("--out").arg(out), &[0, 1, 2])?;
+    eprintln!("done: {}, {workload}", case.name);
+    let json = fs::read_to_string(out.join("results.json"));
+    let json = json.map_err(|error| format!("no results in {}: {error}", out.display()))?;
+    Ok(Results {
+        workload,
+        directory: out.to_owned(),
+        json,
+    })
+}
+
+/// Returns the measured cells of a row.
+fn cells(results: &[Results]) -> Result<Vec<String>, String> {
+    let cell = |workload: &str, read: &dyn Fn(&Results) -> Result<Measured, String>| {
+        let of_workload = results.iter().filter(|result| result.workload == workload);
+        of_workload
+            .map(read)
+            .collect::<Result<Vec<_>, _>>()
+            .map(|values| range(&values))
+    };
+    let count = |workload, key| cell(workload, &|result| result.count(key));
+    Ok(vec![
+        cell("queue", &Results::outage)?,
+        cell("lock", &Results::outage)?,
+        count("pops", "repeated-count")?,
+        count("queue", "acknowledged-count")?,
+        cell("queue", &Results::lost)?,
+        count("queue", "repeated-count")?,
+        count("lock", "overlap-count")?,
+        count("lock", "stale-token-count")?,
+    ])
+}
+
+/// Returns the texts of the lowest and the highest value.
+fn range(values: &[Measured]) -> String {
+    match values.iter().min().zip(values.iter().max()) {
+        Some(((_, lowest), (_, highest))) if lowest == highest => lowest.clone(),
+        Some(((_, lowest), (_, highest))) => {
+            let unit = highest.find(' ').map_or("", |space| &highest[space..]);
+            format!(
+                "{} to {highest}",
+                lowest.strip_suffix(unit).unwrap_or(lowest)
+            )
+        }
+        None => String::new(),
+    }
+}
+
+/// A value for the table: a number to sort by, and its text.
+type Measured = (u64, String);
+
+/// The `results.json` of one test.
+struct Results {
+    workload: &'static str,
+    directory: PathBuf,
+    json: String,
+}
+
+impl Results {
+    /// Describes the first promise of an elected home that the test has seen broken.
+    fn broken_promise(&self, case: &Case) -> Result<Option<&'static str>, String> {
+        if !matches!(case.system, System::Elected | System::Strong) {
+            return Ok(None);
+        }
+        // In the default mode, a push and an acknowledgement are plain writes, which a killed site can lose.
+        // The test `pops` still shows that no job is handed out twice.
+        let may_lose = case.system == System::Elected && self.workload == "queue" && case.kills();
+        Ok(if self.outage()?.0 > OUTAGE_MAX {
+            Some("the outage was longer than 3 s")
+        } else if self.count("error-count")?.0 > 0 {
+            Some("a client of a healthy site got an error")
+        } else if self.value("valid?")? != "true" && !may_lose {
+            Some("the history is not valid")
+        } else {
+            None
+        })
+    }
+
+    fn outage(&self) -> Result<Measured, String> {
+        let (milliseconds, _) = self.count("longest-ms")?;
+        Ok(match self.value("recovered?")? {
+            "true" => (
+                milliseconds,
+                format!("{:.1} s", milliseconds as f64 / 1000.0),
+            ),
+            _ => (u64::MAX, "no failover".to_owned()),
+        })
+    }
+
+    /// Returns the jobs that nobody got. Without a failover, most of them are still in the queue.
+    fn lost(&self) -> Result<Measured, String> {
+        let (count, text) = self.count("lost-count")?;
+        let is_stuck = count > 0 && self.value("recovered?")? != "true";
+        Ok((
+            count,
+            if is_stuck {
+                format!("{text} stuck")
+            } else {
+                text
+            },
+        ))
+    }
+
+    fn count(&self, key: &str) -> Result<Measured, String> {
+        let value = self.value(key)?;
+        let count = value
+            .parse()
+            .map_err(|_| format!("{key} is {value} in {}", self.directory.display()))?;
+        Ok((count, value.to_owned()))
+    }
+
+    /// Returns the number or Boolean after the last occurrence of a key. The entry `workload` comes last.
+    fn value(&self, key: &str) -> Result<&str, String> {
+        let rest = self
+            .json
+            .rsplit_once(&format!("\"{key}\":"))
+            .map(|(_, rest)| rest);
+        let value = rest.and_then(|rest| rest.split([',', '}']).next());
+        value
+            .map(str::trim)
+            .ok_or_else(|| format!("the results in {} lack {key}", self.directory.display()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_select_rows_and_mistakes_are_refused() {
+        let names = |line: &str| {
+            let options = Options::parse(Path::new(""), &line.split(' ').collect::<Vec<_>>())?;
+            Ok::<Vec<_>, String>(options.cases.into_iter().map(|case| case.name).collect())
+        };
+        assert_eq!(
+            names("sentinel kill elected").unwrap(),
+            ["elected-kill", "sentinel-kill"]
+        );
+        assert_eq!(
+            names("--rounds 0").unwrap_err(),
+            "--rounds takes a number from 1 to 1000"
+        );
+        assert_eq!(
+            names("crash").unwrap_err(),
+            "`crash` is no system, fault or option"
+        );
+    }
+
+    #[test]
+    fn a_range_names_its_unit_once() {
+        let text = |texts: [&str; 2]| range(&[(0, texts[0].to_owned()), (1, texts[1].to_owned())]);
+        assert_eq!(text(["77 stuck", "80 stuck"]), "77 to 80 stuck");
+        assert_eq!(text(["1.2 s", "no failover"]), "1.2 s to no failover");
+    }
+
+    #[test]
+    fn a_slow_or_wrong_failover_breaks_the_promise() {
+        let broken = |milliseconds: u64, is_recovered: bool, errors: u64, is_valid: bool| {
+            let json = format!(
+                r#"{{"outage": {{"error-count": {errors}, "longest-ms": {milliseconds}, "recovered?": {is_recovered}}},
+                "workload": {{"valid?": {is_valid}}}}}"#
+            );
+            let results = Results {
+                workload: "lock",
+                directory: PathBuf::new(),
+                json,
+            };
+            let options = Options::parse(Path::new(""), &["elected", "kill"]).unwrap();
+            results.broken_promise(&options.cases[0]).unwrap().is_some()
+        };
+        assert!(!broken(3000, true, 0, true));
+        assert!(broken(3001, true, 0, true) && broken(1, false, 0, true));
+        assert!(broken(1, true, 1, true) && broken(1, true, 0, false));
+    }
+}

@@ -1,0 +1,271 @@
+//! One run of one queue: its sites, workers and producers, and the faults.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::command::run_quietly;
+use crate::interop::clients::options::Options;
+use crate::interop::clients::scripts::Script;
+use crate::interop::clients::sites::Cluster;
+
+/// Jobs that a producer adds.
+const JOBS: usize = 40;
+
+/// Longest time of one script, in seconds.
+const PATIENCE: u32 = 600;
+
+/// Longest time without another finished job. `rq` looks after a minute for jobs whose worker has gone.
+const PAUSE: Duration = Duration::from_mins(3);
+
+/// The number of finished jobs that prove that the workers run again. It is more than they can have prefetched.
+const JOBS_AFTER_OUTAGE: usize = 12;
+
+/// The jobs that did not run once.
+pub(super) struct Count {
+    pub(super) all: usize,
+    pub(super) missing: Vec<usize>,
+    pub(super) again: Vec<usize>,
+    /// The longest time without a finished job after the home was killed for good.
+    pub(super) outage: Option<Duration>,
+}
+
+/// Linked sites and their workers.
+pub(super) struct Trial<'a> {
+    root: &'a Path,
+    script: &'a Script,
+    data: PathBuf,
+    cluster: Cluster,
+    workers: Vec<Child>,
+    /// True if workers that end are started again, as by a service manager. Each has the number of its site.
+    restarts_workers: bool,
+    added: usize,
+}
+
+impl Drop for Trial<'_> {
+    fn drop(&mut self) {
+        for worker in &mut self.workers {
+            // `timeout` passes the signal on.
+            let _ = run_quietly(Command::new("kill").arg(worker.id().to_string()), &[0, 1]);
+            let _ = worker.wait();
+        }
+    }
+}
+
+impl<'a> Trial<'a> {
+    pub(super) fn new(
+        root: &'a Path,
+        options: &Options,
+        script: &'a Script,
+    ) -> Result<Self, String> {
+        let data = script.new_directory(
+            root,
+            if options.has_failover {
+                "failover"
+            } else {
+                "faults"
+            },
+        )?;
+        let cluster = Cluster::start(options, &data, options.round_trip_ms, |_| Ok(()))?;
+        Ok(Self {
+            root,
+            script,
+            data,
+            cluster,
+            workers: Vec::new(),
+            restarts_workers: false,
+            added: 0,
+        })
+    }
+
+    /// Partitions two sites, and kills and restarts each.
+    pub(super) fn run_with_restarts(mut self) -> Result<Count, String> {
+        self.restarts_workers = true;
+        self.start_workers(&[0, 1])?;
+        self.add(&[0, 1])?;
+        self.wait(0.2)?;
+        // Queues that add jobs with a script wait for the home.
+        let adding = self.begin_to_add(&[0, 1])?;
+        self.cluster.partition(Duration::from_secs(3));
+        self.finish(adding)?;
+        for site in [1, 0] {
+            self.add(&[1 - site])?;
+            self.wait(0.7)?;
+            self.cluster.sites[site].kill();
+            thread::sleep(Duration::from_secs(1));
+            self.cluster.sites[site].restart()?;
+        }
+        self.count(None)
+    }
+
+    /// Kills the elected home of three sites while jobs are added and run. Neither it nor any worker is restarted.
+    pub(super) fn run_with_failover(mut self, has_worker_at_home: bool) -> Result<Count, String> {
+        self.start_workers(if has_worker_at_home {
+            &[1, 2, 0]
+        } else {
+            &[1, 2]
+        })?;
+        self.add(&[1, 2])?;
+        self.add(&[0, 0])?;
+        let first = self.added;
+        let adding = self.begin_to_add(&[1, 2])?;
+        // A producer takes seconds to start. Until then the queue can be empty, and the kill would hit an idle home.
+        self.wait_until(|done| done.keys().any(|job| *job >= first))?;
+        if self.done().len() + JOBS_AFTER_OUTAGE > self.added {
+            return Err("too few jobs are left to kill the home under load".into());
+        }
+        let home = &mut self.cluster.sites[0];
+        home.expect_to_lead()?;
+        home.kill();
+        let outage = self.measure_outage();
+        self.finish(adding)?;
+        self.count(Some(outage))
+    }
+
+    fn start_workers(&mut self, sites: &[usize]) -> Result<(), String> {
+        for site in sites {
+            let worker = self.start_worker(*site, self.workers.len())?;
+            self.workers.push(worker);
+        }
+        Ok(())
+    }
+
+    /// Starts the script at a site.
+    fn start(&self, site: usize, words: &[&str]) -> Result<Child, String> {
+        let log = self.data.join(format!("{}{site}.log", words[0]));
+        self.script.start(
+            self.root,
+            words,
+            [self.cluster.sites[site].port; 2],
+            &log,
+            PATIENCE,
+        )
+    }
+
+    fn start_worker(&self, site: usize, number: usize) -> Result<Child, String> {
+        self.start(site, &["work", &number.to_string()])
+    }
+
+    /// Starts a producer at each of the sites.
+    fn begin_to_add(&mut self, sites: &[usize]) -> Result<Vec<Child>, String> {
+        let start = |site: &usize| {
+            let first = self.added.to_string();
+            self.added += JOBS;
+            self.start(*site, &["add", &first, &JOBS.to_string()])
+        };
+        sites.iter().map(start).collect()
+    }
+
+    /// Waits until the producers have added their jobs.
+    fn finish(&self, producers: Vec<Child>) -> Result<(), String> {
+        let statuses: Vec<_> = producers
+            .into_iter()
+            .map(|mut producer| producer.wait())
+            .collect();
+        if statuses
+            .into_iter()
+            .all(|status| status.is_ok_and(|status| status.success()))
+        {
+            Ok(())
+        } else {
+            Err(format!(
+                "cannot add jobs: see the logs in {}",
+                self.data.display()
+            ))
+        }
+    }
+
+    /// Adds jobs at each of the sites.
+    fn add(&mut self, sites: &[usize]) -> Result<(), String> {
+        let producers = self.begin_to_add(sites)?;
+        self.finish(producers)
+    }
+
+    /// Counts how often each job has run.
+    fn done(&self) -> BTreeMap<usize, usize> {
+        let mut times = BTreeMap::new();
+        let lines = fs::read_to_string(self.data.join("done")).unwrap_or_default();
+        for job in lines.lines().filter_map(|line| line.parse().ok()) {
+            *times.entry(job).or_default() += 1;
+        }
+        times
+    }
+
+    /// Starts the workers again that have ended without their server.
+    fn tend(&mut self) -> Result<(), String> {
+        for site in 0..self.workers.len() {
+            if !matches!(self.workers[site].try_wait(), Ok(None)) {
+                self.workers[site] = self.start_worker(site, site)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until a share of all jobs has run, or no other one does.
+    fn wait(&mut self, share: f64) -> Result<(), String> {
+        let enough = share * self.added as f64;
+        self.wait_until(|done| done.len() as f64 >= enough)
+    }
+
+    /// Waits until the finished jobs meet a condition, or no other one runs.
+    fn wait_until(
+        &mut self,
+        is_enough: impl Fn(&BTreeMap<usize, usize>) -> bool,
+    ) -> Result<(), String> {
+        let (mut last, mut since) = (0, Instant::now());
+        loop {
+            if self.restarts_workers {
+                self.tend()?;
+            }
+            let done = self.done();
+            if is_enough(&done) || since.elapsed() > PAUSE {
+                return Ok(());
+            }
+            if done.len() > last {
+                (last, since) = (done.len(), Instant::now());
+            }
+            thread::sleep(Duration::from_millis(50));
+        }
+    }
+
+    /// Returns the longest time between the next finished jobs.
+    fn measure_outage(&self) -> Duration {
+        let (mut last, mut since, mut longest) =
+            (self.done().len(), Instant::now(), Duration::ZERO);
+        let enough = self.added.min(last + JOBS_AFTER_OUTAGE);
+        while last < enough && longest < PAUSE {
+            thread::sleep(Duration::from_millis(20));
+            longest = longest.max(since.elapsed());
+            let done = self.done().len();
+            if done > last {
+                (last, since) = (done, Instant::now());
+            }
+        }
+        longest
+    }
+
+    /// Waits for the remaining jobs, and counts all.
+    fn count(mut self, outage: Option<Duration>) -> Result<Count, String> {
+        self.wait(1.0)?;
+        // A job that runs again does so soon.
+        thread::sleep(Duration::from_secs(5));
+        let times = self.done();
+        let missing = (0..self.added)
+            .filter(|job| !times.contains_key(job))
+            .collect();
+        let again = times
+            .into_iter()
+            .filter(|(_, times)| *times > 1)
+            .map(|(job, _)| job)
+            .collect();
+        Ok(Count {
+            all: self.added,
+            missing,
+            again,
+            outage,
+        })
+    }
+}

@@ -1,0 +1,26 @@
+//! `cargo xtask example`: starts an example of the JavaScript client.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::ci::{QUIPU, build_quipu};
+use crate::js::npm;
+
+/// Builds the server and the npm package, and runs an example until it is interrupted.
+pub(crate) fn start(root: &Path, name: &str) -> Result<String, String> {
+    npm::build(root)?;
+    build_quipu(root)?;
+
+    // Unlike `run`, this leaves stdin connected: the launcher reads commands.
+    let mut node = Command::new("node");
+    node.current_dir(root)
+        .args(["examples/launcher/start.js", name])
+        .env("QUIPU", root.join(QUIPU));
+    match node
+        .status()
+        .map_err(|error| format!("cannot run node: {error}"))?
+    {
+        status if status.success() => Ok("the example has stopped".to_owned()),
+        status => Err(format!("the example failed: {status}")),
+    }
+}

@@ -1,0 +1,97 @@
+//! Builds the npm package in the directory `npm`, and tests it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use crate::ci::QUIPU;
+use crate::command::{run, run_quietly};
+use crate::js::wasm;
+use crate::tools::toolchain::WASM;
+use crate::tools::{self, NODE, NPM, Tool};
+
+/// The families of classes. Each gets a module of its own, so that a page loads only those that it uses.
+const FAMILIES: [&str; 7] = [
+    "cart",
+    "counters",
+    "document",
+    "maps",
+    "registers",
+    "sets",
+    "text",
+];
+
+/// `cargo xtask npm`: builds the tarball. It compiles no server and runs no test.
+pub(crate) fn tarball(root: &Path) -> Result<String, String> {
+    build(root)?;
+    let tarball = pack(root, &root.join("npm/dist"))?;
+    Ok(format!(
+        "the package is built; install it in a project with: npm install {}",
+        tarball.display()
+    ))
+}
+
+/// Step `npm`: checks the package against its generated types, and runs its tests and those of the client.
+pub(crate) fn check(root: &Path) -> Result<(), String> {
+    build(root)?;
+    run_script(root, "npm", "lint")?;
+    run_script(root, "npm", "test")
+}
+
+/// Step `bundlers`.
+pub(crate) fn check_bundlers(root: &Path) -> Result<(), String> {
+    build(root)?;
+    run_script(root, "npm", "test:bundlers")
+}
+
+/// Builds the package in `npm/dist`, once for all steps of a run.
+pub(crate) fn build(root: &Path) -> Result<(), String> {
+    static BUILT: OnceLock<Result<(), String>> = OnceLock::new();
+    BUILT.get_or_init(|| build_anew(root)).clone()
+}
+
+fn build_anew(root: &Path) -> Result<(), String> {
+    tools::ensure(
+        root,
+        &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("npm")],
+    )?;
+
+    let directory = root.join("npm");
+    wasm::build(root, &directory, &[], &directory.join("dist"))?;
+    for family in FAMILIES {
+        let features = ["--no-default-features", "--features", family];
+        wasm::build(
+            root,
+            &directory,
+            &features,
+            &directory.join("dist").join(family),
+        )?;
+    }
+
+    for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
+        fs::copy(root.join(licence), directory.join(licence))
+            .map_err(|error| format!("{licence}: {error}"))?;
+    }
+    run_script(root, "npm", "build")
+}
+
+/// Writes the tarball of the built package into the existing directory `destination`, and returns its path.
+pub(crate) fn pack(root: &Path, destination: &Path) -> Result<PathBuf, String> {
+    let mut node = Command::new("node");
+    let printed = run_quietly(node.arg(root.join("npm/pack.js")).arg(destination), &[0])?.printed;
+    let tarball = printed
+        .lines()
+        .map(|line| destination.join(line))
+        .find(|path| path.is_file());
+    tarball.ok_or_else(|| format!("{printed}npm/pack.js named no tarball"))
+}
+
+/// Runs a script of the npm project in the directory `project`. Its tests start the program of the step `build`.
+pub(crate) fn run_script(root: &Path, project: &str, script: &str) -> Result<(), String> {
+    let mut npm = tools::command(root, "npm")?;
+    run(npm
+        .current_dir(root.join(project))
+        .args(["run", script])
+        .env("QUIPU", root.join(QUIPU)))
+}

@@ -1,0 +1,45 @@
+//! Builds crates as WebAssembly modules with JavaScript glue.
+
+use std::path::{Path, PathBuf};
+
+use crate::command::{cargo, compiled_files, run};
+use crate::tools::toolchain::{self, WASM};
+
+/// Builds the crate in `directory` with the release profile, and writes the module `NAME_bg.wasm`, its glue
+/// `NAME.js` and its types `NAME.d.ts` into `out`. The crate depends on `wasm-bindgen` in the version of
+/// `web/bindgen`. `features` are options of cargo.
+pub(crate) fn build(
+    root: &Path,
+    directory: &Path,
+    features: &[&str],
+    out: &Path,
+) -> Result<(), String> {
+    let module = module(root, directory, features)?;
+    let mut bindgen = cargo(&root.join("web/bindgen"));
+    bindgen
+        .args(["run", "--quiet", "--locked", "--target-dir"])
+        .arg(root.join("target/bindgen"));
+    run(bindgen.arg("--").args([module.as_path(), out]))
+}
+
+/// Compiles the crate and returns the path of its module.
+fn module(root: &Path, directory: &Path, features: &[&str]) -> Result<PathBuf, String> {
+    let mut build = cargo(directory);
+    build
+        .args(["build", "--release", "--lib", "--locked", "--target", WASM])
+        .args(features);
+    // Two compilers that share a directory would rebuild everything at each change.
+    build
+        .arg("--target-dir")
+        .arg(root.join("target/wasm"))
+        .env("RUSTC", toolchain::compiler(root, WASM)?);
+    // Link-time optimization excludes incremental compilation.
+    build.env("CARGO_INCREMENTAL", "0");
+
+    // The crate itself is the last one that cargo reports.
+    let files = compiled_files(&mut build)?;
+    let module = files
+        .into_iter()
+        .rfind(|path| path.extension().is_some_and(|ending| ending == "wasm"));
+    module.ok_or_else(|| format!("{} is not a `cdylib`", directory.display()))
+}

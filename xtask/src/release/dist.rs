@@ -1,0 +1,356 @@
+//! `cargo xtask dist`: what a release consists of, in `target/dist`.
+//!
+//! | file | content |
+//! |---|---|
+//! | `quipu-VERSION-ARCHITECTURE-linux.tar.gz` | the stripped program, the manual, the licenses and `deploy/` |
+//! | `quipu_VERSION_ARCHITECTURE.deb` | the same as a Debian package with a systemd service |
+//! | `quipu-crdt-VERSION.tgz` | the npm package, which installs without Rust |
+//! | `image/` | the program with a `Dockerfile` that needs no compiler |
+//!
+//! `cargo xtask dist --try` installs the package in a fresh Debian root directory, and starts the server there.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::ci::build_release;
+use crate::command::{run, run_quietly};
+use crate::js::npm;
+use crate::tools::ensure_programs;
+
+/// The manual and the deployment files. They keep their paths, so that links between them work.
+const DOCS: [&str; 11] = [
+    "ARCHITECTURE.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "LICENSE-APACHE",
+    "LICENSE-MIT",
+    "README.md",
+    "SECURITY.md",
+    "deploy",
+    "docs",
+    "npm/README.md",
+    "proofs/README.md",
+];
+
+/// The settings of the service. Only root can read them.
+const SETTINGS: &str = "\
+# Settings of the service quipu, one in each line. `quipu serve --help` names them all. Then: systemctl restart quipu
+#QUIPU_PORT=6379
+#QUIPU_BIND=0.0.0.0
+#QUIPU_REQUIREPASS=
+#QUIPU_SECRET=
+";
+
+const AFTER_INSTALL: &str = "\
+#!/bin/sh
+set -e
+if [ \"$1\" = configure ] && [ -d /run/systemd/system ]; then
+    systemctl daemon-reload
+    systemctl enable quipu
+    systemctl restart quipu
+fi
+";
+
+const BEFORE_REMOVAL: &str = "\
+#!/bin/sh
+set -e
+if [ \"$1\" = remove ] && [ -d /run/systemd/system ]; then
+    systemctl disable --now quipu
+fi
+";
+
+const AFTER_REMOVAL: &str = "\
+#!/bin/sh
+set -e
+[ ! -d /run/systemd/system ] || systemctl daemon-reload
+if [ \"$1\" = purge ] && [ -d /var/lib/quipu ]; then
+    echo 'quipu: /var/lib/quipu still has the data; delete the directory if nobody needs it'
+fi
+";
+
+/// The shell commands that try the package in a fresh Debian.
+const TRIAL: &str = "\
+set -e
+dpkg --install /tmp/quipu.deb
+quipu --version
+quipu serve --port 16379 --data /tmp/data --site trial &
+for attempt in $(seq 100); do
+    quipu members --server 127.0.0.1:16379 && break
+    sleep 0.1
+done
+quipu members --server 127.0.0.1:16379 > /dev/null
+kill $!
+wait
+dpkg --purge quipu
+test ! -e /usr/bin/quipu
+";
+
+/// Makes all files.
+pub(crate) fn make(root: &Path) -> Result<String, String> {
+    ensure_programs(&[("strip", "binutils"), ("dpkg-deb", "dpkg")])?;
+    npm::build(root)?;
+    build_release(root)?;
+    let release = Release::new(root)?;
+    let directory = &release.directory;
+    let _ = fs::remove_dir_all(directory);
+    let files = [
+        release.archive()?,
+        release.package()?,
+        npm::pack(root, directory)?,
+        release.image()?,
+    ];
+    let mut printed = String::new();
+    for file in files {
+        let size = if file.is_file() {
+            fs::metadata(&file).map_or(0, |file| file.len())
+        } else {
+            0
+        };
+        let size = if size > 0 {
+            format!(" ({:.1} MB)", size as f64 / 1e6)
+        } else {
+            String::new()
+        };
+        let _ = writeln!(
+            printed,
+            "{}{size}",
+            file.strip_prefix(root).unwrap_or(&file).display()
+        );
+    }
+    Ok(printed)
+}
+
+/// Makes all files, and tries the package in a fresh Debian root directory.
+pub(crate) fn make_and_try(root: &Path) -> Result<String, String> {
+    let printed = make(root)?;
+    ensure_programs(&[("debootstrap", "debootstrap")])?;
+    let release = Release::new(root)?;
+    let debian = release.directory.join("debian");
+    // The mirror and the release of this machine.
+    let list = [
+        "indextargets",
+        "--format",
+        "$(REPO_URI) $(CODENAME)",
+        "Created-By: Packages",
+    ];
+    let sources = run_quietly(Command::new("apt-get").args(list), &[0])?.printed;
+    // `bookworm-updates` and `bookworm-security` are not complete.
+    let mut sources = sources.lines().filter_map(|line| line.split_once(' '));
+    let (mirror, codename) = sources
+        .find(|(_, codename)| !codename.contains('-'))
+        .ok_or("apt has no source of Debian")?;
+    println!("installing Debian {codename} in {}", debian.display());
+    let mut bootstrap = Command::new("debootstrap");
+    bootstrap
+        .args(["--variant=minbase", codename])
+        .arg(&debian)
+        .arg(mirror);
+    run_quietly(&mut bootstrap, &[0])?;
+    let trial = fs::copy(release.package_file(), debian.join("tmp/quipu.deb"))
+        .map_err(|error| format!("cannot copy the package: {error}"))
+        .and_then(|_| {
+            run(Command::new("chroot")
+                .arg(&debian)
+                .args(["sh", "-c", TRIAL]))
+        });
+    let _ = fs::remove_dir_all(&debian);
+    trial.map(|()| printed)
+}
+
+struct Release<'a> {
+    root: &'a Path,
+    directory: PathBuf,
+    version: &'static str,
+    architecture: String,
+}
+
+impl<'a> Release<'a> {
+    fn new(root: &'a Path) -> Result<Self, String> {
+        let architecture =
+            run_quietly(Command::new("dpkg").arg("--print-architecture"), &[0])?.printed;
+        Ok(Self {
+            root,
+            directory: root.join("target/dist"),
+            version: env!("CARGO_PKG_VERSION"),
+            architecture: architecture.trim().to_owned(),
+        })
+    }
+
+    /// Copies the stripped program into a directory.
+    fn program(&self, directory: &Path) -> Result<(), String> {
+        create(directory)?;
+        let mut strip = Command::new("strip");
+        run(strip
+            .arg("-o")
+            .arg(directory.join("quipu"))
+            .arg(self.root.join("target/release/quipu")))
+    }
+
+    /// Copies the manual and the deployment files into a directory.
+    fn docs(&self, directory: &Path) -> Result<(), String> {
+        DOCS.iter()
+            .try_for_each(|path| copy(&self.root.join(path), &directory.join(path)))
+    }
+
+    fn archive(&self) -> Result<PathBuf, String> {
+        let name = format!("quipu-{}-{}-linux", self.version, self.architecture);
+        let content = self.directory.join(&name);
+        self.program(&content)?;
+        self.docs(&content)?;
+        let file = self.directory.join(format!("{name}.tar.gz"));
+        let mut tar = Command::new("tar");
+        tar.args(["--create", "--gzip", "--owner=0", "--group=0", "--file"])
+            .arg(&file);
+        run(tar.arg("--directory").arg(&self.directory).arg(&name))?;
+        fs::remove_dir_all(&content).map_err(|error| error.to_string())?;
+        Ok(file)
+    }
+
+    fn package_file(&self) -> PathBuf {
+        self.directory
+            .join(format!("quipu_{}_{}.deb", self.version, self.architecture))
+    }
+
+    fn package(&self) -> Result<PathBuf, String> {
+        let content = self.directory.join("package");
+        self.program(&content.join("usr/bin"))?;
+        self.docs(&content.join("usr/share/doc/quipu"))?;
+        let unit = fs::read_to_string(self.root.join("deploy/quipu.service"))
+            .map_err(|error| error.to_string())?;
+        // The first line says how to install it by hand.
+        let unit = unit
+            .split_once('\n')
+            .unwrap_or_default()
+            .1
+            .replace("/usr/local/bin", "/usr/bin");
+        write(
+            &content.join("usr/lib/systemd/system/quipu.service"),
+            &unit,
+            0o644,
+        )?;
+        write(&content.join("etc/quipu.env"), SETTINGS, 0o600)?;
+        write(&content.join("DEBIAN/conffiles"), "/etc/quipu.env\n", 0o644)?;
+        write(&content.join("DEBIAN/postinst"), AFTER_INSTALL, 0o755)?;
+        write(&content.join("DEBIAN/prerm"), BEFORE_REMOVAL, 0o755)?;
+        write(&content.join("DEBIAN/postrm"), AFTER_REMOVAL, 0o755)?;
+        write(
+            &content.join("DEBIAN/control"),
+            &self.control(&content)?,
+            0o644,
+        )?;
+        let file = self.package_file();
+        let mut pack = Command::new("dpkg-deb");
+        run_quietly(
+            pack.args(["--build", "--root-owner-group"])
+                .arg(&content)
+                .arg(&file),
+            &[0],
+        )?;
+        fs::remove_dir_all(&content).map_err(|error| error.to_string())?;
+        Ok(file)
+    }
+
+    /// The description of the Debian package.
+    fn control(&self, content: &Path) -> Result<String, String> {
+        let size = run_quietly(
+            Command::new("du")
+                .args(["--summarize", "--block-size=1K"])
+                .arg(content),
+            &[0],
+        )?
+        .printed;
+        let size = size
+            .split_whitespace()
+            .next()
+            .unwrap_or_default()
+            .to_owned();
+        Ok(format!(
+            "Package: quipu\n\
+             Version: {}\n\
+             Architecture: {}\n\
+             Maintainer: Quipu <quipu@localhost>\n\
+             Installed-Size: {size}\n\
+             Depends: libc6 (>= {}), libgcc-s1\n\
+             Section: database\n\
+             Priority: optional\n\
+             Description: Redis-compatible server in which every site accepts writes\n \
+              Counters, sets, hashes, lists and locks add up at all sites, however the network behaves.\n \
+              The program also tests distributed systems for lost and repeated updates.\n",
+            self.version,
+            self.architecture,
+            self.oldest_libc()?
+        ))
+    }
+
+    /// Returns the oldest version of libc that has all functions of the program.
+    fn oldest_libc(&self) -> Result<String, String> {
+        let mut list = Command::new("objdump");
+        let symbols = run_quietly(
+            list.arg("--dynamic-syms")
+                .arg(self.root.join("target/release/quipu")),
+            &[0],
+        )?;
+        let versions = symbols.printed.split("GLIBC_").skip(1).filter_map(|rest| {
+            let numbers = rest
+                .split(|letter: char| !letter.is_ascii_digit() && letter != '.')
+                .next()?;
+            let (major, minor) = numbers.split_once('.')?;
+            Some((
+                major.parse::<u32>().ok()?,
+                minor.split('.').next()?.parse::<u32>().ok()?,
+            ))
+        });
+        let (major, minor) = versions.max().ok_or("the program does not use libc")?;
+        Ok(format!("{major}.{minor}"))
+    }
+
+    fn image(&self) -> Result<PathBuf, String> {
+        let directory = self.directory.join("image");
+        self.program(&directory)?;
+        let file = fs::read_to_string(self.root.join("deploy/Dockerfile"))
+            .map_err(|error| error.to_string())?;
+        // The first stage compiles the program.
+        let last = file
+            .rsplit_once("\nFROM ")
+            .ok_or("deploy/Dockerfile has one stage")?
+            .1;
+        let text = format!(
+            "# docker build --tag quipu .\nFROM {}",
+            last.replace(
+                "COPY --from=build /quipu/target/release/quipu",
+                "COPY quipu"
+            )
+        );
+        write(&directory.join("Dockerfile"), &text, 0o644)?;
+        Ok(directory)
+    }
+}
+
+fn create(directory: &Path) -> Result<(), String> {
+    fs::create_dir_all(directory)
+        .map_err(|error| format!("cannot create {}: {error}", directory.display()))
+}
+
+/// Copies a file, or a directory with its content.
+fn copy(from: &Path, to: &Path) -> Result<(), String> {
+    let cannot = |error: std::io::Error| format!("cannot copy {}: {error}", from.display());
+    if !from.is_dir() {
+        create(to.parent().unwrap_or(to))?;
+        return fs::copy(from, to).map(drop).map_err(cannot);
+    }
+    for entry in fs::read_dir(from).map_err(cannot)? {
+        let entry = entry.map_err(cannot)?;
+        copy(&entry.path(), &to.join(entry.file_name()))?;
+    }
+    Ok(())
+}
+
+fn write(file: &Path, text: &str, mode: u32) -> Result<(), String> {
+    create(file.parent().unwrap_or(file))?;
+    fs::write(file, text)
+        .and_then(|()| fs::set_permissions(file, fs::Permissions::from_mode(mode)))
+        .map_err(|error| format!("cannot write {}: {error}", file.display()))
+}

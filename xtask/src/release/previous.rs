@@ -1,0 +1,112 @@
+//! Builds the programs of earlier releases, for the tests of upgrades.
+//!
+//! A release never changes, so its program is built once and kept in `~/.cache/quipu/releases`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::ci::rust_tests;
+use crate::command::{cargo, run, run_quietly};
+use crate::tools::{self, GIT, Tool};
+
+/// The oldest release. Some tests find its program among the tools, as `quipu-a41cb8c`.
+const OLDEST: &str = "a41cb8c";
+
+/// The releases from which a running cluster is upgraded: the last one with an older format, and the latest.
+const PREVIOUS: [&str; 2] = ["b6876d5", "1318f10"];
+
+pub(crate) const TOOLS: &[Tool] = &[
+    GIT,
+    Tool::Release(OLDEST),
+    Tool::Release(PREVIOUS[0]),
+    Tool::Release(PREVIOUS[1]),
+];
+
+/// Step `upgrade`.
+pub(crate) fn check_upgrades(root: &Path) -> Result<(), String> {
+    PREVIOUS.iter().try_for_each(|commit| {
+        run(rust_tests::runner(root)?
+            .arg("upgrade::")
+            .env("QUIPU_PREVIOUS", program(root, commit)))
+    })
+}
+
+/// The path of a release's program among the tools.
+pub(crate) fn program(root: &Path, commit: &str) -> PathBuf {
+    root.join(tools::TOOLS).join(format!("bin/quipu-{commit}"))
+}
+
+/// The path of a release's program in the cache.
+pub(crate) fn cached(root: &Path, commit: &str) -> PathBuf {
+    tools::cache(root).join(format!(
+        "releases/quipu-{commit}-{}",
+        std::env::consts::ARCH
+    ))
+}
+
+/// Puts the program of a release among the tools.
+pub(crate) fn provide(root: &Path, commit: &str) -> Result<(), String> {
+    let cached = cached(root, commit);
+    if !cached.exists() {
+        build(root, commit, &cached)?;
+    }
+    copy(&cached, &program(root, commit))
+}
+
+fn build(root: &Path, commit: &str, program: &Path) -> Result<(), String> {
+    let sources = root.join("target").join(commit);
+    fs::create_dir_all(&sources)
+        .map_err(|error| format!("cannot create {}: {error}", sources.display()))?;
+    let archive = sources.join("sources.tar");
+    let mut git = Command::new("git");
+    git.current_dir(root)
+        .arg("archive")
+        .arg("--output")
+        .arg(&archive)
+        .arg(commit);
+    let cure =
+        "the tests of upgrades need the whole history: use `git clone`, or `git fetch --unshallow`";
+    run_quietly(&mut git, &[0]).map_err(|error| format!("{error}\n{cure}"))?;
+    run(Command::new("tar")
+        .current_dir(&sources)
+        .arg("-xf")
+        .arg(&archive))?;
+    let mut build = cargo(&sources);
+    build.args([
+        "build",
+        "--quiet",
+        "--locked",
+        "--package",
+        "quipu",
+        "--bin",
+        "quipu",
+        "--target-dir",
+        "built",
+    ]);
+    // The tests only need the server, so nothing is optimized. Cargo only warns about a package that a release lacks.
+    for package in [
+        "crdt", "harness", "lua", "node", "sim", "site", "store", "study",
+    ] {
+        build
+            .arg("--config")
+            .arg(format!("profile.dev.package.quipu-{package}.opt-level=0"));
+    }
+    build.args(["--config", "profile.dev.package.serde_json.opt-level=0"]);
+    run(build
+        .env("CARGO_PROFILE_DEV_DEBUG", "none")
+        .env("CARGO_INCREMENTAL", "0"))?;
+    copy(&sources.join("built/debug/quipu"), program)?;
+    fs::remove_dir_all(&sources)
+        .map_err(|error| format!("cannot remove {}: {error}", sources.display()))
+}
+
+/// Copies a program. An interrupted copy leaves nothing at `to`.
+fn copy(from: &Path, to: &Path) -> Result<(), String> {
+    let partial = to.with_extension(std::process::id().to_string());
+    let directory = to.parent().unwrap_or(to);
+    let copied = fs::create_dir_all(directory).and_then(|()| fs::copy(from, &partial));
+    copied
+        .and_then(|_| fs::rename(&partial, to))
+        .map_err(|error| format!("cannot write {}: {error}", to.display()))
+}

@@ -1,0 +1,54 @@
+//! Records the samples of a release that later ones must read, and what its programs offer. `docs/internals/formats.md` lists them.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::ci::QUIPU;
+use crate::ci::rust_tests::cargo_test;
+use crate::command::{run, run_quietly};
+use crate::js::npm;
+use crate::tools::{self, CHROMIUM, NATS};
+
+/// The tests that record, each with the arguments of `cargo test`.
+const TESTS: [&[&str]; 4] = [
+    &["--test", "laws", "every_released_state"],
+    &["--test", "cli", "--", "--include-ignored", "saved_runs"],
+    &["--test", "serve", "--", "--ignored", "this_release_records"],
+    &["--test", "compatibility", "--", "--ignored"],
+];
+
+/// Records the last commit. Returns the last message.
+pub(crate) fn release(root: &Path) -> Result<String, String> {
+    let mut git = Command::new("git");
+    let commit = run_quietly(
+        git.current_dir(root)
+            .args(["rev-parse", "--short=7", "HEAD"]),
+        &[0],
+    )?
+    .printed;
+    let commit = commit.trim();
+    tools::ensure(root, &[CHROMIUM, NATS])?;
+    npm::build(root)?;
+
+    for test in TESTS {
+        let mut cargo = cargo_test(root);
+        cargo
+            .args(test)
+            .env("QUIPU_RECORD", "release")
+            .env("QUIPU_RELEASE", commit);
+        run(&mut cargo)?;
+    }
+    for script in [
+        "web/tests/released.test.mjs",
+        "npm/tests/client/released.test.js",
+    ] {
+        let mut node = Command::new("node");
+        run(node
+            .current_dir(root)
+            .args([script, "record", commit])
+            .env("QUIPU", root.join(QUIPU)))?;
+    }
+    Ok(format!(
+        "recorded {commit}: commit the new files, and never change them"
+    ))
+}

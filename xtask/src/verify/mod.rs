@@ -1,0 +1,7 @@
+//! Verification beyond the test suite: proofs, fuzzing, mutation testing, known bugs and asymptotic costs.
+
+pub(crate) mod fuzz;
+pub(crate) mod growth;
+pub(crate) mod museum;
+pub(crate) mod mutants;
+pub(crate) mod proofs;
