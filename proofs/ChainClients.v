@@ -17,7 +17,7 @@
 
     Not proved: that requests are ever answered. On a sequentially consistent store nobody can promise that.
 
-    Rust: [crates/quipu-node/src/nodes/chain/clients.rs]. *)
+    Rust: [crates/quipu-node/src/nodes/counters/chain/clients.rs]. *)
 
 From Coq Require Import List String Arith ZArith Lia Bool.
 From Quipu Require Import SeqStore Chain ChainOrder.

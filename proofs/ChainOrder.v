@@ -12,7 +12,7 @@
     real time between nodes. What relates the chain to it is that nobody can know a link before somebody has made
     it, and nobody can make it before the requests in it.
 
-    Rust: the argument in words stands in [crates/quipu-node/src/nodes/chain/mod.rs]. *)
+    Rust: the argument in words stands in [crates/quipu-node/src/nodes/counters/chain/mod.rs]. *)
 
 From Coq Require Import List String Arith Lia Bool.
 From Quipu Require Import SeqStore Chain.

@@ -22,7 +22,7 @@
     Not proved here: that a node of [slots] carries each of its adds out once. A slot is a chain of one node, under a
     key of its own, so [ChainClients.v] says it.
 
-    Rust: [crates/quipu-node/src/nodes/fence.rs] ([Fresh]), [crates/quipu-node/src/nodes/slots/]; the store is
+    Rust: [crates/quipu-node/src/nodes/counters/fence.rs] ([Fresh]), [crates/quipu-node/src/nodes/counters/slots.rs]; the store is
     [crates/quipu-sim/src/services/versions.rs], in its form that is truly sequential ([Clamped]). *)
 
 From Coq Require Import List String Arith ZArith Lia Bool Sorted.

@@ -24,8 +24,8 @@
 
     What helps: [ChainClients.v] on every sequentially consistent store, [NewestStore.v] on Maelstrom's.
 
-    Rust: [crates/quipu-node/src/nodes/fence.rs] (the fences), [nodes/locked/] (the lock; there it is a record
-    with a nonce, given back as a constant, which changes nothing here), [nodes/chain/] (values that never return). *)
+    Rust: [crates/quipu-node/src/nodes/counters/fence.rs] (the fences), [nodes/counters/locked/] (the lock; there it is a record
+    with a nonce, given back as a constant, which changes nothing here), [nodes/counters/chain/] (values that never return). *)
 
 From Coq Require Import List String Arith ZArith Lia.
 From Quipu Require Import SeqStore.

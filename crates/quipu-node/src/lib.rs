@@ -164,8 +164,8 @@
 //! - `kv.rs`: the key-value services and their client. `coroutine.rs`: sequences of RPCs as `async fn`.
 //! - `gossip/`: spreads any lattice to all nodes.
 //! - `nodes/`: the built-in nodes, one file or directory each. `built_in.rs` lists them, and `kind.rs` those of the
-//!   first release. `replica.rs` holds the shared part of the nodes with causal types, `batch.rs` combines requests,
-//!   and `fence.rs` has the usual attempts to avoid stale reads.
+//!   first release. `replica.rs` holds the shared part of the nodes with causal types.
+//! - `nodes/counters/`: the counters. Its `mod.rs` says which to read first and how they differ.
 
 mod alarm;
 mod coroutine;

@@ -3,13 +3,10 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::full_state::FullState;
+use super::counters::{Conversation, FullState, Leader, LeaderSettings, Quorum, versioned};
 use super::kind::NodeKind;
-use super::leader::{Conversation, Leader, LeaderSettings};
 use super::owned_logs::OwnedLogs;
-use super::quorum::Quorum;
 use super::settings::{Remedy, Settings, UnknownName};
-use super::versioned::versioned;
 use crate::Node;
 
 /// A built-in node, by name.

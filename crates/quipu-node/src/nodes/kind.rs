@@ -3,27 +3,25 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::bounded_counter::{BoundedCounterNode, Unguarded};
 use super::broadcast::Broadcast;
 use super::cart::CartNode;
-use super::chain::Chain;
+use super::counters::{
+    BoundedCounterNode, Chain, GossipCounter, GossipCounterSettings, Keys, Locked, Slots,
+    Unguarded, cas, lossy,
+};
 use super::echo::Echo;
 use super::g_set::GSetNode;
-use super::gossip_counter::{GossipCounter, GossipCounterSettings};
-use super::keys::Keys;
-use super::locked::Locked;
 use super::mv_register::MvRegisterNode;
 use super::or_set::OrSetNode;
 use super::owned_logs::OwnedLogs;
 use super::settings::{Remedy, Settings, UnknownName};
-use super::slots::Slots;
 #[cfg(feature = "store")]
 use super::store::{Serves, StoreNode};
 use super::text::TextNode;
 use super::text_by_index::TextByIndex;
 use super::transaction_log::TransactionLog;
 use super::unique_ids::UniqueIds;
-use super::{cas, logs, lossy, registers, transactions};
+use super::{logs, registers, transactions};
 use crate::{Node, Service};
 
 /// A built-in node, by name.

@@ -1,35 +1,25 @@
 //! The built-in nodes, one file or directory each.
+//!
+//! The counters are in the directory `counters/`, whose `mod.rs` compares them. Start with
+//! [`versioned`](mod@versioned).
 
-mod batch;
-mod bounded_counter;
 mod broadcast;
 mod built_in;
 mod cart;
-mod cas;
-pub mod chain;
-mod counts;
+mod counters;
 mod echo;
 mod elements;
 mod failure;
-mod fence;
-mod full_state;
 mod g_set;
-mod gossip_counter;
-mod keys;
 mod kind;
-mod leader;
-pub mod locked;
 mod logs;
-mod lossy;
 mod mv_register;
 mod or_set;
 mod owned_logs;
 mod per_request;
-mod quorum;
 mod registers;
 mod replica;
 mod settings;
-pub mod slots;
 #[cfg(feature = "store")]
 mod store;
 mod text;
@@ -37,38 +27,28 @@ mod text_by_index;
 mod transaction_log;
 mod transactions;
 mod unique_ids;
-pub mod versioned;
 
-pub use bounded_counter::BoundedCounterNode;
 pub use broadcast::Broadcast;
 pub use built_in::BuiltIn;
 pub use cart::CartNode;
-pub use cas::cas;
-pub use chain::Chain;
-pub use counts::Count;
+pub use counters::{
+    BoundedCounterNode, Chain, Conversation, Count, Fence, FullState, GossipCounter,
+    GossipCounterSettings, Keys, Leader, LeaderMessage, LeaderSettings, Locked, Quorum, Slots, cas,
+    chain, locked, lossy, slots, versioned,
+};
 pub use echo::Echo;
-pub use fence::Fence;
-pub use full_state::FullState;
 pub use g_set::GSetNode;
-pub use gossip_counter::{GossipCounter, GossipCounterSettings};
-pub use keys::Keys;
 pub use kind::NodeKind;
-pub use leader::{Conversation, Leader, LeaderMessage, LeaderSettings};
-pub use locked::Locked;
 pub use logs::logs;
-pub use lossy::lossy;
 pub use mv_register::MvRegisterNode;
 pub use or_set::OrSetNode;
 pub use owned_logs::OwnedLogs;
 pub use per_request::{Call, PerRequest};
-pub use quorum::Quorum;
 pub use registers::registers;
 pub use settings::{Remedy, Safeguard, Settings, UnknownName};
-pub use slots::Slots;
 #[cfg(feature = "store")]
 pub use store::StoreNode;
 pub use text::TextNode;
 pub use transaction_log::TransactionLog;
 pub use transactions::transactions;
 pub use unique_ids::UniqueIds;
-pub use versioned::versioned;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::fence::Fence;
+use super::counters::Fence;
 use super::per_request::Call;
 use crate::{GossipSettings, KvClient, REPLY_WITHIN, Service, Time};
 

@@ -1,6 +1,6 @@
 //! `maelstrom-counter`: a counter node for Maelstrom's g-counter and pn-counter workloads.
 //!
-//! The counters are in `crates/quipu-node/src/nodes/`. Start with `versioned.rs`, the short solution of challenge 4.
+//! The counters are in `crates/quipu-node/src/nodes/counters/`. Start with `versioned.rs`, the short solution of challenge 4.
 //! The default is its fast version, `chain/`.
 
 use std::process::ExitCode;

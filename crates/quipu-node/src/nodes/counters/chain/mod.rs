@@ -59,8 +59,8 @@ pub(super) use self::clients::{Clients, MARGIN};
 pub(super) use self::link::{Link, Proposal, Tally};
 use self::peers::Peers;
 pub(super) use self::writer::{Outcome, Progress, Writer};
-use super::settings::{Remedy, Settings};
 use crate::alarm::Alarm;
+use crate::nodes::settings::{Remedy, Settings};
 use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, Time, Timer};
 
 /// The key of the chain.

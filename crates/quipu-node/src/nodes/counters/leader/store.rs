@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::LeaderMessage as Message;
-use crate::nodes::counts::Count;
+use crate::nodes::counters::counts::Count;
 use crate::{Cx, NodeId, Record, Timer};
 
 /// An answer of the leader, and its receiver.
@@ -186,7 +186,7 @@ impl LeaderStore {
 }
 
 /// Encodes a counter's key and a number as a record, 8 bytes each.
-pub(in crate::nodes) fn encode(key: u64, number: i64) -> Record {
+pub(in crate::nodes::counters) fn encode(key: u64, number: i64) -> Record {
     Record(
         key.to_le_bytes()
             .into_iter()
@@ -196,7 +196,7 @@ pub(in crate::nodes) fn encode(key: u64, number: i64) -> Record {
 }
 
 /// Decodes a record. `None` if [`encode`] did not create it.
-pub(in crate::nodes) fn decode(record: &Record) -> Option<(u64, i64)> {
+pub(in crate::nodes::counters) fn decode(record: &Record) -> Option<(u64, i64)> {
     let (key, number) = record.0.split_first_chunk()?;
     Some((
         u64::from_le_bytes(*key),
@@ -206,14 +206,14 @@ pub(in crate::nodes) fn decode(record: &Record) -> Option<(u64, i64)> {
 
 /// Detects duplicate messages by the numbers of each node's most recent operations.
 #[derive(Debug, Default)]
-pub(in crate::nodes) struct Deduplicator(BTreeMap<NodeId, VecDeque<u64>>);
+pub(in crate::nodes::counters) struct Deduplicator(BTreeMap<NodeId, VecDeque<u64>>);
 
 /// The number of operations that are remembered for each node.
 const WINDOW: usize = 256;
 
 impl Deduplicator {
     /// Records an operation. Returns false if it is a duplicate, or too old to tell.
-    pub(in crate::nodes) fn is_new(&mut self, from: &NodeId, op: u64) -> bool {
+    pub(in crate::nodes::counters) fn is_new(&mut self, from: &NodeId, op: u64) -> bool {
         let seen = self.0.entry(from.clone()).or_default();
         if seen.len() == WINDOW && seen.front().is_some_and(|first| op < *first) {
             return false;

@@ -4,9 +4,9 @@
 //! stock test loses hundreds. The loss is left unrepaired on purpose. Fenced reads also show the wrong sum, but all
 //! nodes show the same one.
 
-use super::failure::{Failure, int_of, read_int_with_retries};
-use super::per_request::{Call, PerRequest};
-use super::settings::Settings;
+use crate::nodes::failure::{Failure, int_of, read_int_with_retries};
+use crate::nodes::per_request::{Call, PerRequest};
+use crate::nodes::settings::Settings;
 use crate::{Clock, Identity, Kv, Node, Reply, Request, Service};
 
 const KEY: &str = "counter";

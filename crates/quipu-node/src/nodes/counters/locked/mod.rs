@@ -28,8 +28,8 @@ use std::time::Duration;
 use self::hold::{Acquire, Record, release};
 use self::work::Work;
 use super::batch::Batch;
-use super::failure::Failure;
-use super::settings::Settings;
+use crate::nodes::failure::Failure;
+use crate::nodes::settings::Settings;
 use crate::{Coroutines, Cx, Event, KvClient, Line, Node, Service, Time};
 
 /// The minimum time to wait for answers to messages that must be sent even after the deadline.

@@ -13,10 +13,10 @@
 //! arrives before the answer to the first, it looks like any other refusal, and a plain sum contains nothing to tell
 //! them apart.
 
-use super::failure::{Failure, read_int_with_retries};
 use super::lossy::read_fenced;
-use super::per_request::{Call, PerRequest};
-use super::settings::Settings;
+use crate::nodes::failure::{Failure, read_int_with_retries};
+use crate::nodes::per_request::{Call, PerRequest};
+use crate::nodes::settings::Settings;
 use crate::{Kv, KvError, Node, Reply, Request, Service};
 
 const KEY: &str = "counter";

@@ -26,13 +26,13 @@
 //! twice, and a late or duplicated CAS cannot overwrite a newer map. An add is acknowledged only when it is in the
 //! store. A restarted node therefore needs no state: it starts a new session, and its old entry stays in the sum.
 //! A session's name must never repeat, or an old version would confirm a new request; so it includes a random number.
-//! Partitions between nodes have no effect, because nodes communicate only to the store.
+//! Partitions between nodes have no effect, because nodes communicate only with the store.
 //!
 //! # Cost
 //! A request takes at least two round trips to the store, and the map grows by one entry per session. All requests
 //! compete for one key, so some time out if there are many nodes, and all do if a round trip exceeds 500 ms.
 //! [`chain`](super::chain) is the fast version: one node batches the requests of all. Its source is in
-//! `crates/quipu-node/src/nodes/chain/`.
+//! `crates/quipu-node/src/nodes/counters/chain/`.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::{Call, PerRequest, Settings};
+use crate::nodes::{Call, PerRequest, Settings};
 use crate::{Kv, KvClient, KvError, Node, Reply, Request, Value};
 
 const KEY: &str = "counter";

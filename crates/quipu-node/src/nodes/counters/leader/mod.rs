@@ -15,7 +15,7 @@ pub(super) use store::{Deduplicator, decode, encode};
 use store::LeaderStore;
 
 use super::counts::{Count, Outcome};
-use super::settings::Settings;
+use crate::nodes::settings::Settings;
 use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 
 /// The protocol between an add and the leader.

@@ -7,26 +7,26 @@ use crate::{KvError, Value};
 
 /// The operations of one incarnation of a node, from its first one up to a certain number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::nodes) struct Tally {
+pub(in crate::nodes::counters) struct Tally {
     /// The boot number of the incarnation.
-    pub(in crate::nodes) boot: u64,
+    pub(in crate::nodes::counters) boot: u64,
     /// The number of operations, reads included.
-    pub(in crate::nodes) count: u64,
+    pub(in crate::nodes::counters) count: u64,
     /// The sum of their deltas.
-    pub(in crate::nodes) sum: i128,
+    pub(in crate::nodes::counters) sum: i128,
 }
 
 /// A tally that a node asks to put into the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::nodes) struct Proposal {
-    pub(in crate::nodes) tally: Tally,
+pub(in crate::nodes::counters) struct Proposal {
+    pub(in crate::nodes::counters) tally: Tally,
     /// The earlier incarnation whose tally it replaces, if the node has seen one in the chain.
-    pub(in crate::nodes) replaces: Option<u64>,
+    pub(in crate::nodes::counters) replaces: Option<u64>,
 }
 
 /// One value of a chain, with its parsed content.
 #[derive(Clone, Debug)]
-pub(in crate::nodes) struct Link {
+pub(in crate::nodes::counters) struct Link {
     value: Value,
     count: u64,
     sum: i128,
@@ -51,7 +51,7 @@ impl Proposal {
 
 impl Tally {
     /// Creates another node's tally. Returns `None` if the count is impossibly high.
-    pub(in crate::nodes) fn checked(boot: u64, count: u64, sum: i128) -> Option<Self> {
+    pub(in crate::nodes::counters) fn checked(boot: u64, count: u64, sum: i128) -> Option<Self> {
         (count < COUNT_LIMIT).then_some(Self { boot, count, sum })
     }
 
@@ -63,7 +63,7 @@ impl Tally {
 
 impl Link {
     /// Parses a stored value. Only nodes write the key, but an unexpected value must not crash a node.
-    pub(in crate::nodes) fn parse(value: Value) -> Result<Self, KvError> {
+    pub(in crate::nodes::counters) fn parse(value: Value) -> Result<Self, KvError> {
         let (Some((count, sum)), Some(last)) = (parse_totals(&value), parse_tallies(&value)) else {
             let message = format!("`{value}` is not a link of the chain");
             return Err(KvError::Malformed(message.into()));
@@ -78,7 +78,7 @@ impl Link {
 
     /// Creates the link after `base`, or the first link, with all proposals that may follow. Returns `None` if there
     /// are none.
-    pub(in crate::nodes) fn after<'w>(
+    pub(in crate::nodes::counters) fn after<'w>(
         base: Option<&Self>,
         proposals: impl IntoIterator<Item = (&'w Arc<str>, &'w Proposal)>,
     ) -> Option<Self> {
@@ -117,27 +117,27 @@ impl Link {
     }
 
     /// The link as it is written to the store.
-    pub(in crate::nodes) const fn value(&self) -> &Value {
+    pub(in crate::nodes::counters) const fn value(&self) -> &Value {
         &self.value
     }
 
     /// The number of operations in the link. It grows from link to link.
-    pub(in crate::nodes) const fn count(&self) -> u64 {
+    pub(in crate::nodes::counters) const fn count(&self) -> u64 {
         self.count
     }
 
     /// The counter's value.
-    pub(in crate::nodes) const fn sum(&self) -> i128 {
+    pub(in crate::nodes::counters) const fn sum(&self) -> i128 {
         self.sum
     }
 
     /// The tally of a node in this link.
-    pub(in crate::nodes) fn tally(&self, node: &str) -> Option<&Tally> {
+    pub(in crate::nodes::counters) fn tally(&self, node: &str) -> Option<&Tally> {
         self.last.get(node)
     }
 
     /// Returns true if the proposal needs no more work: this link contains it, or it may not follow the link.
-    pub(in crate::nodes) fn resolves(&self, node: &str, proposal: &Proposal) -> bool {
+    pub(in crate::nodes::counters) fn resolves(&self, node: &str, proposal: &Proposal) -> bool {
         !proposal.follows(self.last.get(node))
     }
 }

@@ -3,9 +3,9 @@
 use quipu_crdt::{BoundedCounter, PnCounter, ReplicaId, RightsError};
 
 use super::counts::{Count, is_slot, slot};
-use super::replica::{Records, Replica};
-use super::settings::Settings;
 use crate::message::ErrorKind;
+use crate::nodes::replica::{Records, Replica};
+use crate::nodes::settings::Settings;
 use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, Request};
 
 /// A counter that every node can decrement on its own, even in a partition, and that never goes below zero: a
@@ -183,15 +183,15 @@ impl Node for BoundedCounterNode {
     }
 }
 
-/// The node without [`super::Remedy::Escrow`]: it checks the sum before it sells. Two nodes that both see the last item
+/// The node without [`Remedy::Escrow`](crate::nodes::Remedy::Escrow): it checks the sum before it sells. Two nodes that both see the last item
 /// both sell it.
 #[derive(Debug)]
-pub(super) struct Unguarded {
+pub(in crate::nodes) struct Unguarded {
     counter: Replica<PnCounter>,
 }
 
 impl Unguarded {
-    pub(super) fn new(settings: &Settings) -> Self {
+    pub(in crate::nodes) fn new(settings: &Settings) -> Self {
         Self {
             counter: Replica::new(settings, Records::Own),
         }

@@ -19,9 +19,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::chain::{Clients, Link, MARGIN, Outcome, Progress, Writer};
-use super::failure::{Failure, read_with_retries};
-use super::settings::{Remedy, Settings};
 use crate::alarm::Alarm;
+use crate::nodes::failure::{Failure, read_with_retries};
+use crate::nodes::settings::{Remedy, Settings};
 use crate::{
     Coroutines, Cx, Event, Kv, KvClient, KvError, Node, NodeId, Reply, ReplyTo, Request, Timer, all,
 };

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::counts::{Count, Outcome};
 use super::leader::{Deduplicator, LeaderMessage as Message, decode, encode, first_number};
-use super::settings::Settings;
+use crate::nodes::settings::Settings;
 use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 
 /// A node that leads or follows.

@@ -8,8 +8,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::failure::read_with_retries;
-use super::settings::UnknownName;
+use crate::nodes::failure::read_with_retries;
+use crate::nodes::settings::UnknownName;
 use crate::{Clock, Identity, Kv, KvError, Value};
 
 /// A node's attempt to prevent stale reads. Rates are the share of Maelstrom's stock tests in which `cas` with this

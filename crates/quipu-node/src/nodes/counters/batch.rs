@@ -3,8 +3,8 @@
 //! Some counters do one thing at a time and collect new requests in a batch meanwhile. The adds of a batch become one
 //! change of the store, and its reads share one read.
 
-use super::failure::Failure;
-use super::settings::Settings;
+use crate::nodes::failure::Failure;
+use crate::nodes::settings::Settings;
 use crate::{Cx, Reply, ReplyTo, Request, Time};
 
 /// Requests that are carried out together.

@@ -9,11 +9,11 @@ use crate::nodes::failure::Failure;
 use crate::{Cx, REPLY_WITHIN, Reply, ReplyTo, Request, Time};
 
 /// The time before its deadline at which a request is answered with an error if it has no result.
-pub(in crate::nodes) const MARGIN: Duration = Duration::from_millis(100);
+pub(in crate::nodes::counters) const MARGIN: Duration = Duration::from_millis(100);
 
 /// The waiting requests, and the tally of all requests of this incarnation.
 #[derive(Debug)]
-pub(in crate::nodes) struct Clients {
+pub(in crate::nodes::counters) struct Clients {
     me: Arc<str>,
     proposal: Proposal,
     /// The number of the last operation that has left the node. All operations up to it may be in the chain or get
@@ -36,7 +36,7 @@ struct Waiting {
 }
 
 impl Clients {
-    pub(in crate::nodes) fn new(me: Arc<str>, boot: u64) -> Self {
+    pub(in crate::nodes::counters) fn new(me: Arc<str>, boot: u64) -> Self {
         let proposal = Proposal {
             tally: Tally {
                 boot,
@@ -58,7 +58,7 @@ impl Clients {
 
     /// Adds a request, or answers it at once if counters do not serve it. If `is_counted` is false, a read gets no
     /// number of its own but that of the operation before it.
-    pub(in crate::nodes) fn push(
+    pub(in crate::nodes::counters) fn push(
         &mut self,
         cx: &mut Cx<'_>,
         from: ReplyTo,
@@ -86,7 +86,7 @@ impl Clients {
     ///
     /// This includes adds whose clients were given up on, if the adds have left the node. Otherwise they would take
     /// effect at the next request, which may come much later.
-    pub(in crate::nodes) fn proposal(&self) -> Option<&Proposal> {
+    pub(in crate::nodes::counters) fn proposal(&self) -> Option<&Proposal> {
         let has_unsettled = self.settled < self.sent && !self.is_store_unavailable;
         if has_unsettled || !self.waiting.is_empty() {
             Some(&self.proposal)
@@ -96,26 +96,30 @@ impl Clients {
     }
 
     /// Records that the tally has left the node and can no longer be withdrawn.
-    pub(in crate::nodes) const fn sent(&mut self) {
+    pub(in crate::nodes::counters) const fn sent(&mut self) {
         self.sent = self.proposal.tally.count;
     }
 
     /// The arrival time of the first waiting request.
-    pub(in crate::nodes) fn waiting_since(&self) -> Option<Time> {
+    pub(in crate::nodes::counters) fn waiting_since(&self) -> Option<Time> {
         self.waiting
             .front()
             .map(|first| first.from.deadline - REPLY_WITHIN)
     }
 
     /// The time at which the first waiting request must be answered.
-    pub(in crate::nodes) fn give_up_at(&self) -> Option<Time> {
+    pub(in crate::nodes::counters) fn give_up_at(&self) -> Option<Time> {
         self.waiting
             .front()
             .map(|first| first.from.deadline - MARGIN)
     }
 
     /// Answers the adds that are in the chain, and returns the reads that are.
-    pub(in crate::nodes) fn settle(&mut self, cx: &mut Cx<'_>, link: &Link) -> Vec<ReplyTo> {
+    pub(in crate::nodes::counters) fn settle(
+        &mut self,
+        cx: &mut Cx<'_>,
+        link: &Link,
+    ) -> Vec<ReplyTo> {
         let count = match link.tally(&self.me) {
             Some(stored) if stored.boot == self.proposal.tally.boot => stored.count,
             // The tally belongs to an earlier incarnation and must be replaced.
@@ -137,14 +141,19 @@ impl Clients {
     }
 
     /// Gives up on all requests because the store cannot be used. `reason` is a human-readable message.
-    pub(in crate::nodes) fn give_up_all(&mut self, cx: &mut Cx<'_>, reason: &Arc<str>) {
+    pub(in crate::nodes::counters) fn give_up_all(&mut self, cx: &mut Cx<'_>, reason: &Arc<str>) {
         // Every deadline is at most `REPLY_WITHIN` away, so this covers all requests.
         self.give_up(cx, cx.now() + 2 * REPLY_WITHIN, reason);
         self.is_store_unavailable = true;
     }
 
     /// Answers the requests that cannot wait beyond `until` with an error. `reason` is a human-readable message.
-    pub(in crate::nodes) fn give_up(&mut self, cx: &mut Cx<'_>, until: Time, reason: &Arc<str>) {
+    pub(in crate::nodes::counters) fn give_up(
+        &mut self,
+        cx: &mut Cx<'_>,
+        until: Time,
+        reason: &Arc<str>,
+    ) {
         while self.give_up_at().is_some_and(|at| at <= until) {
             let Some(request) = self.waiting.pop_front() else {
                 return;
@@ -164,7 +173,7 @@ impl Clients {
 
     /// Numbers all waiting requests again, as if they had not been sent. This is the behaviour without
     /// [`Remedy::Settling`](crate::nodes::Remedy::Settling).
-    pub(in crate::nodes) fn count_again(&mut self) {
+    pub(in crate::nodes::counters) fn count_again(&mut self) {
         for Waiting { number, delta, .. } in &mut self.waiting {
             self.proposal.tally.count += 1;
             self.proposal.tally.sum += i128::from(delta.unwrap_or(0));

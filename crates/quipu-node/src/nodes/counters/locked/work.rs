@@ -1,6 +1,6 @@
 //! The operations that a node carries out while it holds the lock.
 
-use crate::nodes::batch::Batch;
+use crate::nodes::counters::batch::Batch;
 use crate::nodes::failure::{Failure, read_int_with_retries, read_with_retries};
 use crate::{Kv, KvError, Oracle, Value};
 

@@ -7,7 +7,7 @@ const MIN_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The timeout for RPCs to the store, derived from the round-trip times that this node has measured.
 #[derive(Debug)]
-pub(in crate::nodes) struct AdaptiveTimeout {
+pub(in crate::nodes::counters) struct AdaptiveTimeout {
     /// The longest timeout.
     max: Duration,
     /// The moving average of round-trip times.
@@ -17,7 +17,7 @@ pub(in crate::nodes) struct AdaptiveTimeout {
 }
 
 impl AdaptiveTimeout {
-    pub(in crate::nodes) const fn new(max: Duration) -> Self {
+    pub(in crate::nodes::counters) const fn new(max: Duration) -> Self {
         Self {
             max,
             average: None,
@@ -26,7 +26,7 @@ impl AdaptiveTimeout {
     }
 
     /// Records the round-trip time of an answered RPC.
-    pub(in crate::nodes) fn record_answer(&mut self, round_trip: Duration) {
+    pub(in crate::nodes::counters) fn record_answer(&mut self, round_trip: Duration) {
         self.average = Some(match self.average {
             Some(average) => (average * 7 + round_trip) / 8,
             None => round_trip,
@@ -35,12 +35,12 @@ impl AdaptiveTimeout {
     }
 
     /// Records an RPC without an answer.
-    pub(in crate::nodes) const fn record_timeout(&mut self) {
+    pub(in crate::nodes::counters) const fn record_timeout(&mut self) {
         self.has_timed_out = true;
     }
 
     /// The timeout of the next RPC.
-    pub(in crate::nodes) fn current(&self) -> Duration {
+    pub(in crate::nodes::counters) fn current(&self) -> Duration {
         match self.average {
             Some(average) if !self.has_timed_out => (MIN_TIMEOUT + average * 5).min(self.max),
             _ => self.max,
@@ -48,7 +48,7 @@ impl AdaptiveTimeout {
     }
 
     /// The average round-trip time; zero before the first answer.
-    pub(in crate::nodes) fn average(&self) -> Duration {
+    pub(in crate::nodes::counters) fn average(&self) -> Duration {
         self.average.unwrap_or_default()
     }
 }

@@ -11,8 +11,8 @@
 use std::sync::Arc;
 
 use super::batch::Batch;
-use super::failure::{Failure, int_of, read_int_with_retries};
-use super::settings::Settings;
+use crate::nodes::failure::{Failure, int_of, read_int_with_retries};
+use crate::nodes::settings::Settings;
 use crate::{
     Clock, Coroutines, Cx, Event, Identity, Kv, KvClient, Node, Reply, ReplyTo, Request, Value, all,
 };

@@ -17,7 +17,7 @@ const MAX_LINKS_IN_FLIGHT: u32 = 8;
 
 /// The writer of one chain.
 #[derive(Debug)]
-pub(in crate::nodes) struct Writer {
+pub(in crate::nodes::counters) struct Writer {
     key: Value,
     /// The node's own key. Writing to it moves the node to the store's newest state.
     barrier: Value,
@@ -48,7 +48,7 @@ struct Swap {
 
 /// The result of handling an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::nodes) enum Outcome {
+pub(in crate::nodes::counters) enum Outcome {
     /// The writer did not send the RPC, or the answer no longer matters.
     Unrelated,
     /// There is no result yet.
@@ -63,7 +63,7 @@ pub(in crate::nodes) enum Outcome {
 
 /// The writer's progress with the proposals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::nodes) enum Progress {
+pub(in crate::nodes::counters) enum Progress {
     /// All proposals were sent just now.
     Sent,
     /// The writer waits for an answer or has nothing to do.
@@ -73,7 +73,7 @@ pub(in crate::nodes) enum Progress {
 }
 
 impl Writer {
-    pub(in crate::nodes) fn new(key: &str, me: &str, settings: &Settings) -> Self {
+    pub(in crate::nodes::counters) fn new(key: &str, me: &str, settings: &Settings) -> Self {
         Self {
             key: key.into(),
             barrier: format!("{key}-{me}").as_str().into(),
@@ -89,22 +89,22 @@ impl Writer {
     }
 
     /// The last link known to be in the chain.
-    pub(in crate::nodes) const fn seen(&self) -> Option<&Link> {
+    pub(in crate::nodes::counters) const fn seen(&self) -> Option<&Link> {
         self.seen.as_ref()
     }
 
     /// The average round-trip time to the store.
-    pub(in crate::nodes) fn round_trip_time(&self) -> Duration {
+    pub(in crate::nodes::counters) fn round_trip_time(&self) -> Duration {
         self.timeout.average()
     }
 
     /// The timeout for an answer of the store.
-    pub(in crate::nodes) fn answer_timeout(&self) -> Duration {
+    pub(in crate::nodes::counters) fn answer_timeout(&self) -> Duration {
         self.timeout.current()
     }
 
     /// Records a link that is in the chain.
-    pub(in crate::nodes) fn learn(&mut self, link: Link) {
+    pub(in crate::nodes::counters) fn learn(&mut self, link: Link) {
         if self
             .seen
             .as_ref()
@@ -118,12 +118,12 @@ impl Writer {
     }
 
     /// Makes the writer read the chain before the next swap.
-    pub(in crate::nodes) const fn mark_stale(&mut self) {
+    pub(in crate::nodes::counters) const fn mark_stale(&mut self) {
         self.is_stale = true;
     }
 
     /// Works towards a link that contains all proposals.
-    pub(in crate::nodes) fn advance<'w>(
+    pub(in crate::nodes::counters) fn advance<'w>(
         &mut self,
         cx: &mut Cx<'_>,
         proposals: impl Iterator<Item = (&'w Arc<str>, &'w Proposal)> + Clone,
@@ -176,7 +176,7 @@ impl Writer {
     }
 
     /// Handles an answer, if its RPC came from this writer.
-    pub(in crate::nodes) fn answer(
+    pub(in crate::nodes::counters) fn answer(
         &mut self,
         cx: &Cx<'_>,
         question: QuestionId,
