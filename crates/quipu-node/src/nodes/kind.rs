@@ -189,11 +189,13 @@ impl NodeKind {
             }
             Self::Txn => "gossiped registers: transactions are read committed, even in partitions",
             Self::DirtyTxn => "the same, but the writes of a refused transaction remain visible",
-            Self::Lossy => "read, add, write: loses updates; wrong in 100 % of stock tests",
+            Self::Lossy => "read, add, write: loses updates; wrong in 100 % of default tests",
             Self::Cas => {
-                "compare-and-swap loop, plain reads: stale final reads in about 66 % of stock tests"
+                "compare-and-swap loop, plain reads: stale final reads in about 66 % of default tests"
             }
-            Self::Keys => "a key per node, plain reads summed: stale in about 34 % of stock tests",
+            Self::Keys => {
+                "a key per node, plain reads summed: stale in about 34 % of default tests"
+            }
             Self::Locked => {
                 "a lock with lease and fencing token in the store: correct on Maelstrom's store, but slow"
             }

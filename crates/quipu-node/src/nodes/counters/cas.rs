@@ -2,7 +2,7 @@
 //! succeeds.
 //!
 //! No update is lost. A stale read before the swap is harmless, because the swap is then refused. But plain reads may
-//! return old states of the store, and an idle node is never moved to a newer one. About two thirds of stock tests end
+//! return old states of the store, and an idle node is never moved to a newer one. About two thirds of default tests end
 //! with a stale final read. [`Fence`](super::Fence) has the usual attempts to avoid that.
 //!
 //! If the answer to a swap is lost, the outcome is unknown, and the client receives an indefinite error. With

@@ -12,7 +12,7 @@ use crate::nodes::failure::read_with_retries;
 use crate::nodes::settings::UnknownName;
 use crate::{Clock, Identity, Kv, KvError, Value};
 
-/// A node's attempt to prevent stale reads. Rates are the share of Maelstrom's stock tests in which `cas` with this
+/// A node's attempt to prevent stale reads. Rates are the share of Maelstrom's default tests in which `cas` with this
 /// fence ends with a stale read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Fence {

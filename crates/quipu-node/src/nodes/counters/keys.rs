@@ -1,7 +1,7 @@
 //! `keys`: a counter with one key per node, which only that node writes. A read sums all keys.
 //!
 //! Nodes never write the same key, so they lose no updates of each other. A node makes one write at a time and combines
-//! the adds that wait. Plain reads may be stale: about one third of stock tests end with a stale read, half as many as
+//! the adds that wait. Plain reads may be stale: about one third of default tests end with a stale read, half as many as
 //! with `cas`, because every write moves the node to the newest state. [`Fence`](super::Fence) applies here too.
 //!
 //! If the answer to a write is lost, its adds get an indefinite error. The counter is still not exact then: the write

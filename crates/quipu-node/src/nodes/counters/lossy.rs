@@ -1,7 +1,7 @@
 //! `lossy`: one key; an add reads the sum and writes it back increased.
 //!
 //! This is the naive counter. Two adds that read the same sum keep only one of their deltas: every run of Maelstrom's
-//! stock test loses hundreds. The loss is left unrepaired on purpose. Fenced reads also show the wrong sum, but all
+//! default test loses hundreds. The loss is left unrepaired on purpose. Fenced reads also show the wrong sum, but all
 //! nodes show the same one.
 
 use crate::nodes::failure::{Failure, int_of, read_int_with_retries};
