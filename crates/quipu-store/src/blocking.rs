@@ -1,6 +1,4 @@
 //! The condition of a blocked client. The store never waits: it replies with a null, and the host waits.
-//!
-//! Imports: `command`, `database`, `keyspace`, `store`, `types`.
 
 use crate::command::{Blocking, CommandSpec};
 use crate::database::Database;

@@ -3,8 +3,6 @@
 //! A database has a *place*. The names of keys at the places 1 to 15 are stored with a prefix, and those at
 //! place 0 as they are. At first, each database has the place with its own number. `SWAPDB` exchanges two
 //! places, so it takes constant time, and all sites learn it as one change: a field of the reserved key.
-//!
-//! Imports: nothing.
 
 use std::borrow::Cow;
 

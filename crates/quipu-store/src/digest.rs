@@ -1,8 +1,6 @@
 //! The comparison of watched keys between two sites.
 //!
 //! A digest covers replies and not memory, so it is the same for all encodings and releases.
-//!
-//! Imports: `database`, `execute`, `protocol`, `store`.
 
 use crate::database::Database;
 use crate::execute::execute;

@@ -1,6 +1,4 @@
 //! The entry to the store's commands.
-//!
-//! Imports: `command`, `database`, `notifications`, `protocol`, `script`, `store`.
 
 use crate::command::CommandSpec;
 use crate::database::Database;

@@ -57,7 +57,9 @@
 //! - `protocol/`: arguments, replies and errors.
 //! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
 //! - `keyspace/`: all keys, and what changes do to them.
-//! - `store/`: [`Store`] and its parts. It makes changes. `revisions.rs`: metadata that shards share.
+//! - `store/`: [`Store`] and its parts. It makes changes. Three parts are in the directories of their features:
+//!   `draft/state/`, `script/state/` and `replay/state.rs`.
+//! - `revisions.rs`: metadata that shards share.
 //! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
 //! - `notifications.rs`: the keyspace events of commands.
@@ -118,18 +120,19 @@ pub use presets::{Preset, presets};
 pub use protocol::{
     ErrorReply, Output, Recording, Replies, Reply, elements_of, fits, play, split_replies,
 };
+pub use replay::state::Replay;
 pub use replay::{PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
 pub use revisions::{Revisions, apply_revisions, set_shared};
+pub use script::state::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
 pub use store::batch_errors::{BatchErrors, OUTBOX_LIFETIME};
 pub use store::chain::{ChainReport, continue_chain, elect_home, has_first_voters};
 pub use store::elections::AwaitedElection;
 pub use store::races::{Race, RaceKind, RaceTally, Races, announce_watched, can_race};
-pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
     Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap,
     KeyEvent, KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt,
-    Recent, Replay, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, doubt_string,
+    Recent, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, doubt_string,
     fold_edits, rewrite_string,
 };
 pub use types::chain::{Chain, ELECTED, Position, Term, Voter};

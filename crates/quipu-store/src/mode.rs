@@ -1,6 +1,4 @@
 //! The consistency modes of keys.
-//!
-//! Imports: nothing.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,6 +1,4 @@
 //! The keyspace events of commands. They follow from the command, and from its keys before and after.
-//!
-//! Imports: `command`, `database`, `protocol`, `store`.
 
 use std::collections::BTreeSet;
 

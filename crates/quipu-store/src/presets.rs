@@ -1,6 +1,4 @@
 //! The key prefixes of well-known packages, and the modes that they need. `presets.txt` has the data.
-//!
-//! Imports: `mode`.
 
 use crate::mode::Mode;
 

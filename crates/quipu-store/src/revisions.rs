@@ -3,8 +3,6 @@
 //! Each range replicates on its own, so its change numbers say nothing about another one. A change therefore
 //! also leaves a *revision* in the reserved key: the time, and the value or its absence. A server gives the
 //! latest revision to all its ranges. A revision's name has its time, so an older one never overwrites it.
-//!
-//! Imports: `store`.
 
 use std::collections::BTreeMap;
 

@@ -4,8 +4,6 @@
 //! - `table.rs`: the store's commands. `options.rs`: the properties that depend on a call's options.
 //! - `waiting.rs`: the keys and timeouts of blocking calls. `call.rs`: calling a function with stored names.
 //! - `lookup.rs`: tables with an index by name. The server has one for its own commands.
-//!
-//! Imports: `database`, `generic`, `keyspace`, `number`, `protocol`, `store`, `types`.
 
 mod call;
 pub mod category;

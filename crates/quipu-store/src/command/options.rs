@@ -8,8 +8,8 @@ use super::spec::Event;
 use crate::database::Database;
 use crate::generic::sort;
 use crate::protocol::{Args, is};
+use crate::script::state::ScriptSource;
 use crate::store::Store;
-use crate::store::scripts::ScriptSource;
 use crate::types::stream::commands::reading::ReadOptions;
 use crate::types::zset::commands::geo;
 

@@ -3,7 +3,7 @@
 //! Here, a `call` is the command's name and its `args`. These include the name of a subcommand.
 
 use crate::database::Database;
-use crate::store::scripts::ScriptSource;
+use crate::script::state::ScriptSource;
 use std::ops::Range;
 
 use super::category::{self, Categories};

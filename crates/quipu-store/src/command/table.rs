@@ -20,7 +20,7 @@ use super::spec::Routing::{All, ByCursor, CountKeys, ListKeys, Random};
 use super::spec::{CommandGroup as Group, CommandSpec as Spec};
 use crate::generic::{databases, dump, expiry, homes, keys, sort};
 use crate::protocol::{ErrorReply, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT};
-use crate::store::scripts::ScriptSource::{Function, Hash, Text};
+use crate::script::state::ScriptSource::{Function, Hash, Text};
 use crate::types::counter::commands as counter;
 use crate::types::counter::commands::{once, windows};
 use crate::types::hash::commands as hash;

@@ -2,11 +2,11 @@
 
 use crate::command::CommandSpec;
 use crate::database::Database;
+use crate::draft::state::{held_names, holds, load};
 use crate::generic::databases::{check_flush, count_keys, flushed_keys};
 use crate::generic::keys::{matching_keys, scan_keys, scan_keys_in};
 use crate::protocol::{Args, Output, Result, reply};
 use crate::store::Store;
-use crate::store::draft::{held_names, holds, load};
 
 /// Number of random keys that `RANDOMKEY` tries before it lists all.
 const TRIES: usize = 100;

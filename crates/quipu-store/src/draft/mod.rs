@@ -9,11 +9,11 @@
 //! tasks between [`enter`] and [`leave`], proposes the [frames](Store::take_frames), and calls [`trim`] at
 //! each tick. A draft seals a frame only between tasks, so a task and its result commit together.
 //!
-//! `keyless.rs` has the commands that go through all keys. The content of a draft is in `store/draft/`.
-//!
-//! Imports: `command`, `database`, `execute`, `generic`, `keyspace`, `protocol`, `script`, `store`, `types`.
+//! - `state/`: the content of a draft, and the source's changes on their way to it. [`Store`] composes these parts.
+//! - This file runs commands in a draft. `keyless.rs` has those that go through all keys.
 
 mod keyless;
+pub(crate) mod state;
 #[cfg(test)]
 mod tests;
 
@@ -21,17 +21,17 @@ use smallvec::SmallVec;
 
 use crate::command::CommandSpec;
 use crate::database::Database;
+pub use crate::draft::state::{
+    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames,
+    prolong_locks, release, trim,
+};
+use crate::draft::state::{holds, load_swapped};
 use crate::execute;
 use crate::generic::{databases, sort};
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, Output, is};
 use crate::script::{Caller, Script};
 use crate::store::Store;
-pub use crate::store::draft::{
-    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames,
-    prolong_locks, release, trim,
-};
-use crate::store::draft::{holds, load_swapped};
 use crate::types::{Fields, Kind, Stream};
 
 /// Executes a command in a draft, as [`run`](crate::run) does in a store that has all keys.

@@ -2,9 +2,6 @@
 //!
 //! - `keys.rs`, `expiry.rs`, `databases.rs`: keys of any type, their TTLs, and databases.
 //! - `dump.rs`: `DUMP` and `RESTORE`. `sort.rs`: `SORT`. `homes.rs`: `QUIPU.HOME` and `QUIPU.FENCE`.
-//!
-//! Imports: `causal`, `collections`, `database`, `format`, `keyspace`, `mode`, `number`, `protocol`, `rdb`, `store`,
-//! `types`.
 
 pub(crate) mod databases;
 pub(crate) mod dump;

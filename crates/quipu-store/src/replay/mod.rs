@@ -1,10 +1,12 @@
 //! The commands in the append-only file and replication stream of Redis or Valkey, translated for this store.
 //!
 //! Each command has had its effect at the source, so its conditions no longer matter. Options are recognized
-//! by their position: a key, field or value can have any name. `streams.rs` has the commands for streams.
+//! by their position: a key, field or value can have any name.
 //!
-//! Imports: `command`, `database`, `execute`, `number`, `protocol`, `store`, `types`.
+//! - `state.rs`: held expiries and the changes of Quipu's own clients, a part of [`Store`].
+//! - This file translates commands. `streams.rs` has those for streams.
 
+pub(crate) mod state;
 mod streams;
 #[cfg(test)]
 mod tests;
@@ -16,9 +18,10 @@ use crate::database::{DATABASES, Database};
 use crate::execute::run;
 use crate::number::Number;
 use crate::protocol::{Replies, Reply, float, is};
-use crate::store::{Store, is_held};
+use crate::store::Store;
 use crate::types::SortedSet;
 use crate::types::stream::id::Id;
+use state::is_held;
 
 /// The reason for which the IDs that deduplicate `XADD` are counted as left out.
 pub const PRODUCER_IDS: &str = "IDs with which a stream deduplicates XADD";

@@ -14,9 +14,9 @@ use super::{Caller, Gauges};
 use crate::command::CommandSpec;
 use crate::command::flag::FAST;
 use crate::database::RESERVED;
+use crate::draft::state::copied_bytes;
 use crate::protocol::{Output, as_integer, text_of};
-use crate::store::draft::copied_bytes;
-use crate::store::scripts::ScriptFlags;
+use crate::script::state::ScriptFlags;
 
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
 const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";

@@ -9,8 +9,8 @@ use super::loaded::{LibraryKey, LoadedLibraries};
 use super::registry::Registry;
 use super::{MEMORY, library};
 use crate::protocol::Result;
+use crate::script::state::{Hash, ScriptFlags};
 use crate::store::Store;
-use crate::store::scripts::{Hash, ScriptFlags};
 
 /// Maximum compiled programs. All are dropped when there are more.
 const PROGRAMS: usize = 1000;

@@ -14,8 +14,8 @@ use crate::protocol::{
     ErrorReply, OK, OptionParser, Output, Result, fits, is, reply, write_fields,
 };
 use crate::revisions::set_shared;
+use crate::script::state::{FLAGS, LIBRARY_FIELD, Library, LibraryFunction, ScriptFlags, hash};
 use crate::store::Store;
-use crate::store::scripts::{FLAGS, LIBRARY_FIELD, Library, LibraryFunction, ScriptFlags, hash};
 
 /// The first format whose releases know libraries.
 const FORMAT: u8 = 5;

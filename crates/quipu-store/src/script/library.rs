@@ -4,7 +4,7 @@ use quipu_lua::{Call, Error, Machine, Native, Value};
 
 use super::context::REPL_ALL;
 use super::replies::text_field;
-use crate::store::scripts::hash;
+use crate::script::state::hash;
 
 pub(super) const NOT_LOADING: &str =
     "ERR redis.register_function can only be called on FUNCTION LOAD command";

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use crate::store::scripts::{Hash, Scripts};
+use crate::script::state::{Hash, Scripts};
 
 /// Maximum memory of the loaded libraries of a thread, in bytes. Beyond it, the largest are unloaded.
 const MAX_BYTES: usize = 128 << 20;

@@ -7,12 +7,11 @@
 //! begins with the settings of the libraries. So one interpreter serves all stores of a thread. Only function
 //! libraries keep their variables, each in an interpreter of its own.
 //!
+//! - `state/`: the known scripts and libraries, a part of [`Store`]. All other files run scripts.
 //! - `engine.rs`: the interpreters. `library.rs`: the table `redis`. `context.rs`: its store functions.
 //! - `replies.rs`: replies as values of Lua, and back. `host_commands.rs`: `TIME` and the like.
 //! - `functions.rs`: `FUNCTION` and `FCALL`. `registry.rs`: the functions that a library registers.
 //!   `loaded.rs`: the libraries that have run.
-//!
-//! Imports: `command`, `database`, `number`, `protocol`, `revisions`, `store`.
 
 mod context;
 mod engine;
@@ -22,6 +21,7 @@ mod library;
 mod loaded;
 mod registry;
 mod replies;
+pub(crate) mod state;
 
 use std::time::Duration;
 
@@ -31,9 +31,9 @@ use smallvec::SmallVec;
 use crate::command::CommandSpec;
 use crate::database::Database;
 use crate::protocol::{ErrorReply, Output};
+use crate::script::state::cache::Cache;
+use crate::script::state::{Hash, ScriptFlags, ScriptSource, hash};
 use crate::store::Store;
-use crate::store::scripts::cache::Cache;
-use crate::store::scripts::{Hash, ScriptFlags, ScriptSource, hash};
 use context::{Context, ScriptState};
 use engine::Lease;
 pub use functions::run_function_command;

@@ -6,7 +6,7 @@ use quipu_lua::{Call, Error, Table, Value};
 
 use super::functions::{NAME, is_name};
 use super::library::{NOT_LOADING, coded_error};
-use crate::store::scripts::{LibraryFunction, bit_of};
+use crate::script::state::{LibraryFunction, bit_of};
 
 /// Maximum number of bytes of the names and descriptions of a library's functions.
 const MAX_BYTES: usize = 4 << 20;

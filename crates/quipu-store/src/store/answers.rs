@@ -35,7 +35,7 @@ impl Answers {
     }
 
     /// Returns a copy for another incarnation, which has no new results.
-    pub(super) fn without_new(&self) -> Self {
+    pub(crate) fn without_new(&self) -> Self {
         Self {
             answered: self.answered.clone(),
             new: Vec::new(),

@@ -114,7 +114,7 @@ impl HomeMap {
     }
 
     /// Returns the time before which the clock of a chain must not go back.
-    pub(super) fn chain_time(&self, chain: ReplicaId) -> u64 {
+    pub(crate) fn chain_time(&self, chain: ReplicaId) -> u64 {
         let is_latest = self.chain.as_ref().is_some_and(|latest| latest.id == chain);
         let elected = self.by_prefix.values().filter(|home| home.site == ELECTED);
         match self.chain_time {
@@ -146,7 +146,7 @@ impl HomeMap {
     }
 
     /// Makes these the homes of a draft that writes as `chain`: a copy of those of its source.
-    pub(super) fn copy_for_chain(&mut self, source: &Self, chain: ReplicaId) {
+    pub(crate) fn copy_for_chain(&mut self, source: &Self, chain: ReplicaId) {
         let Self {
             revision,
             successor,
@@ -163,7 +163,7 @@ impl HomeMap {
     }
 
     /// Lets a draft continue the fencing tokens of its chain, once it has all entries.
-    pub(super) fn continue_series(&mut self, chain: ReplicaId) {
+    pub(crate) fn continue_series(&mut self, chain: ReplicaId) {
         let is_forced = self
             .by_prefix
             .values()

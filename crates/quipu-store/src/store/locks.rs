@@ -15,7 +15,7 @@ const MAX_PROLONGED: usize = 100_000;
 pub const SLEW_INTERVAL: u64 = 2000;
 
 /// Adds the lag of a store's clock to the TTL of a key, if it has one.
-pub(super) fn prolong(store: &mut Store, name: &[u8]) {
+pub(crate) fn prolong(store: &mut Store, name: &[u8]) {
     let expiry = store.get(name).map_or(NEVER, Content::expiry);
     if expiry != NEVER && real_expiry(expiry) == expiry {
         store.expire_at(name, expiry.saturating_add(store.lag));
@@ -23,7 +23,7 @@ pub(super) fn prolong(store: &mut Store, name: &[u8]) {
 }
 
 /// Returns the keys of some stores that `home` must prolong before its clock jumps, or `None` if they are too many.
-pub(super) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeSet<Vec<u8>>> {
+pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeSet<Vec<u8>>> {
     // A slewed clock would make up for the whole lag by then, so the jump takes no more from a later TTL.
     let slewed = home
         .now

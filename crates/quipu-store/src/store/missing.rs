@@ -13,21 +13,21 @@ pub(crate) type Patched = ((ReplicaId, u64), Vec<u8>);
 
 /// The keys under which a store may lack the value of a patch.
 #[derive(Default)]
-pub(super) struct MissingValues(BTreeSet<Vec<u8>>);
+pub(crate) struct MissingValues(BTreeSet<Vec<u8>>);
 
 impl MissingValues {
-    pub(super) fn note(&mut self, keys: &Keyspace, key: &[u8]) {
+    pub(crate) fn note(&mut self, keys: &Keyspace, key: &[u8]) {
         if first_missing(keys, key).is_some() {
             self.0.insert(key.to_vec());
         }
     }
 
-    pub(super) fn contains(&self, key: &[u8]) -> bool {
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
         self.0.contains(key)
     }
 
     /// Returns the keys that still lack a value, each with the site that wrote it, and forgets the others.
-    pub(super) fn list(&mut self, keys: &Keyspace, history: &History) -> Vec<(Vec<u8>, NodeName)> {
+    pub(crate) fn list(&mut self, keys: &Keyspace, history: &History) -> Vec<(Vec<u8>, NodeName)> {
         let mut found = Vec::new();
         self.0.retain(|key| {
             let dot = first_missing(keys, key);
@@ -39,7 +39,7 @@ impl MissingValues {
 }
 
 /// Returns the values of a key that no frame has, each with the change that made it.
-pub(super) fn patched(keys: &Keyspace, history: &History, key: &[u8]) -> Vec<Patched> {
+pub(crate) fn patched(keys: &Keyspace, history: &History, key: &[u8]) -> Vec<Patched> {
     let patched = strings_of(keys, key).flat_map(Scalar::patched);
     patched
         .map(|(dot, value)| (history.wire_id(dot), value.to_vec()))
@@ -47,7 +47,7 @@ pub(super) fn patched(keys: &Keyspace, history: &History, key: &[u8]) -> Vec<Pat
 }
 
 /// Returns the string under a key, and the one that an expiry hides.
-pub(super) fn strings_of<'a>(keys: &'a Keyspace, key: &[u8]) -> impl Iterator<Item = &'a Scalar> {
+pub(crate) fn strings_of<'a>(keys: &'a Keyspace, key: &[u8]) -> impl Iterator<Item = &'a Scalar> {
     keys.object(key).into_iter().flat_map(Object::strings)
 }
 

@@ -5,7 +5,7 @@
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `fields.rs`: the writes to hash fields with expiries.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
-//! - `chain.rs`: the chain of an elected home. `draft/`: the copy in which its leader decides.
+//! - `chain.rs`: the chain of an elected home.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: the end of a home's lag.
 //!
 //! The parts:
@@ -19,15 +19,14 @@
 //! - `races.rs`: concurrent writes whose replies contradict each other.
 //! - `updates.rs`: the writes of `SET XX`, which a concurrent removal must take.
 //! - `batch_errors.rs`: the errors that the transaction of an outbox stores.
-//! - `save.rs`: an RDB file in progress. `replay.rs`: notes for a replay. `scripts/`: known scripts.
+//! - `save.rs`: an RDB file in progress.
 //!
-//! Imports: `buffer`, `causal`, `collections`, `database`, `format`, `frame`, `keyspace`, `mode`, `number`,
-//! `protocol`, `types`.
+//! Three more parts are in the directories of their features: `draft/state/`, `script/state/` and
+//! `replay/state.rs`.
 
 mod answers;
 pub(crate) mod batch_errors;
 pub(crate) mod chain;
-pub(crate) mod draft;
 mod edits;
 pub(crate) mod elections;
 mod events;
@@ -37,16 +36,14 @@ mod fences;
 pub(crate) mod fields;
 mod flush;
 mod homes;
-mod locks;
-mod missing;
+pub(crate) mod locks;
+pub(crate) mod missing;
 mod modes;
 mod outbox;
 mod peers;
 pub(crate) mod races;
-mod replay;
 mod replication;
 mod save;
-pub(crate) mod scripts;
 mod site_names;
 mod snapshot;
 mod sums;
@@ -61,15 +58,16 @@ use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 
 use crate::causal::{Dot, History, Incarnation, interval, real_expiry};
 use crate::database::{Database, Databases, RESERVED, key_at};
+use crate::draft::state::{Draft, Feed};
 use crate::format::{OLDEST, SEVERAL_DATABASES, TIMED};
 use crate::keyspace::{Content, Keyspace, NEVER};
 use crate::protocol::{ErrorReply, Result};
-use crate::store::scripts::{LIBRARY_FIELD, Libraries, ScriptFlags};
+use crate::replay::state::Replay;
+use crate::script::state::{LIBRARY_FIELD, Libraries, ScriptFlags, ScriptSource, Scripts};
 use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Generations, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
-use draft::{Draft, Feed};
 pub use edits::{CommonProgress, doubt_string, fold_edits, rewrite_string};
 pub(crate) use events::EXPIRED;
 pub use events::{EventFilter, KeyEvent, KeyEvents};
@@ -82,11 +80,8 @@ use missing::{MissingValues, patched};
 pub use outbox::Outbox;
 pub use peers::PeerStatus;
 use races::Races;
-pub use replay::Replay;
-pub(crate) use replay::is_held;
 pub use replication::Receipt;
 use save::Save;
-use scripts::{ScriptSource, Scripts};
 pub use site_names::SiteNames;
 pub use snapshot::{Cursor, LoadedSnapshot};
 use sums::SumReader;
@@ -146,11 +141,11 @@ pub struct Store {
     pub(crate) history: History,
     pub(crate) rng: fastrand::Rng,
     pub(crate) draft: Draft,
-    feed: Feed,
-    databases: Databases,
+    pub(crate) feed: Feed,
+    pub(crate) databases: Databases,
+    pub(crate) missing: MissingValues,
     sweep: ExpirySweep,
     field_sweeps: FieldSweeps,
-    missing: MissingValues,
     updates: Updates,
     save: Option<Box<Save>>,
     lookups: Lookups,
@@ -270,6 +265,27 @@ impl Store {
         self.keys.take_place_of(&mut old.keys);
     }
 
+    /// Copies the settings of `source` to its draft, which is this store.
+    pub(crate) fn copy_settings(&mut self, source: &Self) {
+        self.write_format(source.format);
+        self.is_range = source.is_range;
+        self.stream_node = source.stream_node;
+        self.id_time = source.id_time;
+        self.keys.measure_uses(source.eviction.measure());
+        if self.peers != source.peers {
+            self.peers.clone_from(&source.peers);
+        }
+        self.events.follow_leader(&source.events);
+    }
+
+    /// Replaces the history by a copy of that of `source`, so that both use the same incarnation indexes.
+    /// The caller must replace the keys too, because their dots have the old indexes.
+    pub(crate) fn copy_history(&mut self, source: &mut Self) {
+        self.me = source.history.index_of(self.id());
+        self.history = source.history.clone();
+        self.history.follow(&source.history, self.me);
+    }
+
     /// Makes this the store of one range. It then writes [revisions](crate::Revisions).
     pub const fn set_range(&mut self) {
         self.is_range = true;
@@ -303,6 +319,11 @@ impl Store {
             self.format = format;
             self.note_time();
         }
+    }
+
+    /// Raises the format to that of an inherited frame. Unlike [`Self::write_format`], this seals nothing.
+    pub(crate) fn inherit_format(&mut self, format: u8) {
+        self.format = self.format.max(format);
     }
 
     /// Sets the number of entries that `MAXLEN ~` and `MINID ~` remove together, or the default number for 0.
@@ -341,6 +362,11 @@ impl Store {
         }
     }
 
+    /// Sets the clock of a new draft, which has no keys or changes yet.
+    pub(crate) const fn start_clock_at(&mut self, now: u64) {
+        self.now = now;
+    }
+
     /// Tells this site's clients that fields of a key have expired. Every site does so for itself.
     #[cold]
     fn report_expired_fields(&mut self, key: &[u8], count: usize) {
@@ -373,7 +399,7 @@ impl Store {
     }
 
     /// Begins the interval of the current time, if changes have times.
-    fn note_time(&mut self) {
+    pub(crate) fn note_time(&mut self) {
         if self.format >= TIMED {
             self.history
                 .times

@@ -215,7 +215,7 @@ impl Store {
     }
 
     /// Reads the libraries, the event filters and the places of the databases again from the reserved key.
-    pub(super) fn read_reserved(&mut self) {
+    pub(crate) fn read_reserved(&mut self) {
         self.feed.note_metadata();
         self.scripts.forget_libraries();
         self.read_event_filters();
@@ -469,7 +469,7 @@ impl Store {
     }
 
     /// Applies one change of a frame in a format. `is_again` is as in [`Self::apply`].
-    pub(super) fn apply_change(
+    pub(crate) fn apply_change(
         &mut self,
         change: &Change<'_>,
         author: &Author<'_>,
@@ -709,7 +709,7 @@ impl Store {
     }
 
     /// Sets missing values of a key. An earlier content of this site had them.
-    pub(super) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
+    pub(crate) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
         self.before_change(key);
         let history = &self.history;
         let values = values

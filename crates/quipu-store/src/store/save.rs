@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use quipu_rdb::{REDIS_7_0, REDIS_7_4, put_database, put_expiry, put_library};
 
-use super::scripts::Libraries;
 use crate::causal::{History, real_expiry};
 use crate::database::{Databases, RESERVED, key_at};
 use crate::keyspace::{Content, Keyspace, NEVER};
+use crate::script::state::Libraries;
 
 /// The cost of skipping a key that is already written, in bytes of a chunk's limit.
 const SKIPPED: usize = 64;

@@ -102,21 +102,21 @@ impl Watches {
     }
 
     #[inline]
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.counts.is_empty()
     }
 
     /// Returns true if clients watch or await a key.
-    pub(super) fn has(&self, key: &[u8]) -> bool {
+    pub(crate) fn has(&self, key: &[u8]) -> bool {
         self.counts.contains_key(key)
     }
 
     /// Returns the keys that clients watch or await.
-    pub(super) fn names(&self) -> Vec<Vec<u8>> {
+    pub(crate) fn names(&self) -> Vec<Vec<u8>> {
         self.counts.keys().cloned().collect()
     }
 
-    pub(super) const fn is_swapped(&self) -> bool {
+    pub(crate) const fn is_swapped(&self) -> bool {
         self.is_swapped
     }
 
@@ -146,7 +146,7 @@ impl Watches {
     }
 
     /// Notes that the whole content was replaced, with the reserved key.
-    pub(super) fn note_all(&mut self) {
+    pub(crate) fn note_all(&mut self) {
         self.counts
             .values_mut()
             .for_each(|(changes, _)| *changes += 1);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fastrand::Rng;
 
 use super::cluster::{Cluster, run, words};
-use crate::store::draft::holds;
+use crate::draft::state::holds;
 use crate::testing::{apply, call_in, frames_of, restored};
 use crate::{COMMANDS, CommandSpec, ELECTED, Reply, Store, digest, draft};
 

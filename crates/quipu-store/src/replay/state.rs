@@ -62,7 +62,7 @@ impl Replay {
 
     /// Ends the replay, and examines at most `max` further keys with held expiries. Returns each key for
     /// which `may_release` accepts all authors of its expiry, with the time.
-    pub(super) fn release(
+    pub(crate) fn release(
         &mut self,
         keys: &Keyspace,
         max: usize,
@@ -95,7 +95,7 @@ impl Replay {
         due
     }
 
-    pub(super) const fn is_releasing(&self) -> bool {
+    pub(crate) const fn is_releasing(&self) -> bool {
         self.is_releasing
     }
 
@@ -112,7 +112,7 @@ impl Replay {
         std::mem::replace(&mut self.has_overflowed, false)
     }
 
-    pub(super) fn forget_all(&mut self) {
+    pub(crate) fn forget_all(&mut self) {
         self.notes.clear();
         self.size = 0;
     }
@@ -132,7 +132,7 @@ impl Replay {
 
     /// Must be called before a change is applied.
     #[inline]
-    pub(super) fn track_change(&mut self, change: &Change<'_>, keys: &Keyspace) {
+    pub(crate) fn track_change(&mut self, change: &Change<'_>, keys: &Keyspace) {
         if self.is_on {
             self.note_change(change, keys);
         }
@@ -140,7 +140,7 @@ impl Replay {
 
     /// Must be called for an increment of a string that is no [`Change`].
     #[inline]
-    pub(super) fn track_increment(&mut self, key: &[u8], by: impl FnOnce() -> Number) {
+    pub(crate) fn track_increment(&mut self, key: &[u8], by: impl FnOnce() -> Number) {
         if self.is_on {
             self.note_increment(key, None, &by());
         }

@@ -1,4 +1,4 @@
-//! The scripts and functions that a store knows. The directory `script` runs them.
+//! The scripts and functions that a store knows.
 //!
 //! - `cache.rs`: the texts for `EVALSHA`. `libraries.rs`: function libraries. `flags.rs`: what both declare.
 
@@ -118,22 +118,22 @@ impl Scripts {
     }
 
     /// Returns the flags of a script, or of the one with this hash. An invalid one has none, and fails later.
-    pub(super) fn flags_of(&self, script: &[u8]) -> ScriptFlags {
+    pub(crate) fn flags_of(&self, script: &[u8]) -> ScriptFlags {
         ScriptFlags::of_script(self.text(script).unwrap_or(script)).unwrap_or_default()
     }
 
     /// Returns the libraries. `fields` returns their fields of the reserved key, if these were not read yet.
-    pub(super) fn libraries(&self, fields: impl FnOnce() -> Vec<(Vec<u8>, Vec<u8>)>) -> &Libraries {
+    pub(crate) fn libraries(&self, fields: impl FnOnce() -> Vec<(Vec<u8>, Vec<u8>)>) -> &Libraries {
         self.libraries.get_or_init(|| Libraries::read(fields()))
     }
 
     /// Exchanges everything that belongs to the site with another store. Libraries belong to the content.
-    pub(super) fn swap_shared(&mut self, other: &mut Self) {
+    pub(crate) fn swap_shared(&mut self, other: &mut Self) {
         std::mem::swap(self, other);
         std::mem::swap(&mut self.libraries, &mut other.libraries);
     }
 
-    pub(super) fn forget_libraries(&mut self) {
+    pub(crate) fn forget_libraries(&mut self) {
         self.libraries.take();
     }
 }

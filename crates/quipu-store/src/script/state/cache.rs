@@ -104,7 +104,7 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::scripts::hash;
+    use crate::script::state::hash;
 
     #[test]
     fn the_cache_has_a_limit_in_bytes() {

@@ -46,7 +46,7 @@ pub(super) struct Hold {
 
 /// The changes that a store passes on to its draft. Frames that change no held key are not queued, so they
 /// cost the draft nothing.
-pub(in crate::store) struct Feed {
+pub(crate) struct Feed {
     /// The incarnation as which the draft writes, if the store has a draft.
     chain: Option<ReplicaId>,
     /// True if the draft can catch up by applying the queued frames.
@@ -62,7 +62,7 @@ pub(in crate::store) struct Feed {
 }
 
 impl Feed {
-    pub(in crate::store) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self {
             chain: None,
             is_intact: false,
@@ -76,7 +76,7 @@ impl Feed {
 
     /// Notes that the current frame changes a key.
     #[inline]
-    pub(in crate::store) fn note_change(&mut self, key: &[u8]) {
+    pub(crate) fn note_change(&mut self, key: &[u8]) {
         if self
             .filter
             .as_ref()
@@ -87,17 +87,12 @@ impl Feed {
     }
 
     /// Notes that the current frame changes the reserved key, a home, or the results of requests.
-    pub(in crate::store) const fn note_metadata(&mut self) {
+    pub(crate) const fn note_metadata(&mut self) {
         self.is_touched = true;
     }
 
     /// Ends the current frame, and queues it if the draft needs it. The draft has the chain's frames already.
-    pub(in crate::store) fn note_frame(
-        &mut self,
-        frame: &Frame,
-        author: Incarnation,
-        history: &History,
-    ) {
+    pub(crate) fn note_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
         if std::mem::take(&mut self.is_touched) && self.is_intact && !self.is_for(frame.incarnation)
         {
             self.queued_bytes += frame.bytes.len();
@@ -109,7 +104,7 @@ impl Feed {
     }
 
     /// Notes a change that the draft cannot follow key by key, such as a flush. It then begins anew.
-    pub(in crate::store) fn interrupt(&mut self) {
+    pub(crate) fn interrupt(&mut self) {
         self.is_intact = false;
         self.held.clear();
         self.filter = None;
@@ -117,7 +112,7 @@ impl Feed {
     }
 
     /// Returns true if the store has a draft that writes as this incarnation.
-    pub(in crate::store) fn is_for(&self, incarnation: ReplicaId) -> bool {
+    pub(crate) fn is_for(&self, incarnation: ReplicaId) -> bool {
         self.chain == Some(incarnation)
     }
 

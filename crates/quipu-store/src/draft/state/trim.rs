@@ -157,6 +157,8 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
 
 /// Loads some keys with leftovers of the chain. The draft removes these when it seals its frame.
 fn sweep(draft: &mut Store, source: &mut Store) {
+    let me = draft.me();
+    let now = draft.now();
     let LeftoverSweep { next, changes } = &mut draft.draft.sweep;
     let known = Some(source.history.all_known().iter().sum());
     if *next == 0 && std::mem::replace(changes, known) == known {
@@ -169,7 +171,7 @@ fn sweep(draft: &mut Store, source: &mut Store) {
         && let Some(cell) = cells.next()
     {
         let has_leftovers = |object: &Object| {
-            !object.is_written_string() && object.has_leftovers(draft.me, object.passed(draft.now))
+            !object.is_written_string() && object.has_leftovers(me, object.passed(now))
         };
         match source.keys.at(cell) {
             Some((name, Content::Object(object))) if has_leftovers(object) => {

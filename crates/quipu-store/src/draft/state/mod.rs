@@ -14,16 +14,16 @@ use std::collections::VecDeque;
 
 use quipu_crdt::{NodeName, ReplicaId};
 
-use super::Store;
-use super::locks::{locks_to_prolong, prolong};
-use super::missing::{MissingValues, patched};
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::database::{Database, RESERVED, key_at};
 use crate::frame::{Frame, FrameError, Parsed, header, keys_of};
 use crate::keyspace::Keyspace;
+use crate::store::Store;
+use crate::store::locks::{locks_to_prolong, prolong};
+use crate::store::missing::{MissingValues, patched};
 use crate::types::Change;
 use feed::CausalFrame;
-pub(super) use feed::Feed;
+pub(crate) use feed::Feed;
 use trim::LeftoverSweep;
 pub use trim::{memory, trim};
 
@@ -51,12 +51,12 @@ impl Draft {
         self.leader.is_some()
     }
 
-    pub(super) const fn leader(&self) -> Option<NodeName> {
+    pub(crate) const fn leader(&self) -> Option<NodeName> {
         self.leader
     }
 
     /// Notes a frame that the store has sealed.
-    pub(super) fn note_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
+    pub(crate) fn note_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
         if self.is_on() {
             self.open
                 .push_back(CausalFrame::new(frame, author, history));
@@ -104,7 +104,7 @@ pub fn new(
             seen: Vec::new(),
         });
     }
-    draft.now = time;
+    draft.start_clock_at(time);
     rebuild(&mut draft, source);
     Ok(draft)
 }
@@ -159,7 +159,7 @@ pub fn end(mut draft: Store, source: &mut Store) {
 /// calls this before it takes its memory for full.
 pub fn release(draft: &mut Store, source: &mut Store) {
     source.feed.interrupt();
-    draft.keys = Keyspace::new(source.keys.seed(), draft.me);
+    draft.keys = Keyspace::new(source.keys.seed(), draft.me());
     draft.missing = MissingValues::default();
     draft.draft.copied = 0;
 }
@@ -178,7 +178,7 @@ pub fn open_frames(draft: &Store) -> impl Iterator<Item = &Frame> {
 /// Makes the draft hold the key with a stored name. Call it before the draft's methods look at that key.
 pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
     debug_assert_eq!(
-        draft.history.known(source.me),
+        draft.history.known(source.me()),
         source.last_number(),
         "the source has changed"
     );
@@ -270,13 +270,13 @@ fn close_committed(draft: &mut Store, source: &Store) -> bool {
 
 /// Applies the source's new changes of held keys, and takes over what it knows of all others.
 fn catch_up(draft: &mut Store, source: &mut Store) {
-    draft.history.follow_times(&source.history, draft.me);
-    copy_settings(draft, source);
+    draft.history.follow_times(&source.history, draft.me());
+    draft.copy_settings(source);
     let frames = source.feed.take_frames();
     for frame in &frames {
         apply(draft, frame, &|name| holds(source, name));
     }
-    draft.history.follow(&source.history, draft.me);
+    draft.history.follow(&source.history, draft.me());
     if !frames.is_empty() {
         // An open frame has replaced the base of a patch here, but not yet in the source.
         for (name, _) in draft.missing() {
@@ -289,13 +289,12 @@ fn catch_up(draft: &mut Store, source: &mut Store) {
 /// Begins anew from the source's content, and applies the open frames to it, as their commits will.
 fn rebuild(draft: &mut Store, source: &mut Store) {
     let chain = draft.id();
-    draft.me = source.history.index_of(chain);
-    draft.history = source.history.clone();
-    draft.history.follow(&source.history, draft.me);
-    let old = std::mem::replace(&mut draft.keys, Keyspace::new(source.keys.seed(), draft.me));
+    draft.copy_history(source);
+    let empty = Keyspace::new(source.keys.seed(), draft.me());
+    let old = std::mem::replace(&mut draft.keys, empty);
     source.keys.free_later(old);
     source.feed.restart(Some(chain));
-    draft.keys.set_time(draft.now);
+    draft.keys.set_time(draft.now());
     draft.missing = MissingValues::default();
     draft.draft.sweep = LeftoverSweep::default();
     draft.homes.copy_for_chain(&source.homes, chain);
@@ -309,7 +308,7 @@ fn rebuild(draft: &mut Store, source: &mut Store) {
     draft.draft.open = open;
     draft.homes.continue_series(chain);
     draft.note_time();
-    copy_settings(draft, source);
+    draft.copy_settings(source);
     for name in draft.watches.names() {
         load(draft, source, &name);
     }
@@ -325,15 +324,15 @@ fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
     for name in keys_of(&open.frame.bytes).0 {
         load(draft, source, &name);
     }
-    draft.format = draft.format.max(header.version);
+    draft.inherit_format(header.version);
     draft
         .history
-        .note_frame(draft.me, header.first, &header.seen);
+        .note_frame(draft.me(), header.first, &header.seen);
     draft
         .history
         .times
-        .note(draft.me, header.first, header.time);
-    open.seen = draft.history.seen_by(draft.me).to_vec();
+        .note(draft.me(), header.first, header.time);
+    open.seen = draft.history.seen_by(draft.me()).to_vec();
     apply(draft, open, &|_| true);
 }
 
@@ -378,16 +377,4 @@ fn apply(
         }
     }
     draft.history.raise_known(incarnation, frame.last);
-}
-
-fn copy_settings(draft: &mut Store, source: &Store) {
-    draft.write_format(source.format);
-    draft.is_range = source.is_range;
-    draft.stream_node = source.stream_node;
-    draft.id_time = source.id_time;
-    draft.keys.measure_uses(source.eviction.measure());
-    if draft.peers != source.peers {
-        draft.peers.clone_from(&source.peers);
-    }
-    draft.events.follow_leader(&source.events);
 }
