@@ -113,15 +113,17 @@ use crate::shard::Global;
 pub use client::commands::{is_ignored_setting, setting_names};
 pub use config::failover::Failover;
 pub use config::holding::Holding;
-pub use config::network::{Http, SharedLog, Tls, TlsRule, UnixSocket};
-pub use config::url::{Location, ServerUrl};
+pub use config::network::{Http, ParseTlsRuleError, SharedLog, Tls, TlsRule, UnixSocket};
+pub use config::url::{Location, ParseUrlError, ServerUrl};
 pub use config::{
-    Config, Fsync, LegacyCredentials, PreviousSite, SettingsFile, WriteSettings, size,
+    Config, Fsync, LegacyCredentials, ParseFsyncError, PreviousSite, SettingsFile, WriteSettings,
+    size,
 };
 pub use error::StartError;
 pub use http::{Claims, MIN_TOKEN_SECRET, serve_router};
-pub use logging::Level;
 use logging::Logger;
+pub use logging::{Level, ParseLevelError};
+pub use net::error::{PemError, TlsError};
 pub use net::pem::certificate_problem;
 pub use net::remote::{Remote, RemoteConnection};
 pub use net::resp::split_args;
@@ -191,7 +193,8 @@ async fn run(
     }
     config.check()?;
     let memory = config.allocated.map_or(0, |allocated| allocated());
-    let certificates = Certificates::load(&config.tls).map_err(StartError::Tls)?;
+    let certificates =
+        Certificates::load(&config.tls).map_err(|error| StartError::Tls(error.to_string()))?;
     let (listeners, port) = listen::listen(&config).await?;
     let (http_listeners, http) =
         http::listen(&config.http, certificates.acceptor().is_some()).await?;

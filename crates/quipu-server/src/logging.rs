@@ -34,15 +34,24 @@ const LEVELS: [(&str, Level); 4] = [
     ("warning", Level::Warning),
 ];
 
-impl FromStr for Level {
-    type Err = String;
+/// A name that is not that of a [`Level`].
+#[derive(Debug, thiserror::Error)]
+#[error("`{name}` is not one of: debug, verbose, notice, warning")]
+pub struct ParseLevelError {
+    name: String,
+}
 
-    fn from_str(name: &str) -> Result<Self, String> {
+impl FromStr for Level {
+    type Err = ParseLevelError;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
         let level = LEVELS
             .iter()
             .find(|(known, _)| name.eq_ignore_ascii_case(known))
             .map(|(_, level)| *level);
-        level.ok_or_else(|| format!("`{name}` is not one of: debug, verbose, notice, warning"))
+        level.ok_or_else(|| ParseLevelError {
+            name: name.to_owned(),
+        })
     }
 }
 

@@ -118,7 +118,8 @@ pub use notifications::raise_expired;
 pub use number::parse_integer;
 pub use presets::{Preset, presets};
 pub use protocol::{
-    ErrorReply, Output, Recording, Replies, Reply, elements_of, fits, play, split_replies,
+    ErrorReply, NOT_INTEGER, Output, Recording, Replies, Reply, ReplyErrorKind, elements_of, fits,
+    play, split_replies,
 };
 pub use replay::state::Replay;
 pub use replay::{PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};

@@ -1,45 +1,28 @@
-//! The reasons for which users cannot be read or changed.
+//! The errors of reading and changing users.
 
 use std::borrow::Cow;
+use std::io;
 use std::path::PathBuf;
-use std::{fmt, io};
 
 /// An error that leaves the users as they were.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum UserError {
     /// The ACL file cannot be read.
+    #[error("Error loading ACLs, opening file '{0}': {1}")]
     Unreadable(PathBuf, io::Error),
-    /// Some lines of an ACL file or of the configuration are invalid. Each has a message with its place.
-    Invalid(Vec<String>),
+    /// Some lines of an ACL file or of the configuration are invalid.
+    #[error("{}", .0.iter().map(ToString::to_string).collect::<String>())]
+    Invalid(Vec<LineError>),
     /// Another server holds the range by now.
+    #[error("the range has moved to another server")]
     RangeMoved,
     /// The site refuses all writes, with this error reply.
+    #[error("{0}")]
     WritesRefused(String),
     /// The cluster still writes a format without users.
+    #[error("some sites of the cluster run an older Quipu, which has no users")]
     OldFormat,
 }
-
-impl fmt::Display for UserError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreadable(path, error) => {
-                write!(
-                    f,
-                    "Error loading ACLs, opening file '{}': {error}",
-                    path.display()
-                )
-            }
-            Self::Invalid(problems) => f.write_str(&problems.concat()),
-            Self::RangeMoved => f.write_str("the range has moved to another server"),
-            Self::WritesRefused(reply) => f.write_str(reply),
-            Self::OldFormat => {
-                f.write_str("some sites of the cluster run an older Quipu, which has no users")
-            }
-        }
-    }
-}
-
-impl std::error::Error for UserError {}
 
 /// The error reply, with its code.
 impl From<UserError> for Cow<'static, str> {
@@ -50,4 +33,55 @@ impl From<UserError> for Cow<'static, str> {
             _ => format!("ERR {error}").into(),
         }
     }
+}
+
+/// An invalid line of an ACL file. Each text ends with a space, because Redis concatenates them.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LineError {
+    #[error("{file}:{line} should start with user keyword followed by the username. ")]
+    NoUser { file: String, line: usize },
+    #[error("{file}:{line}: {error}. ")]
+    Rules {
+        file: String,
+        line: usize,
+        error: RulesError,
+    },
+    #[error("WARNING: Duplicate user '{user}' found on line {line}. ")]
+    DuplicateUser { user: String, line: usize },
+}
+
+/// The reason why a list of rules cannot be applied to a user.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RulesError {
+    #[error("Error in ACL SETUSER modifier '{rule}': {error}")]
+    InvalidRule { rule: String, error: RuleError },
+    #[error("Unmatched parenthesis in acl selector starting at '{0}'.")]
+    UnmatchedParenthesis(String),
+}
+
+/// The reason why one rule is invalid. The texts are those of Redis.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum RuleError {
+    #[error("Syntax error")]
+    Syntax,
+    #[error("Unknown command or category name in ACL")]
+    UnknownName,
+    #[error("Allowing first-arg of a subcommand is not supported")]
+    FirstArgOfSubcommand,
+    #[error(
+        "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' \
+         to start with an empty list of patterns"
+    )]
+    KeyAfterAllKeys,
+    #[error(
+        "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try \
+         'resetchannels' to start with an empty list of channels"
+    )]
+    ChannelAfterAllChannels,
+    #[error(
+        "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters"
+    )]
+    InvalidHash,
+    #[error("The password you are trying to remove from the user does not exist")]
+    NoSuchPassword,
 }

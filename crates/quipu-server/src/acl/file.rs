@@ -6,6 +6,7 @@ use std::path::Path;
 
 use quipu_store::Store;
 
+use super::error::LineError;
 use super::{Catalog, User, UserError, Users, user};
 use crate::config::Config;
 
@@ -102,27 +103,37 @@ fn parse(
 ) -> Result<BTreeMap<String, User>, UserError> {
     let mut users = BTreeMap::new();
     let mut errors = Vec::new();
-    for (number, line) in (1..)
-        .zip(text.lines())
-        .filter(|(_, line)| !line.trim().is_empty())
-    {
-        let words: Vec<&str> = line.split_ascii_whitespace().collect();
-        let ["user", user, rules @ ..] = &words[..] else {
-            errors.push(format!(
-                "{name}:{number} should start with user keyword followed by the username. "
-            ));
+
+    for (line, content) in (1..).zip(text.lines()) {
+        if content.trim().is_empty() {
+            continue;
+        }
+
+        let args: Vec<&str> = content.split_ascii_whitespace().collect();
+        let ["user", user, rules @ ..] = &args[..] else {
+            errors.push(LineError::NoUser {
+                file: name.to_owned(),
+                line,
+            });
             continue;
         };
+
         let mut new = User::new(catalog);
         if let Err(error) = new.apply_all(rules) {
-            errors.push(format!("{name}:{number}: {error}. "));
+            errors.push(LineError::Rules {
+                file: name.to_owned(),
+                line,
+                error,
+            });
         }
         if users.insert((*user).to_owned(), new).is_some() {
-            errors.push(format!(
-                "WARNING: Duplicate user '{user}' found on line {number}. "
-            ));
+            errors.push(LineError::DuplicateUser {
+                user: (*user).to_owned(),
+                line,
+            });
         }
     }
+
     if errors.is_empty() {
         Ok(users)
     } else {

@@ -8,6 +8,7 @@ use quipu_store::key_spec::{CHANGES, EXPOSES, NOT_KEY};
 use quipu_store::{ChannelArgs, CommandSpec};
 
 use super::Catalog;
+use super::error::RuleError;
 
 /// The bit of commands that do not exist yet. Only `+@all` sets it.
 const FUTURE: usize = 511;
@@ -15,9 +16,6 @@ const FUTURE: usize = 511;
 /// The permissions for a key, as bits.
 const READ: u8 = 1;
 const WRITE: u8 = 2;
-
-const UNKNOWN: &str = "Unknown command or category name in ACL";
-const SYNTAX: &str = "Syntax error";
 
 /// A set of commands, as bits for their places in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -188,7 +186,7 @@ impl Selector {
     }
 
     /// Changes the permissions by a rule, such as `+get`, `-@admin`, `~key:*` or `&news`.
-    pub(super) fn apply(&mut self, catalog: &Catalog, rule: &str) -> Result<(), &'static str> {
+    pub(super) fn apply(&mut self, catalog: &Catalog, rule: &str) -> Result<(), RuleError> {
         match rule.to_ascii_lowercase().as_str() {
             "allkeys" | "~*" => self.keys = None,
             "resetkeys" => self.keys = Some(Vec::new()),
@@ -206,13 +204,13 @@ impl Selector {
                         "r" => READ,
                         "w" => WRITE,
                         "rw" | "wr" => READ | WRITE,
-                        _ => return Err(SYNTAX),
+                        _ => return Err(RuleError::Syntax),
                     };
                     self.add_key(pattern, access)?;
                 }
                 Some(("&", pattern)) => self.add_channel(pattern)?,
                 Some((sign @ ("+" | "-"), name)) => self.change(catalog, name, sign == "+")?,
-                _ => return Err(SYNTAX),
+                _ => return Err(RuleError::Syntax),
             },
         }
         Ok(())
@@ -223,11 +221,8 @@ impl Selector {
         self.arguments = BTreeMap::new();
     }
 
-    fn add_key(&mut self, pattern: &str, access: u8) -> Result<(), &'static str> {
-        let patterns = self.keys.as_mut().ok_or(
-            "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' \
-             to start with an empty list of patterns",
-        )?;
+    fn add_key(&mut self, pattern: &str, access: u8) -> Result<(), RuleError> {
+        let patterns = self.keys.as_mut().ok_or(RuleError::KeyAfterAllKeys)?;
         check_pattern(pattern)?;
         match patterns.iter_mut().find(|(known, _)| known == pattern) {
             Some((_, allowed)) => *allowed |= access,
@@ -236,11 +231,11 @@ impl Selector {
         Ok(())
     }
 
-    fn add_channel(&mut self, pattern: &str) -> Result<(), &'static str> {
-        let patterns = self.channels.as_mut().ok_or(
-            "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try \
-             'resetchannels' to start with an empty list of channels",
-        )?;
+    fn add_channel(&mut self, pattern: &str) -> Result<(), RuleError> {
+        let patterns = self
+            .channels
+            .as_mut()
+            .ok_or(RuleError::ChannelAfterAllChannels)?;
         check_pattern(pattern)?;
         if patterns.iter().all(|known| known != pattern) {
             patterns.push(pattern.into());
@@ -249,42 +244,50 @@ impl Selector {
     }
 
     /// Allows or forbids a command, a subcommand, or a category after `@`.
-    fn change(
-        &mut self,
-        catalog: &Catalog,
-        name: &str,
-        is_allowed: bool,
-    ) -> Result<(), &'static str> {
+    fn change(&mut self, catalog: &Catalog, name: &str, is_allowed: bool) -> Result<(), RuleError> {
         if let Some(name) = name.strip_prefix('@') {
-            self.commands
-                .set_category(catalog, category::find(name).ok_or(UNKNOWN)?, is_allowed);
+            let category = category::find(name).ok_or(RuleError::UnknownName)?;
+            self.commands.set_category(catalog, category, is_allowed);
         } else if let Some(place) = catalog.place(name.as_bytes()) {
             self.commands.set(catalog, place, is_allowed);
-            catalog
-                .family(place)
-                .for_each(|place| _ = self.arguments.remove(&place));
-        } else {
-            let (command, argument) = name
-                .rsplit_once('|')
-                .filter(|_| is_allowed)
-                .ok_or(UNKNOWN)?;
-            let command = catalog.place(command.as_bytes()).ok_or(UNKNOWN)?;
-            match &catalog.entries()[command] {
-                entry if entry.name.contains('|') => {
-                    return Err("Allowing first-arg of a subcommand is not supported");
-                }
-                _ if argument.is_empty() => return Err(SYNTAX),
-                entry if entry.is_container() => return Err(UNKNOWN),
-                _ => {
-                    let arguments = self.arguments.entry(command).or_default();
-                    if arguments
-                        .iter()
-                        .all(|known| !known.eq_ignore_ascii_case(argument))
-                    {
-                        arguments.push(argument.to_owned());
-                    }
-                }
+            for member in catalog.family(place) {
+                self.arguments.remove(&member);
             }
+        } else if is_allowed && let Some((command, argument)) = name.rsplit_once('|') {
+            self.allow_first_argument(catalog, command, argument)?;
+        } else {
+            return Err(RuleError::UnknownName);
+        }
+        Ok(())
+    }
+
+    /// Allows a command only with this first argument, as in `+select|0`.
+    fn allow_first_argument(
+        &mut self,
+        catalog: &Catalog,
+        command: &str,
+        argument: &str,
+    ) -> Result<(), RuleError> {
+        let place = catalog
+            .place(command.as_bytes())
+            .ok_or(RuleError::UnknownName)?;
+        let entry = &catalog.entries()[place];
+        if entry.name.contains('|') {
+            return Err(RuleError::FirstArgOfSubcommand);
+        }
+        if argument.is_empty() {
+            return Err(RuleError::Syntax);
+        }
+        if entry.is_container() {
+            return Err(RuleError::UnknownName);
+        }
+
+        let arguments = self.arguments.entry(place).or_default();
+        if !arguments
+            .iter()
+            .any(|known| known.eq_ignore_ascii_case(argument))
+        {
+            arguments.push(argument.to_owned());
         }
         Ok(())
     }
@@ -388,9 +391,13 @@ impl Selector {
     }
 }
 
-fn check_pattern(pattern: &str) -> Result<(), &'static str> {
+fn check_pattern(pattern: &str) -> Result<(), RuleError> {
     let is_valid = !pattern.contains(|letter: char| letter.is_ascii_whitespace() || letter == '\0');
-    if is_valid { Ok(()) } else { Err(SYNTAX) }
+    if is_valid {
+        Ok(())
+    } else {
+        Err(RuleError::Syntax)
+    }
 }
 
 #[cfg(test)]

@@ -3,10 +3,9 @@
 use sha2::{Digest, Sha256};
 
 use super::Catalog;
+use super::error::{RuleError, RulesError};
 use super::selector::{Attempt, Denial, Selector};
 use crate::net::resp::hex;
-
-const WRONG_HASH: &str = "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
 
 /// A user, described by rules as in Redis.
 #[derive(Clone)]
@@ -28,12 +27,12 @@ pub(super) fn hash(password: &[u8]) -> String {
     hex(&Sha256::digest(password))
 }
 
-fn checked(hash: &str) -> Result<String, &'static str> {
+fn checked(hash: &str) -> Result<String, RuleError> {
     let is_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
     if hash.len() == 64 && hash.bytes().all(is_digit) {
         Ok(hash.to_owned())
     } else {
-        Err(WRONG_HASH)
+        Err(RuleError::InvalidHash)
     }
 }
 
@@ -148,19 +147,19 @@ impl User {
             .any(|selector| selector.reads_all() && selector.denial(attempt).is_none())
     }
 
-    /// Changes the user by all rules or none. Returns the text of the error.
-    pub(crate) fn apply_all(&mut self, rules: &[&str]) -> Result<(), String> {
+    /// Changes the user by all rules, or by none if one is invalid.
+    pub(crate) fn apply_all(&mut self, rules: &[&str]) -> Result<(), RulesError> {
         let mut changed = self.clone();
         for rule in joined(rules)? {
             changed
                 .apply(&rule)
-                .map_err(|error| format!("Error in ACL SETUSER modifier '{rule}': {error}"))?;
+                .map_err(|error| RulesError::InvalidRule { rule, error })?;
         }
         *self = changed;
         Ok(())
     }
 
-    fn apply(&mut self, rule: &str) -> Result<(), &'static str> {
+    fn apply(&mut self, rule: &str) -> Result<(), RuleError> {
         match rule.to_ascii_lowercase().as_str() {
             "" => {}
             "on" => self.is_on = true,
@@ -204,11 +203,9 @@ impl User {
         }
     }
 
-    fn remove_password(&mut self, hash: &str) -> Result<(), &'static str> {
+    fn remove_password(&mut self, hash: &str) -> Result<(), RuleError> {
         let at = self.passwords.iter().position(|known| known == hash);
-        self.passwords.remove(
-            at.ok_or("The password you are trying to remove from the user does not exist")?,
-        );
+        self.passwords.remove(at.ok_or(RuleError::NoSuchPassword)?);
         Ok(())
     }
 
@@ -259,7 +256,7 @@ impl User {
 }
 
 /// Joins the parts of selectors that were given as several arguments.
-fn joined(rules: &[&str]) -> Result<Vec<String>, String> {
+fn joined(rules: &[&str]) -> Result<Vec<String>, RulesError> {
     let mut whole: Vec<String> = Vec::new();
     let mut open: Option<(&str, String)> = None;
     for rule in rules {
@@ -279,9 +276,7 @@ fn joined(rules: &[&str]) -> Result<Vec<String>, String> {
         }
     }
     match open {
-        Some((first, _)) => Err(format!(
-            "Unmatched parenthesis in acl selector starting at '{first}'."
-        )),
+        Some((first, _)) => Err(RulesError::UnmatchedParenthesis(first.to_owned())),
         None => Ok(whole),
     }
 }
@@ -351,7 +346,10 @@ mod tests {
             ),
             (
                 "#12",
-                &format!("Error in ACL SETUSER modifier '#12': {WRONG_HASH}"),
+                &format!(
+                    "Error in ACL SETUSER modifier '#12': {}",
+                    RuleError::InvalidHash
+                ),
             ),
             (
                 "on (~a",
@@ -359,10 +357,8 @@ mod tests {
             ),
         ] {
             let mut user = User::new(catalog());
-            assert_eq!(
-                user.apply_all(&rules.split(' ').collect::<Vec<_>>()),
-                Err(error.to_owned())
-            );
+            let result = user.apply_all(&rules.split(' ').collect::<Vec<_>>());
+            assert_eq!(result.unwrap_err().to_string(), error);
             assert_eq!(user.to_rules(), "off resetchannels -@all");
         }
     }

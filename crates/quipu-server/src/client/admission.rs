@@ -42,9 +42,9 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     let shard = server.shard(range)?;
     let max = server.global.config.max_commands;
     if max > 0
-        && let Some(error) = session.client().check_rate(max, shard.site.store.now())
+        && let Err(error) = session.client().check_rate(max, shard.site.store.now())
     {
-        return Ok(Admission::Refuse(error));
+        return Ok(Admission::Refuse(error.to_string()));
     }
     if let Err(error) = check(server, shard, session, call) {
         return Ok(if has_new_room(server, range) {

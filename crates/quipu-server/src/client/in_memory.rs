@@ -15,6 +15,9 @@ use crate::server::ServerHandle;
 
 pub(crate) const TOO_LARGE: &str = "ERR the reply is too large";
 
+/// The error for commands that only send push messages, such as `SUBSCRIBE`.
+pub(crate) const NO_REPLY_OVER_HTTP: &str = "ERR this command has no reply over HTTP";
+
 /// The encoded replies to some commands.
 pub(crate) struct EncodedReplies {
     pub(crate) bytes: Vec<u8>,

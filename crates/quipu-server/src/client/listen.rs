@@ -12,7 +12,7 @@ use tokio::task::spawn_local;
 use super::connection;
 use crate::net::stream::{Accepted, accept};
 use crate::net::unix::{BACKLOG, SocketFile};
-use crate::registry::Client;
+use crate::registry::{AdmitError, Client};
 use crate::server::ServerHandle;
 use crate::{Config, StartError};
 
@@ -175,13 +175,15 @@ pub(crate) async fn accept_own(
 fn spawn_connection(
     server: ServerHandle,
     socket: Accepted,
-    client: Result<Rc<Client>, &'static str>,
+    client: Result<Rc<Client>, AdmitError>,
 ) {
     // An error of one client's connection has no effect on others.
     spawn_local(async move {
         match client {
             Ok(client) => connection::serve(server, socket, client).await.ok(),
-            Err(error) => connection::refuse(server, socket, error).await.ok(),
+            Err(error) => connection::refuse(server, socket, &error.to_string())
+                .await
+                .ok(),
         }
     });
 }

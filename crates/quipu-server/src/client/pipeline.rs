@@ -209,7 +209,7 @@ fn execute_other(
 ) -> (usize, Result<(), Stop>) {
     match parse(input, session.is_authorized()) {
         Request::Partial(more) => (0, Err(Stop::Incomplete(more))),
-        Request::Invalid(error) => (0, Err(refuse_input(session, &error))),
+        Request::Invalid(error) => (0, Err(refuse_input(session, &error.to_string()))),
         // A malicious page could make a browser send commands after its HTTP headers.
         Request::Line(args, _) if is_http(&args) => (0, Err(Stop::Close)),
         Request::Line(args, length) => {

@@ -195,7 +195,7 @@ impl Session {
     #[inline(always)]
     pub(super) fn check(&self, command: &CommandSpec) -> Result<(), String> {
         if !self.gets_messages && command.has(flag::NO_REPLY) {
-            return Err("ERR this command has no reply over HTTP".to_owned());
+            return Err(super::in_memory::NO_REPLY_OVER_HTTP.to_owned());
         }
         if !self.is_authorized && !command.has(flag::NO_AUTH) {
             return Err("NOAUTH Authentication required.".to_owned());

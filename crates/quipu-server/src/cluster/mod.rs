@@ -26,6 +26,28 @@ const FAILURE_TIMEOUT: u64 = 3000;
 /// missed announcements. A false suspicion does no harm, because every holder accepts every command.
 const SUSPICION_TIMEOUT: u64 = 1250;
 
+/// The reason why a server cannot change the ranges that it holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.as_str())]
+pub(crate) enum HoldError {
+    NoSuchRange,
+    NoSharedLog,
+    LastHolder,
+}
+
+impl HoldError {
+    /// Returns the message.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::NoSuchRange => "there is no such range",
+            Self::NoSharedLog => "the ranges can only move between servers with --shared-log",
+            Self::LastHolder => {
+                "no other server holds one of these ranges: let another one take it first"
+            }
+        }
+    }
+}
+
 /// The servers over which the keys are spread.
 pub(crate) struct Ranges {
     /// This server, as it describes itself to the others.
@@ -173,18 +195,18 @@ impl Ranges {
         wanted: Vec<u16>,
         held: &[u16],
         can_move: bool,
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), HoldError> {
         if wanted.iter().any(|range| *range >= self.me.count) {
-            return Err("there is no such range");
+            return Err(HoldError::NoSuchRange);
         }
         if !can_move && wanted != held {
-            return Err("the ranges can only move between servers with --shared-log");
+            return Err(HoldError::NoSharedLog);
         }
         if held
             .iter()
             .any(|range| !wanted.contains(range) && self.other_holder(*range).is_none())
         {
-            return Err("no other server holds one of these ranges: let another one take it first");
+            return Err(HoldError::LastHolder);
         }
         self.wanted = wanted.into_iter().collect();
         Ok(())

@@ -15,6 +15,17 @@ pub(crate) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the
 pub(crate) const IN_SCRIPT: &str =
     "ERR Script attempted to access a non local key in a cluster node";
 
+/// The reason why this server does not run a command on some keys. It is displayed as the error reply.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RouteError {
+    #[error("{CROSS_SLOT}")]
+    CrossSlot,
+    #[error("MOVED {slot} {host}:{port}")]
+    Moved { slot: u16, host: String, port: u16 },
+    #[error("CLUSTERDOWN Hash slot not served")]
+    NotServed,
+}
+
 /// A server as clients see it.
 pub(crate) struct Node {
     pub(crate) host: String,
@@ -25,31 +36,29 @@ pub(crate) struct Node {
 }
 
 impl Ranges {
-    /// Returns the error for keys that do not belong together, or not to this server.
-    pub(crate) fn misplaced<'a>(
+    /// Fails unless all keys are in one slot, and this server serves it. `holds` is true for its ranges.
+    pub(crate) fn check_keys<'a>(
         &self,
         client: &Client,
         keys: impl IntoIterator<Item = &'a [u8]>,
         holds: impl Fn(u16) -> bool,
-    ) -> Option<String> {
+    ) -> Result<(), RouteError> {
         let mut slots = keys.into_iter().map(slot);
-        let slot = slots.next()?;
+        let Some(slot) = slots.next() else {
+            return Ok(());
+        };
         if slots.any(|other| other != slot) {
-            return Some(CROSS_SLOT.to_owned());
+            return Err(RouteError::CrossSlot);
         }
+
         let range = self.range(0).of_slot(slot).number;
         if self.serves(range, holds(range)) {
-            return None;
+            return Ok(());
         }
-        Some(
-            match self
-                .other_holder(range)
-                .map(|holder| self.node(holder, client))
-            {
-                Some(Node { host, port, .. }) => format!("MOVED {slot} {host}:{port}"),
-                None => "CLUSTERDOWN Hash slot not served".to_owned(),
-            },
-        )
+
+        let holder = self.other_holder(range).ok_or(RouteError::NotServed)?;
+        let Node { host, port, .. } = self.node(holder, client);
+        Err(RouteError::Moved { slot, host, port })
     }
 
     /// Returns true if this server runs the commands of a range. `is_here` is true if it has the range's shard.

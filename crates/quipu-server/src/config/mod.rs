@@ -150,14 +150,23 @@ pub enum Fsync {
     SharedLog,
 }
 
-impl FromStr for Fsync {
-    type Err = String;
+/// A name that is not that of an [`Fsync`] policy.
+#[derive(Debug, thiserror::Error)]
+#[error("`{name}` is not one of: always, everysec, no, log")]
+pub struct ParseFsyncError {
+    name: String,
+}
 
-    fn from_str(name: &str) -> Result<Self, String> {
+impl FromStr for Fsync {
+    type Err = ParseFsyncError;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
         let found = [Self::Always, Self::Everysec, Self::No, Self::SharedLog]
             .into_iter()
             .find(|fsync| fsync.name() == name);
-        found.ok_or_else(|| format!("`{name}` is not one of: always, everysec, no, log"))
+        found.ok_or_else(|| ParseFsyncError {
+            name: name.to_owned(),
+        })
     }
 }
 

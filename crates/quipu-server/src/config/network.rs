@@ -84,15 +84,27 @@ impl TlsRule {
     }
 }
 
+/// A name that is not that of a [`TlsRule`].
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("{}", self.as_str())]
+pub struct ParseTlsRuleError;
+
+impl ParseTlsRuleError {
+    /// Returns the message.
+    pub const fn as_str(self) -> &'static str {
+        "argument must be one of the following: no, yes, optional"
+    }
+}
+
 impl FromStr for TlsRule {
-    type Err = &'static str;
+    type Err = ParseTlsRuleError;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
         let all = [Self::Yes, Self::No, Self::Optional];
         let found = all
             .into_iter()
             .find(|rule| rule.name().eq_ignore_ascii_case(name));
-        found.ok_or("argument must be one of the following: no, yes, optional")
+        found.ok_or(ParseTlsRuleError)
     }
 }
 

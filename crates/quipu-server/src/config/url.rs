@@ -8,8 +8,30 @@ use percent_encoding::percent_decode_str;
 
 const DEFAULT_PORT: u16 = 6379;
 
-const EXPECTED: &str =
-    "expected HOST:PORT, such as 127.0.0.1:6379, or redis[s]://[[USER]:PASSWORD@]HOST[:PORT]";
+/// The reason why a text is not a [`ServerUrl`]. It never quotes the text, which can have a password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.as_str())]
+pub enum ParseUrlError {
+    /// The text has none of the accepted formats.
+    Malformed,
+    /// The URL has a query or a fragment.
+    HasOptions,
+    /// A percent-encoded part is not UTF-8.
+    NotUtf8,
+}
+
+impl ParseUrlError {
+    /// Returns the message.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Malformed => {
+                "expected HOST:PORT, such as 127.0.0.1:6379, or redis[s]://[[USER]:PASSWORD@]HOST[:PORT]"
+            }
+            Self::HasOptions => "options after `?` are not supported: remove them, and use flags",
+            Self::NotUtf8 => "a percent-encoded part is not UTF-8: write `%` itself as %25",
+        }
+    }
+}
 
 /// The socket of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +75,7 @@ impl fmt::Debug for ServerUrl {
 }
 
 impl FromStr for ServerUrl {
-    type Err = &'static str;
+    type Err = ParseUrlError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.trim();
@@ -69,7 +91,7 @@ impl FromStr for ServerUrl {
             return if is_path {
                 Ok(Location::Unix(text.into()))
             } else {
-                tcp(text).ok_or(EXPECTED)
+                tcp(text).ok_or(ParseUrlError::Malformed)
             }
             .map(plain);
         };
@@ -78,7 +100,7 @@ impl FromStr for ServerUrl {
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         let (user, password) = login.split_once(':').unwrap_or(("", login));
         if rest.contains(['?', '#']) {
-            return Err("options after `?` are not supported: remove them, and use flags");
+            return Err(ParseUrlError::HasOptions);
         }
         let scheme = scheme.to_ascii_lowercase();
         let url = match &*scheme {
@@ -96,15 +118,15 @@ impl FromStr for ServerUrl {
                 let database = if path.is_empty() {
                     0
                 } else {
-                    path.parse().map_err(|_| EXPECTED)?
+                    path.parse().map_err(|_| ParseUrlError::Malformed)?
                 };
                 Self {
                     uses_tls: matches!(&*scheme, "rediss" | "valkeys"),
                     database,
-                    ..plain(location.ok_or(EXPECTED)?)
+                    ..plain(location.ok_or(ParseUrlError::Malformed)?)
                 }
             }
-            _ => return Err(EXPECTED),
+            _ => return Err(ParseUrlError::Malformed),
         };
         Ok(Self {
             user: decode(user)?,
@@ -121,11 +143,9 @@ fn tcp(address: &str) -> Option<Location> {
     is_valid.then(|| Location::Tcp(address.to_owned()))
 }
 
-fn decode(text: &str) -> Result<String, &'static str> {
+fn decode(text: &str) -> Result<String, ParseUrlError> {
     let decoded = percent_decode_str(text).decode_utf8();
-    decoded
-        .map(Into::into)
-        .map_err(|_| "a percent-encoded part is not UTF-8: write `%` itself as %25")
+    decoded.map(Into::into).map_err(|_| ParseUrlError::NotUtf8)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! The names and doc comments of the structs are API: `/openapi.json` and input errors show them.
 
 use axum::http::{Method, StatusCode};
+use quipu_store::NOT_INTEGER;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -145,7 +146,7 @@ async fn add(
     if by.is_integer() {
         match call.run_on_path(integers, &[by.as_bytes()]).await {
             // The value can have decimals.
-            Err(problem) if problem.is_about_integers() => {}
+            Err(problem) if problem.is_not_integer() => {}
             reply => return total(&reply?),
         }
     }
@@ -158,8 +159,7 @@ fn total(reply: &Reply) -> Result<Json<Total>, Problem> {
     } else {
         reply.number()
     };
-    let value =
-        value.ok_or_else(|| Problem::of_reply("ERR value is not an integer or out of range"))?;
+    let value = value.ok_or_else(|| Problem::of_reply(NOT_INTEGER))?;
     Ok(Json(Total { value }))
 }
 

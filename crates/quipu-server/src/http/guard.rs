@@ -20,6 +20,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::caller::CallerHandle;
+use super::error::{AccessError, TokenError};
 use super::permits::{admit_request, max_key_size};
 use super::problem::Problem;
 use super::token::{Grant, is_token};
@@ -113,9 +114,7 @@ impl Rules {
         if needs_name && !self.token_secrets.is_empty() && request.uri().path().starts_with("/v1/")
         {
             // Tokens would restrict nobody if a page could leave its own out.
-            return Err(Problem::of_reply(
-                "BADTOKEN the request has no token in the form of a JWT, and this server has no password",
-            ));
+            return Err(TokenError::Missing.into());
         }
         let is_named = || {
             self.origins
@@ -182,9 +181,7 @@ impl Rules {
         )?);
         let path = request.uri().path();
         if !path.starts_with("/v1/") || path == "/v1/commands" {
-            return Err(Problem::of_reply(
-                "NOPERM the token does not allow this path",
-            ));
+            return Err(AccessError::PathDenied.into());
         }
 
         let is_prepaid = request.extensions().get::<Prepaid>().is_some();

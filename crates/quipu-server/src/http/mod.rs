@@ -6,7 +6,7 @@
 //! - `gateway.rs`: the way of a request. `socket/`: requests and events on a WebSocket.
 //! - `caller.rs`: a connection's client. `guard.rs`: request checks. `timeouts.rs`: slow clients.
 //! - `endpoint.rs`: endpoints and their requests. `json.rs`, `problem.rs`: replies and errors as JSON.
-//! - `token.rs`: signed tokens. `permits.rs`: their commands and limits.
+//! - `token.rs`: signed tokens. `permits.rs`: their commands and limits. `error.rs`: the errors of both.
 //! - `data_types.rs`, `commands.rs`, `states.rs`, `sources.rs`, `presence.rs`, `events.rs`, `status.rs`,
 //!   `openapi.rs`: the endpoints.
 //! - `watch.rs`: a stream of events. `unsent.rs`: its backlog. `values.rs`: the event of a key.
@@ -17,6 +17,7 @@ mod caller;
 mod commands;
 mod data_types;
 mod endpoint;
+mod error;
 mod events;
 mod gateway;
 mod guard;

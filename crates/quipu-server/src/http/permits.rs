@@ -4,8 +4,8 @@
 //! than the bytes of its arguments.
 
 use super::caller::HttpClient;
+use super::error::AccessError;
 use super::json::Reply;
-use super::problem::Problem;
 use super::token::{Grant, Right};
 use crate::client::proxy::is_unavailable;
 use crate::clock;
@@ -68,14 +68,13 @@ impl<'a> Permits<'a> {
         }
     }
 
-    /// Checks the right for a command, and the rate and the size of its key. Fails with an error reply.
+    /// Checks the right for a command, and the rate and the size of its key.
     pub(super) async fn check(
         &mut self,
         caller: &mut HttpClient,
         args: &[&[u8]],
-    ) -> Result<(), String> {
-        let (effect, key) =
-            effect_of(args).ok_or("NOPERM the token does not allow this command")?;
+    ) -> Result<(), AccessError> {
+        let (effect, key) = effect_of(args).ok_or(AccessError::CommandDenied)?;
         if effect == Effect::Reads {
             return self.grant.require(Right::Read, key);
         }
@@ -94,15 +93,15 @@ impl<'a> Permits<'a> {
             size += earlier.sum::<usize>();
             match caller.call(&[b"MEMORY", b"USAGE", key]).await {
                 Reply::Integer(used) => size += usize::try_from(used).unwrap_or(0),
-                Reply::Error(error) if is_unavailable(error.as_bytes()) => return Err(error),
+                Reply::Error(error) if is_unavailable(error.as_bytes()) => {
+                    return Err(AccessError::Unavailable(error));
+                }
                 _ => {}
             }
         }
         let limit = max_key_size(&caller.server.borrow());
         if size > limit {
-            return Err(format!(
-                "TOOLARGE the key would take about {size} bytes, and the limit is {limit}"
-            ));
+            return Err(AccessError::KeyTooLarge { size, limit });
         }
         self.added.push((key.to_vec(), added));
         Ok(())
@@ -110,35 +109,29 @@ impl<'a> Permits<'a> {
 }
 
 /// Checks the right to write a key, and counts the write against the key's rate.
-pub(super) fn admit_write(server: &mut Server, grant: &Grant, key: &[u8]) -> Result<(), String> {
+pub(super) fn admit_write(
+    server: &mut Server,
+    grant: &Grant,
+    key: &[u8],
+) -> Result<(), AccessError> {
     grant.require(Right::Write, key)?;
-    let rate = server.tunables.http_key_rate;
-    if server
-        .quotas
-        .spend(Account::Key(key.to_vec()), 1, rate, clock::steady())
-    {
-        return Ok(());
+
+    let limit = server.tunables.http_key_rate;
+    let account = Account::Key(key.to_vec());
+    if !server.quotas.spend(account, 1, limit, clock::steady()) {
+        return Err(AccessError::KeyRate { limit });
     }
-    Err(format!(
-        "RATELIMIT the key gets more than {rate} writes per second (http-key-rate)"
-    ))
+    Ok(())
 }
 
 /// Counts a request against the client's rate.
-pub(super) fn admit_request(server: &mut Server, grant: &Grant) -> Result<(), Problem> {
-    let rate = server.tunables.http_client_rate;
-    if server.quotas.spend(
-        Account::Client(grant.client().to_owned()),
-        1,
-        rate,
-        clock::steady(),
-    ) {
-        return Ok(());
+pub(super) fn admit_request(server: &mut Server, grant: &Grant) -> Result<(), AccessError> {
+    let limit = server.tunables.http_client_rate;
+    let account = Account::Client(grant.client().to_owned());
+    if !server.quotas.spend(account, 1, limit, clock::steady()) {
+        return Err(AccessError::ClientRate { limit });
     }
-    let error = format!(
-        "RATELIMIT the client sends more than {rate} requests per second (http-client-rate)"
-    );
-    Err(Problem::of_reply(&error))
+    Ok(())
 }
 
 /// Counts the further commands or keys of an admitted request. They delay the client's later requests.

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::caller::HttpClient;
 use super::endpoint::{Done, Endpoint, HttpCall};
+use super::error::AccessError;
 use super::json::Text;
 use super::problem::Problem;
 use super::sources::random_name;
@@ -113,15 +114,18 @@ pub(super) struct Attendance {
 }
 
 impl Attendance {
-    /// Subscribes a stream to the presence at a key, and announces the page. Fails with an error reply.
+    /// Subscribes a stream to the presence at a key, and announces the page.
     pub(super) fn begin(
         caller: &mut HttpClient,
         key: &[u8],
         client: &str,
         grant: Option<&Grant>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, AccessError> {
         let server = &mut *caller.server.borrow_mut();
-        caller.session.subscribe(server, &channel_of(key))?;
+        caller
+            .session
+            .subscribe(server, &channel_of(key))
+            .map_err(AccessError::SubscriptionDenied)?;
         let user = grant.and_then(|grant| grant.claims().user.clone());
         let attendance = Self {
             server: Rc::clone(&caller.server),

@@ -1,14 +1,19 @@
-//! Errors as problem details (RFC 9457): a cause and a cure.
+//! Errors as problem details (RFC 9457): the cause, and a hint how to fix it.
 
 use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, Response, StatusCode};
 use axum::response::IntoResponse;
+use quipu_store::ReplyErrorKind;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::client::in_memory::TOO_LARGE;
+use super::error::{AccessError, TokenError};
+use super::token::Right;
+use crate::client::in_memory::{NO_REPLY_OVER_HTTP, TOO_LARGE};
 use crate::client::proxy::is_unavailable;
+use crate::net::resp::{NO_PASSWORD_CONFIGURED, error_code};
+use crate::registry::AdmitError;
 
 /// An error.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
@@ -20,7 +25,8 @@ pub(super) struct Problem {
     /// The cause.
     detail: String,
     /// A way to solve the problem.
-    cure: String,
+    #[serde(rename = "cure")]
+    hint: String,
     /// The first word of the server's error, such as `WRONGTYPE`.
     #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<String>,
@@ -29,195 +35,149 @@ pub(super) struct Problem {
 pub(super) const TOO_LARGE_FOR_JSON: &str =
     "ERR the reply is too large for JSON: all commands were executed";
 
-const PASSWORD: &str =
+const PASSWORD_HINT: &str =
     "send the password: `Authorization: Bearer PASSWORD`, or use `curl -u default:PASSWORD`";
-const NO_NUMBER: &str =
-    "send a number, and GET the key to see whether it holds one; DELETE it to start over";
-const OF_REDIS: &str = "correct the command; see the Redis documentation";
 
-/// The status and the cure for errors that begin with a text. The first match applies.
-const CURES: [(&str, u16, &str); 37] = [
-    (
-        TOO_LARGE,
-        507,
-        "read less in one request, or raise client-output-buffer-limit",
-    ),
-    (
-        "WRONGTYPE the key holds a state",
-        409,
-        "use the class that `OBJECT ENCODING KEY` names, or another key",
-    ),
-    (
-        "WRONGTYPE",
-        409,
-        "use the path for the type of this key, or another key; `[\"TYPE\", KEY]` shows the type",
-    ),
-    ("NOAUTH", 401, PASSWORD),
-    ("WRONGPASS", 401, PASSWORD),
-    (
-        "ERR AUTH <password> called without",
-        401,
-        "omit the password",
-    ),
-    (
-        "BADTOKEN",
-        401,
-        "send a JWT that is signed with HS256 and the server's --token-secret, as `quipu token` makes",
-    ),
-    (
-        "EXPIRED",
-        401,
-        "get a new token from the application's server",
-    ),
-    (
-        "NOPERM the token may not write",
-        403,
-        "sign a token whose `write` matches the key",
-    ),
-    (
-        "NOPERM the token",
-        403,
-        "sign a token whose `read` or `write` matches the key, or use the password",
-    ),
-    (
-        "RATELIMIT",
-        429,
-        "try again in a second, or raise the setting",
-    ),
-    (
-        "TOOLARGE",
-        413,
-        "send or keep less, or raise the setting http-max-key-size; nothing was changed",
-    ),
-    (
-        "BADSTATE",
-        400,
-        "send the bytes as quipu-crdt returned them; nothing was changed",
-    ),
-    (
-        "REMOVED",
-        410,
-        "discard the local copy, or send it without `generation` to create the key again",
-    ),
-    ("NOPERM", 403, "log in as a user who may do this"),
-    ("OOM", 507, "remove something, or raise --maxmemory"),
-    ("READONLY", 403, "write at a site that accepts writes"),
-    ("MISCONF", 503, "free space on the server's disk"),
-    ("LOADING", 503, "try again soon"),
-    ("BUSY ", 503, "try again when the script has ended"),
-    ("UNBLOCKED", 503, "try again"),
-    (
-        "TIMEOUT",
-        504,
-        "check whether the command ran, and retry if it did not",
-    ),
-    (
-        "CROSSSLOT",
-        409,
-        "use one command for the keys of each home",
-    ),
-    (
-        "MOVED",
-        421,
-        "ask the server that the error names, at its address for HTTP",
-    ),
-    (
-        "CLUSTERDOWN",
-        503,
-        "try again, or start a server that holds this range of keys",
-    ),
-    ("SOLDOUT", 409, "take fewer; nothing was sold"),
-    (
-        "UNREACHABLE",
-        503,
-        "try again when the sites are linked; nothing was sold",
-    ),
-    (
-        "ERR this id was counted",
-        422,
-        "use a new id for another event",
-    ),
-    (
-        "ERR some sites",
-        503,
-        "install the newer Quipu at all sites",
-    ),
-    ("NOSCRIPT", 404, "send the script with EVAL"),
-    ("ERR value is not an integer", 409, NO_NUMBER),
-    ("ERR value is not a valid float", 409, NO_NUMBER),
-    ("ERR hash value is not", 409, NO_NUMBER),
-    (
-        "ERR increment",
-        409,
-        "the result would be too large: add less",
-    ),
-    (
-        "ERR this command has no reply",
-        400,
-        "follow keys with GET /v1/events, or use a Redis client",
-    ),
-    (
-        "ERR unknown command",
-        400,
-        "see the table of commands in the manual",
-    ),
-    ("", 400, OF_REDIS),
-];
+/// Returns the status and the hint for an error reply, unless it is a plain mistake in a command.
+fn classify(error: &str) -> Option<(u16, &'static str)> {
+    // Many errors share the code `ERR`, so the more specific tests come first.
+    if error.starts_with(TOO_LARGE) {
+        return Some((
+            507,
+            "read less in one request, or raise client-output-buffer-limit",
+        ));
+    }
+    if error.starts_with(NO_PASSWORD_CONFIGURED) {
+        return Some((401, "omit the password"));
+    }
+    if error.starts_with(NO_REPLY_OVER_HTTP) {
+        return Some((
+            400,
+            "follow keys with GET /v1/events, or use a Redis client",
+        ));
+    }
+
+    match ReplyErrorKind::of(error) {
+        Some(kind) => Some(classify_kind(kind)),
+        None => classify_code(error_code(error)),
+    }
+}
+
+const fn classify_kind(kind: ReplyErrorKind) -> (u16, &'static str) {
+    match kind {
+        ReplyErrorKind::NotInteger | ReplyErrorKind::NotFloat => (
+            409,
+            "send a number, and GET the key to see whether it holds one; DELETE it to start over",
+        ),
+        ReplyErrorKind::Overflow => (409, "the result would be too large: add less"),
+        ReplyErrorKind::StateMismatch => (
+            409,
+            "use the class that `OBJECT ENCODING KEY` names, or another key",
+        ),
+        ReplyErrorKind::IdConflict => (422, "use a new id for another event"),
+        ReplyErrorKind::OlderSites => (503, "install the newer Quipu at all sites"),
+        ReplyErrorKind::UnknownCommand => (400, "see the table of commands in the manual"),
+    }
+}
+
+fn classify_code(code: &str) -> Option<(u16, &'static str)> {
+    Some(match code {
+        "WRONGTYPE" => (
+            409,
+            "use the path for the type of this key, or another key; `[\"TYPE\", KEY]` shows the type",
+        ),
+        "NOAUTH" | "WRONGPASS" => (401, PASSWORD_HINT),
+        "BADTOKEN" => (
+            401,
+            "send a JWT that is signed with HS256 and the server's --token-secret, as `quipu token` makes",
+        ),
+        "EXPIRED" => (401, "get a new token from the application's server"),
+        "RATELIMIT" => (429, "try again in a second, or raise the setting"),
+        "TOOLARGE" => (
+            413,
+            "send or keep less, or raise the setting http-max-key-size; nothing was changed",
+        ),
+        "BADSTATE" => (
+            400,
+            "send the bytes as quipu-crdt returned them; nothing was changed",
+        ),
+        "REMOVED" => (
+            410,
+            "discard the local copy, or send it without `generation` to create the key again",
+        ),
+        "NOPERM" => (403, "log in as a user who may do this"),
+        "OOM" => (507, "remove something, or raise --maxmemory"),
+        "READONLY" => (403, "write at a site that accepts writes"),
+        "MISCONF" => (503, "free space on the server's disk"),
+        "LOADING" => (503, "try again soon"),
+        "BUSY" => (503, "try again when the script has ended"),
+        "UNBLOCKED" => (503, "try again"),
+        "TIMEOUT" => (
+            504,
+            "check whether the command ran, and retry if it did not",
+        ),
+        "CROSSSLOT" => (409, "use one command for the keys of each home"),
+        "MOVED" => (
+            421,
+            "ask the server that the error names, at its address for HTTP",
+        ),
+        "CLUSTERDOWN" => (
+            503,
+            "try again, or start a server that holds this range of keys",
+        ),
+        "SOLDOUT" => (409, "take fewer; nothing was sold"),
+        "UNREACHABLE" => (503, "try again when the sites are linked; nothing was sold"),
+        "NOSCRIPT" => (404, "send the script with EVAL"),
+        _ => return None,
+    })
+}
 
 impl Problem {
     pub(super) fn new(
         status: StatusCode,
         detail: impl Into<String>,
-        cure: impl Into<String>,
+        hint: impl Into<String>,
     ) -> Self {
         let title = status.canonical_reason().unwrap_or_default().to_owned();
         Self {
             title,
             status: status.as_u16(),
             detail: detail.into(),
-            cure: cure.into(),
+            hint: hint.into(),
             code: None,
         }
     }
 
     /// Describes an error reply of the server.
     pub(super) fn of_reply(error: &str) -> Self {
-        let (_, status, cure) = CURES
-            .iter()
-            .find(|(begin, ..)| error.starts_with(begin))
-            .unwrap_or(&CURES[CURES.len() - 1]);
-        let code = error.split(' ').next().map(str::to_owned);
+        let (status, hint) =
+            classify(error).unwrap_or((400, "correct the command; see the Redis documentation"));
+        let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST);
         Self {
-            code,
-            ..Self::new(
-                StatusCode::from_u16(*status).unwrap_or(StatusCode::BAD_REQUEST),
-                error,
-                *cure,
-            )
+            code: Some(error_code(error).to_owned()),
+            ..Self::new(status, error, hint)
         }
     }
 
     /// Describes the error reply to a command.
     pub(super) fn of_call(args: &[&[u8]], error: &str) -> Self {
-        let problem = Self::of_reply(error);
-        let is_own = args
+        let is_quipu_command = args
             .first()
             .is_some_and(|name| name.to_ascii_lowercase().starts_with(b"quipu."));
-        if is_own && problem.cure == OF_REDIS {
-            return Self {
-                cure: "correct the request; see the Quipu manual".to_owned(),
-                ..problem
-            };
+
+        let mut problem = Self::of_reply(error);
+        if is_quipu_command && classify(error).is_none() {
+            problem.hint = "correct the request; see the Quipu manual".into();
         }
         problem
     }
 
-    /// True if an integer cannot be added, because the value has decimals or is no number.
-    pub(super) fn is_about_integers(&self) -> bool {
-        self.detail.contains("value is not an integer")
+    /// Returns true if an integer cannot be added, because the value has decimals or is not a number.
+    pub(super) fn is_not_integer(&self) -> bool {
+        ReplyErrorKind::of(&self.detail) == Some(ReplyErrorKind::NotInteger)
     }
 
-    /// True if the key's server cannot answer now.
+    /// Returns true if the key's server cannot answer now.
     pub(super) fn is_temporary(&self) -> bool {
         is_unavailable(self.detail.as_bytes())
     }
@@ -232,10 +192,10 @@ impl Problem {
     }
 
     /// Describes the error reply to a client beyond `maxclients`.
-    pub(super) fn too_many_clients(error: &str) -> Self {
+    pub(super) fn too_many_clients(error: AdmitError) -> Self {
         Self::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            error,
+            error.to_string(),
             "try again soon, or raise --maxclients",
         )
     }
@@ -245,15 +205,39 @@ impl Problem {
         Self::new(
             StatusCode::UNAUTHORIZED,
             "this server requires a password",
-            PASSWORD,
+            PASSWORD_HINT,
         )
     }
 }
 
-/// An error reply is a problem.
-impl From<String> for Problem {
-    fn from(error: String) -> Self {
-        Self::of_reply(&error)
+impl From<TokenError> for Problem {
+    fn from(error: TokenError) -> Self {
+        Self::of_reply(&error.to_string())
+    }
+}
+
+impl From<AccessError> for Problem {
+    fn from(error: AccessError) -> Self {
+        let problem = Self::of_reply(&error.to_string());
+
+        // The usual hint for `NOPERM` is about ACL users.
+        let hint = match error {
+            AccessError::ReadOnlyToken
+            | AccessError::KeyDenied {
+                right: Right::Write,
+                ..
+            } => "sign a token whose `write` matches the key",
+            AccessError::PathDenied
+            | AccessError::CommandDenied
+            | AccessError::KeyDenied { .. } => {
+                "sign a token whose `read` or `write` matches the key, or use the password"
+            }
+            _ => return problem,
+        };
+        Self {
+            hint: hint.to_owned(),
+            ..problem
+        }
     }
 }
 
@@ -315,17 +299,17 @@ mod tests {
         ] {
             let problem = Problem::of_reply(error);
             assert_eq!((problem.status, problem.detail.as_str()), (status, error));
-            assert!(!problem.cure.is_empty() && !problem.title.is_empty());
+            assert!(!problem.hint.is_empty() && !problem.title.is_empty());
         }
         let error = "ERR the number of units must be a positive integer";
         assert!(
             Problem::of_call(&[b"QUIPU.STOCK", b"ADD"], error)
-                .cure
+                .hint
                 .contains("Quipu manual")
         );
         assert!(
             Problem::of_call(&[b"GET"], error)
-                .cure
+                .hint
                 .contains("Redis documentation")
         );
     }

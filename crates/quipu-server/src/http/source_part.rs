@@ -17,7 +17,7 @@ use serde_json::Value;
 use super::json::{Reply, Text};
 use super::problem::Problem;
 use super::refusals::Refusals;
-use crate::net::resp::encode;
+use crate::net::resp::{encode, error_code};
 
 /// The outcome of one command of a batch.
 #[derive(Clone, Serialize, JsonSchema)]
@@ -185,7 +185,7 @@ impl<'a> SourcePart<'a> {
         let mut is_refused = false;
         for (at, reply) in replies.into_iter().enumerate() {
             let Reply::Error(error) = reply else { continue };
-            let is_final = error.starts_with("ERR") || error.starts_with("NOPERM");
+            let is_final = matches!(error_code(&error), "ERR" | "NOPERM");
             if is_final && has_store && at == head - 1 {
                 self.may_store = false;
                 return Ok(());

@@ -15,12 +15,12 @@ use serde::{Deserialize, Serialize};
 
 use super::caller::HttpClient;
 use super::endpoint::{Endpoint, HttpCall, Json};
+use super::error::AccessError;
 use super::json::{Reply, Text, read_replies};
 use super::permits::{Effect, Permits, charge_requests, effect_of};
 use super::problem::Problem;
 use super::source_part::{Fate, SourcePart};
 use super::token::Grant;
-use crate::client::proxy::is_unavailable;
 use crate::server::Server;
 use crate::slots::{slot, tag_for};
 
@@ -118,7 +118,7 @@ impl SourceBatch {
     ) -> Result<Vec<Option<Fate>>, Problem> {
         if let Some(grant) = grant {
             if grant.claims().write.is_empty() {
-                return Err(Problem::of_reply("NOPERM the token may not write any key"));
+                return Err(AccessError::ReadOnlyToken.into());
             }
             charge_requests(
                 &mut caller.server.borrow_mut(),
@@ -131,19 +131,14 @@ impl SourceBatch {
         for command in &self.commands {
             let args: Vec<&[u8]> = command.iter().map(Text::as_ref).collect();
             let checked = match (effect_of(&args), &mut permits) {
-                (None | Some((Effect::Reads, _)), _) => {
-                    Err("ERR a source cannot send this command".to_owned())
-                }
+                (None | Some((Effect::Reads, _)), _) => Err(AccessError::NotForSources),
                 (_, Some(permits)) => permits.check(caller, &args).await,
                 (_, None) => Ok(()),
             };
             match checked {
-                Err(error)
-                    if error.starts_with("RATELIMIT") || is_unavailable(error.as_bytes()) =>
-                {
-                    return Err(Problem::of_reply(&error));
-                }
-                checked => refusals.push(checked.err().map(Fate::Error)),
+                Ok(()) => refusals.push(None),
+                Err(error) if error.is_retryable() => return Err(error.into()),
+                Err(error) => refusals.push(Some(Fate::Error(error.to_string()))),
             }
         }
         Ok(refusals)

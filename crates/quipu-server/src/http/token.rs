@@ -1,11 +1,15 @@
 //! Tokens with which an application's server lets a page use some keys: JWTs (RFC 7519), signed with HS256.
 
+use std::fmt;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
 use quipu_store::fits;
 use serde_json::{Value, json};
 use sha2::Sha256;
+
+use super::error::{AccessError, TokenError};
 
 /// The minimum length of a secret, in bytes: that of the hash, as RFC 7518 requires.
 pub const MIN_TOKEN_SECRET: usize = 32;
@@ -47,6 +51,15 @@ pub(super) enum Right {
     Write,
 }
 
+impl fmt::Display for Right {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Read => "read",
+            Self::Write => "write",
+        })
+    }
+}
+
 /// A token whose signature and times were checked.
 #[derive(Debug)]
 pub(super) struct Grant {
@@ -56,50 +69,42 @@ pub(super) struct Grant {
 }
 
 impl Grant {
-    /// Checks a token at a time in seconds since 1970. Any of the secrets may have signed it. Fails with an
-    /// error reply.
-    pub(super) fn verify(token: &str, secrets: &[String], now: u64) -> Result<Self, String> {
-        let (signed, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
-        let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
+    /// Checks a token at a time in seconds since 1970. Any of the secrets may have signed it.
+    pub(super) fn verify(token: &str, secrets: &[String], now: u64) -> Result<Self, TokenError> {
+        let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
+        let (header, claims) = signed.split_once('.').ok_or(TokenError::Malformed)?;
         let header = decode(header)?;
         if header["alg"] != "HS256" || !header["crit"].is_null() {
-            return Err(
-                "BADTOKEN the token must have the algorithm HS256, and no extensions".into(),
-            );
+            return Err(TokenError::UnsupportedHeader);
         }
-        let tag = URL_SAFE_NO_PAD.decode(signature).map_err(|_| MALFORMED)?;
+        let tag = URL_SAFE_NO_PAD
+            .decode(signature)
+            .map_err(|_| TokenError::Malformed)?;
         if secrets.is_empty() {
-            return Err("BADTOKEN this server was started without --token-secret".into());
+            return Err(TokenError::NoSecret);
         }
         if !secrets
             .iter()
             .any(|secret| mac(signed, secret).verify_slice(&tag).is_ok())
         {
-            return Err(
-                "BADTOKEN the token was not signed with this server's --token-secret".into(),
-            );
+            return Err(TokenError::WrongSignature);
         }
         let claims = read_claims(&decode(claims)?, now)?;
         let client = claims.user.clone().unwrap_or_else(|| signature.to_owned());
         Ok(Self { claims, client })
     }
 
-    /// Fails with an error reply unless the token has a right for a key.
-    pub(super) fn require(&self, right: Right, key: &[u8]) -> Result<(), String> {
+    /// Fails unless the token has a right for a key.
+    pub(super) fn require(&self, right: Right, key: &[u8]) -> Result<(), AccessError> {
         let matches =
             |patterns: &[String]| patterns.iter().any(|pattern| fits(pattern.as_bytes(), key));
         if matches(&self.claims.write) || right == Right::Read && matches(&self.claims.read) {
             return Ok(());
         }
-        let verb = if right == Right::Read {
-            "read"
-        } else {
-            "write"
-        };
-        Err(format!(
-            "NOPERM the token may not {verb} the key {:?}",
-            String::from_utf8_lossy(key)
-        ))
+        Err(AccessError::KeyDenied {
+            right,
+            key: String::from_utf8_lossy(key).into_owned(),
+        })
     }
 
     pub(super) fn client(&self) -> &str {
@@ -111,8 +116,6 @@ impl Grant {
     }
 }
 
-const MALFORMED: &str = "BADTOKEN the token is not a JWT: three parts in base64url without padding";
-
 /// Returns true if a credential has the form of a JWT, and so is not a password.
 pub(super) fn is_token(credential: &str) -> bool {
     let mut parts = credential.split('.');
@@ -120,10 +123,10 @@ pub(super) fn is_token(credential: &str) -> bool {
     parts.count() == 2 && decode(header).is_ok_and(|header| header.is_object())
 }
 
-fn read_claims(claims: &Value, now: u64) -> Result<Claims, String> {
-    let invalid = |name: &str, form: &str| format!("BADTOKEN the claim `{name}` must be {form}");
+fn read_claims(claims: &Value, now: u64) -> Result<Claims, TokenError> {
+    let invalid = |name, expected| TokenError::InvalidClaim { name, expected };
     // Later times are milliseconds by mistake, and would make a token that never expires.
-    let time = |name: &str| {
+    let time = |name: &'static str| {
         let seconds = claims[name]
             .as_f64()
             .filter(|seconds| (0.0..1e11).contains(seconds));
@@ -136,7 +139,7 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, String> {
             .map(|seconds| seconds as u64)
             .ok_or_else(|| invalid(name, "a time in seconds since 1970"))
     };
-    let patterns = |name: &str| {
+    let patterns = |name: &'static str| {
         let texts = match &claims[name] {
             Value::Null => Some(Vec::new()),
             Value::Array(items) => items
@@ -149,16 +152,12 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, String> {
     };
     let expires = time("exp")?;
     if expires <= now {
-        return Err(format!(
-            "EXPIRED the token expired {} seconds ago",
-            now - expires
-        ));
+        return Err(TokenError::Expired {
+            seconds: now - expires,
+        });
     }
     if !claims["nbf"].is_null() && time("nbf")? > now + NOT_BEFORE_LEEWAY {
-        return Err(
-            "BADTOKEN the token is not valid yet (`nbf`): compare the clocks of its signer and this server"
-                .into(),
-        );
+        return Err(TokenError::NotYetValid);
     }
     let audiences = claims["aud"]
         .as_array()
@@ -182,9 +181,11 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, String> {
     })
 }
 
-fn decode(part: &str) -> Result<Value, &'static str> {
-    let bytes = URL_SAFE_NO_PAD.decode(part).map_err(|_| MALFORMED)?;
-    serde_json::from_slice(&bytes).map_err(|_| MALFORMED)
+fn decode(part: &str) -> Result<Value, TokenError> {
+    let bytes = URL_SAFE_NO_PAD
+        .decode(part)
+        .map_err(|_| TokenError::Malformed)?;
+    serde_json::from_slice(&bytes).map_err(|_| TokenError::Malformed)
 }
 
 fn sign(header: &Value, claims: &Value, secret: &str) -> String {
@@ -209,7 +210,7 @@ mod tests {
 
     const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
-    fn verify(token: &str) -> Result<Grant, String> {
+    fn verify(token: &str) -> Result<Grant, TokenError> {
         Grant::verify(
             token,
             &["the previous secret".to_owned(), SECRET.to_owned()],
@@ -255,7 +256,10 @@ mod tests {
             (json!({ "exp": 2000, "sub": 1 }), "`sub`"),
         ] {
             assert!(
-                verify(&token(&claims)).unwrap_err().contains(error),
+                verify(&token(&claims))
+                    .unwrap_err()
+                    .to_string()
+                    .contains(error),
                 "{claims}"
             );
         }

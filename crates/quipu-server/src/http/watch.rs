@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::caller::HttpClient;
+use super::error::AccessError;
 use super::json::Text;
 use super::presence::{self, Attendance, PresenceEvent};
 use super::problem::Problem;
@@ -106,9 +107,7 @@ impl OpenStream {
         let count = account.map_or(0, |account| server.quotas.open_stream(account));
         drop(server);
         if limit > 0 && count > limit {
-            let error =
-                format!("RATELIMIT the client has {limit} event streams (http-client-streams)");
-            return Err(Problem::of_reply(&error));
+            return Err(AccessError::TooManyStreams { limit }.into());
         }
         Ok(open)
     }
@@ -450,7 +449,7 @@ impl Watcher {
             }
             Err(error) => {
                 self.unsent
-                    .add_data(json!(denial(&subject, error)).to_string());
+                    .add_data(json!(denial(&subject, &error)).to_string());
                 self.denied.insert(subject);
             }
         }
@@ -663,7 +662,8 @@ impl Framing {
 }
 
 /// Returns the event for a key that the reader may not watch.
-fn denial(subject: &Subject, error: String) -> AnyEvent {
+fn denial(subject: &Subject, error: &AccessError) -> AnyEvent {
+    let error = error.to_string();
     let key = Text(subject.key().to_vec());
     match subject {
         Subject::Value(_) => AnyEvent::DeniedKey { key, error },

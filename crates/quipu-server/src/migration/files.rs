@@ -8,15 +8,28 @@ use std::path::{Path, PathBuf};
 
 use quipu_rdb::{Error, Input, Reader};
 
-use super::import::{Batch, Import, ImportError};
+use super::error::ImportError;
+use super::import::{Batch, Import};
 use super::summary::Summary;
 use crate::net::resp::{Request, parse};
 
 /// Receives the result so far, and the number of bytes that were read. It can end the import.
 type ReadProgress<'a> = &'a mut dyn FnMut(&Summary, u64) -> ControlFlow<()>;
 
-/// The result of a step. An error without a reason is an interruption.
-type ImportStep<T = ()> = Result<T, Option<ImportError>>;
+/// The reason why the import of a data set ends early.
+enum ImportStop {
+    Failed(ImportError),
+    /// The receiver of the progress has asked for it.
+    Interrupted,
+}
+
+impl From<ImportError> for ImportStop {
+    fn from(error: ImportError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+type ImportStep<T = ()> = Result<T, ImportStop>;
 
 /// Imports files, and directories with their manifest. A file with only commands continues the one before it.
 pub fn import_files(
@@ -44,7 +57,7 @@ pub fn import_files(
         };
         let result = dataset.import(files);
         done = dataset.done;
-        if let Err(Some(lost @ ImportError::Server(_))) = result {
+        if let Err(ImportStop::Failed(lost @ ImportError::Server(_))) = result {
             return Err(lost);
         }
         // A failed or interrupted import needs it, too.
@@ -53,7 +66,8 @@ pub fn import_files(
             .and_then(|()| import.count_last_evicted());
         match result {
             Ok(()) => ended?,
-            Err(error) => return error.map_or(ended, Err),
+            Err(ImportStop::Interrupted) => return ended,
+            Err(ImportStop::Failed(error)) => return Err(error),
         }
     }
     Ok(())
@@ -156,7 +170,7 @@ impl Dataset<'_, '_> {
         let result = files.iter().try_for_each(|file| self.read_file(file));
         match (self.scratch.take(), &result) {
             // The data before a damaged place is imported.
-            (Some(scratch), Ok(()) | Err(Some(ImportError::File(..)))) => {
+            (Some(scratch), Ok(()) | Err(ImportStop::Failed(ImportError::File(..)))) => {
                 self.send_result(scratch).and(result)
             }
             _ => result,
@@ -183,14 +197,14 @@ impl Dataset<'_, '_> {
     fn report_progress(&mut self, place: u64) -> ImportStep {
         let summary = self.scratch.as_ref().unwrap_or(self.import).summary();
         if (self.progress)(summary, self.done + place).is_break() {
-            Err(None)
+            Err(ImportStop::Interrupted)
         } else {
             Ok(())
         }
     }
 
     fn read_file(&mut self, path: &Path) -> ImportStep {
-        let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
+        let failed = |error| ImportStop::Failed(ImportError::File(path.to_path_buf(), error));
         let mut input = Input::new(File::open(path).map_err(|error| failed(error.into()))?);
         if is_rdb(&mut input).map_err(failed)? || path.extension().is_some_and(|kind| kind == "rdb")
         {
@@ -225,7 +239,7 @@ impl Dataset<'_, '_> {
     }
 
     fn read_snapshot<R: Read>(&mut self, path: &Path, input: Input<R>) -> ImportStep<Input<R>> {
-        let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
+        let failed = |error| ImportStop::Failed(ImportError::File(path.to_path_buf(), error));
         let mut reader = Reader::new(input).map_err(failed)?;
         while let Some(item) = reader.next_item().map_err(failed)? {
             if reader.precedes_commands() {

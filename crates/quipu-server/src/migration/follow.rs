@@ -16,8 +16,9 @@ use std::time::Duration;
 use quipu_rdb::{Error, Input, Reader};
 use rustix::net::{Shutdown, shutdown};
 
-use super::import::{Batch, Import, ImportError, is_named};
-use super::source::{Source, answer, request};
+use super::error::{FollowError, ImportError};
+use super::import::{Batch, Import, is_named};
+use super::source::{Source, SourceEnd, read_reply, request};
 use super::summary::Summary;
 use super::with_slots;
 use crate::clock::steady;
@@ -82,9 +83,10 @@ struct FollowState {
     /// The time at which the latest bytes arrived, by [`steady`].
     last_io: u64,
     summary: Summary,
-    problem: String,
-    /// The error with which the Redis has refused to name the end.
-    refusal: String,
+    /// The reason why the link is down, or why the thread has given up.
+    error: Option<FollowError>,
+    /// The error with which the Redis has refused to report its latest position.
+    info_error: Option<FollowError>,
     /// The connection to the Redis, so that another thread can close it.
     link: Option<OwnedFd>,
 }
@@ -101,16 +103,12 @@ impl FollowProgress {
         if is_again || self.stage() == SyncStage::Ended || !self.state().has_snapshot {
             return self.stop();
         }
+
         spawn(move || {
-            // A full sync can give the Redis a new replication ID after it has answered.
-            let mut refusal = String::new();
-            let is_confirmed = (0..2).find_map(|_| {
-                source
-                    .end(&mut refusal)
-                    .map_or(Some(false), |end| self.wait_for(&end))
-            });
-            self.state().refusal = refusal;
-            self.state().is_confirmed = is_confirmed == Some(true);
+            match self.catch_up(&source) {
+                Ok(is_confirmed) => self.state().is_confirmed = is_confirmed,
+                Err(error) => self.state().info_error = Some(error),
+            }
             self.stop();
         });
     }
@@ -131,7 +129,7 @@ impl FollowProgress {
             offset,
             last_io,
             summary,
-            problem,
+            error,
             ..
         } = &*self.state();
         let link = if *stage == SyncStage::Streaming {
@@ -167,13 +165,16 @@ impl FollowProgress {
                 left_out.describe(reason)
             )?;
         }
-        write!(text, "master_link_problem:{problem}\r\n")
+
+        let error = error.as_ref().map(ToString::to_string).unwrap_or_default();
+        write!(text, "master_link_problem:{error}\r\n")
     }
 
-    /// Returns the problem of the link, which can be empty, and the result so far.
-    pub(super) fn report(&self) -> (String, Summary) {
+    /// Returns the message of the link's error, if it has one, and the result so far.
+    pub(super) fn report(&self) -> (Option<String>, Summary) {
         let state = self.state();
-        (state.problem.clone(), state.summary.clone())
+        let error = state.error.as_ref().map(ToString::to_string);
+        (error, state.summary.clone())
     }
 
     /// Records a write. Unless it is the thread's own, a new snapshot of the Redis would undo it.
@@ -190,73 +191,97 @@ impl FollowProgress {
     pub(crate) fn final_status(&self) -> String {
         let state = self.state();
         let missing = state.end.saturating_sub(state.offset);
-        let mut problems = Vec::new();
+        let mut warnings = Vec::new();
         if !state.has_snapshot {
             let arrived = format!("{} keys have arrived", state.summary.keys);
-            problems.push(format!(
+            warnings.push(format!(
                 "the snapshot is incomplete: {arrived}, and FLUSHALL removes them"
             ));
         } else if missing > 0 && !state.has_failed {
-            problems.push(format!(
+            warnings.push(format!(
                 "the link was lost before the last {missing} bytes of changes"
             ));
         } else if !state.is_confirmed && !state.has_failed {
-            problems.push(
+            warnings.push(
                 "Redis has not confirmed the end: its last changes may be missing".to_owned(),
             );
         }
         if state.has_failed {
-            let problem = &state.problem;
-            problems.push(format!(
-                "the replication has failed, so changes may be missing: {problem}"
+            let error = state
+                .error
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            warnings.push(format!(
+                "the replication has failed, so changes may be missing: {error}"
             ));
         }
-        if !state.refusal.is_empty() {
-            problems.push(format!(
+        if let Some(error) = &state.info_error {
+            warnings.push(format!(
                 "Redis refuses INFO: {}",
-                state.refusal.replace(char::is_control, " ")
+                error.to_string().replace(char::is_control, " ")
             ));
         }
         let left_out = state.summary.left_out.iter();
-        problems
+        warnings
             .extend(left_out.map(|(reason, keys)| format!("left out: {}", keys.describe(reason))));
-        if problems.is_empty() {
+        if warnings.is_empty() {
             "OK".to_owned()
         } else {
-            format!("OK, but {}", problems.join("; "))
+            format!("OK, but {}", warnings.join("; "))
         }
     }
 
-    /// Waits until an offset is applied. Returns false for a lost link, `None` for another replication ID.
-    fn wait_for(&self, (id, end): &(Option<String>, u64)) -> Option<bool> {
-        let mut linked = steady();
+    /// Waits until all that the Redis has changed so far is applied. Returns false if that cannot be confirmed.
+    fn catch_up(&self, source: &Source) -> Result<bool, FollowError> {
+        // A full sync can give the Redis a new replication ID after it has answered.
+        for _ in 0..2 {
+            let Some(end) = source.end()? else { break };
+            match self.wait_for(&end) {
+                CatchUp::Reached => return Ok(true),
+                CatchUp::LinkLost => break,
+                CatchUp::OtherReplicationId => {}
+            }
+        }
+        Ok(false)
+    }
+
+    /// Waits until the changes up to `end` are applied here.
+    fn wait_for(&self, end: &SourceEnd) -> CatchUp {
+        let mut linked_at = steady();
         while !self.is_stopped() {
             let mut state = self.state();
-            let is_same = id.is_none() || state.replication_id == *id;
-            state.end = if is_same { *end } else { 0 };
+            let is_same =
+                end.replication_id.is_none() || state.replication_id == end.replication_id;
+            state.end = if is_same { end.offset } else { 0 };
+
             match state.stage {
-                SyncStage::Streaming if is_same && state.offset >= *end => return Some(true),
-                SyncStage::Streaming if is_same => linked = steady(),
-                SyncStage::Syncing => linked = steady(),
+                SyncStage::Streaming if is_same && state.offset >= end.offset => {
+                    return CatchUp::Reached;
+                }
+                SyncStage::Streaming if is_same => linked_at = steady(),
+                SyncStage::Syncing => linked_at = steady(),
                 SyncStage::Connecting | SyncStage::Streaming
-                    if steady() < linked + RESUME_TIMEOUT => {}
-                SyncStage::Streaming => return None,
+                    if steady() < linked_at + RESUME_TIMEOUT => {}
+                SyncStage::Streaming => return CatchUp::OtherReplicationId,
                 SyncStage::Connecting | SyncStage::Ended => break,
             }
+
             drop(state);
             park_timeout(POLL_INTERVAL);
         }
-        Some(false)
+        CatchUp::LinkLost
     }
 
-    pub(super) fn fail(&self, problem: String) {
-        if let state @ FollowState {
-            has_failed: false, ..
-        } = &mut *self.state()
-        {
+    /// Makes the thread give up. Only the first error is kept.
+    pub(super) fn fail(&self, error: FollowError) {
+        let mut state = self.state();
+        if !state.has_failed {
             state.has_failed = true;
-            state.problem = problem;
+            state.error = Some(error);
         }
+        drop(state);
+
         self.disconnect();
     }
 
@@ -330,30 +355,12 @@ impl Loopback {
     }
 }
 
-/// The reason for which a link has ended.
-enum LinkEnd {
-    /// The thread connects again.
-    Lost(String),
-    /// The thread gives up.
-    Final(String),
-}
-
-impl From<Error> for LinkEnd {
-    fn from(error: Error) -> Self {
-        Self::Lost(error.to_string())
-    }
-}
-
-impl From<io::Error> for LinkEnd {
-    fn from(error: io::Error) -> Self {
-        Self::Lost(error.to_string())
-    }
-}
-
-impl From<ImportError> for LinkEnd {
-    fn from(error: ImportError) -> Self {
-        Self::Final(error.to_string())
-    }
+/// The outcome of waiting for a position of the Redis.
+enum CatchUp {
+    Reached,
+    LinkLost,
+    /// The position belongs to a history that this site does not follow any more.
+    OtherReplicationId,
 }
 
 /// The connection to Redis. It sends heartbeats while it is read: a snapshot or command can take minutes.
@@ -439,24 +446,25 @@ impl Follower {
     }
 
     pub(super) fn run(mut self) {
-        if let Err(LinkEnd::Lost(problem) | LinkEnd::Final(problem)) = self.follow_to_end() {
-            self.progress.fail(problem);
+        if let Err(error) = self.follow_to_end() {
+            self.progress.fail(error);
         }
         self.progress.disconnect();
         self.progress.state().stage = SyncStage::Ended;
     }
 
-    fn follow_to_end(&mut self) -> Result<(), LinkEnd> {
+    fn follow_to_end(&mut self) -> Result<(), FollowError> {
         let mut import = self.connect_here()?;
         let result = loop {
-            let problem = match self.follow(&mut import) {
-                Err(LinkEnd::Final(problem)) => break Err(LinkEnd::Final(problem)),
+            let error = match self.follow(&mut import) {
+                Err(error) if error.is_fatal() => break Err(error),
                 _ if self.progress.is_over() => break Ok(()),
-                Ok(()) => "the connection was closed".to_owned(),
-                Err(LinkEnd::Lost(problem)) => problem,
+                Ok(()) => FollowError::Closed,
+                Err(error) => error,
             };
+
             self.progress.disconnect();
-            self.progress.state().problem = problem;
+            self.progress.state().error = Some(error);
             self.progress.state().stage = SyncStage::Connecting;
             self.finish(&mut import)?;
             import.count_evicted()?;
@@ -468,11 +476,11 @@ impl Follower {
             .and_then(|()| import.count_last_evicted());
         let ended = ended.and_then(|()| self.find_idle_servers(&mut import));
         self.publish_summary(&import);
-        result.and(ended.map_err(LinkEnd::from))?;
+        result.and(ended.map_err(FollowError::from))?;
         Ok(self.finish(&mut import)?)
     }
 
-    fn connect_here(&self) -> Result<Import, LinkEnd> {
+    fn connect_here(&self) -> Result<Import, FollowError> {
         let stream = BlockingStream::Unix(self.target.socket.try_clone()?);
         let mut import = Import::new(RemoteConnection::new(stream), true)?;
         import.begin_replay()?;
@@ -505,7 +513,7 @@ impl Follower {
         Ok(())
     }
 
-    fn follow(&mut self, import: &mut Import) -> Result<(), LinkEnd> {
+    fn follow(&mut self, import: &mut Import) -> Result<(), FollowError> {
         let stream = self.source.connect(Duration::from_millis(INTERVAL))?;
         self.progress.state().link = Some(stream.as_fd().try_clone_to_owned()?);
         if self.progress.is_over() {
@@ -517,7 +525,7 @@ impl Follower {
             progress,
             last_heartbeat: steady(),
         });
-        self.source.log_in(&mut input).map_err(LinkEnd::Lost)?;
+        self.source.log_in(&mut input)?;
         let port = self.target.port.to_string();
         // Valkey sends newer types only to newer versions.
         for (name, value) in [
@@ -527,8 +535,11 @@ impl Follower {
             ("capa", "psync2"),
         ] {
             request(input.source(), &["REPLCONF", name, value])?;
-            // Not every server knows all of them.
-            let _ = answer(&mut input)?;
+            match read_reply(&mut input) {
+                // Not every server knows all of them. `PSYNC` reports a closed connection.
+                Ok(_) | Err(FollowError::ErrorReply(_) | FollowError::Closed) => {}
+                Err(error) => return Err(error),
+            }
         }
         let known = self.progress.state().replication_id.clone();
         let is_resumed = known.is_some();
@@ -539,8 +550,8 @@ impl Follower {
         };
         let name = known.unwrap_or_else(|| "?".to_owned());
         request(input.source(), &["PSYNC", &name, &from])?;
-        let reply = answer(&mut input)?.map_err(LinkEnd::Lost)?;
-        let unknown = || LinkEnd::Lost(format!("an unknown reply: {reply}"));
+        let reply = read_reply(&mut input)?;
+        let unknown = || FollowError::UnknownReply(reply.clone());
         let replication_id = match reply.split(' ').collect::<Vec<_>>()[..] {
             ["FULLRESYNC", name, offset] => {
                 let offset: i64 = offset.parse().map_err(|_| unknown())?;
@@ -556,12 +567,14 @@ impl Follower {
         self.execute(import, &mut input)
     }
 
-    fn full_sync(&self, import: &mut Import, mut input: LinkInput) -> Result<LinkInput, LinkEnd> {
+    fn full_sync(
+        &self,
+        import: &mut Import,
+        mut input: LinkInput,
+    ) -> Result<LinkInput, FollowError> {
         let is_again = self.progress.state().replication_id.is_some() || import.summary().keys > 0;
         if is_again && self.progress.state().has_writes {
-            return Err(LinkEnd::Final(
-                "the link was lost for too long, and a new snapshot would undo what clients have written at this site or another one".to_owned(),
-            ));
+            return Err(FollowError::WouldUndoWrites);
         }
         self.progress.state().has_snapshot = false;
         self.progress.state().replication_id = None;
@@ -574,7 +587,7 @@ impl Follower {
             match input.line()? {
                 Some(b"") => import.count_evicted()?,
                 Some(line) => break line.strip_prefix(b"$EOF:").map(<[u8]>::to_vec),
-                None => return Err(LinkEnd::Lost("the connection was closed".to_owned())),
+                None => return Err(FollowError::Closed),
             }
         };
         let mut reader = Reader::new(input)?;
@@ -586,9 +599,7 @@ impl Follower {
                 self.publish_summary(import);
             }
             if self.progress.is_over() {
-                return Err(LinkEnd::Lost(
-                    "the snapshot transfer was stopped".to_owned(),
-                ));
+                return Err(FollowError::Stopped);
             }
         }
         // A Redis that is a replica itself sends no `SELECT` first.
@@ -603,9 +614,9 @@ impl Follower {
     }
 
     /// Executes the commands of the Redis. After a lost link, it sends an incomplete transaction again.
-    fn execute(&mut self, import: &mut Import, input: &mut LinkInput) -> Result<(), LinkEnd> {
+    fn execute(&mut self, import: &mut Import, input: &mut LinkInput) -> Result<(), FollowError> {
         self.finish(import)?;
-        self.progress.state().problem.clear();
+        self.progress.state().error = None;
         self.progress.state().stage = SyncStage::Streaming;
         input.source().heartbeat()?;
         let begin = self.arrived.wrapping_sub(input.place());
@@ -626,7 +637,7 @@ impl Follower {
                 Err(Error::Source(error)) if is_timeout(&error) => {
                     input.rewind();
                     if steady() > self.progress.state().last_io + SILENCE {
-                        return Err(LinkEnd::Lost("Redis does not respond".to_owned()));
+                        return Err(FollowError::Timeout);
                     }
                 }
                 Err(error) => return Err(error.into()),

@@ -3,20 +3,21 @@
 //! Another site's eviction arrives as a deletion, so deletions count as such unless no other site evicts.
 
 use std::collections::VecDeque;
-use std::fmt;
-use std::io::{self, Read};
+use std::io::Read;
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::thread::park_timeout;
 use std::time::Duration;
 
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
 use quipu_store::{CommandSpec, DATABASES, PRODUCER_IDS, Reply, ScriptSource};
 
+use super::error::ImportError;
 use super::scratch::Scratch;
 use super::summary::{MAX_NAME, Summary};
 use crate::clock;
 use crate::net::remote::RemoteConnection;
+use crate::net::resp::error_code;
 use crate::slots::slot;
 
 /// The treatment of a command of the source that is not about keys.
@@ -55,7 +56,7 @@ const ARG_OVERHEAD: usize = 32;
 
 const REPLAY: &[u8] = b"QUIPU.REPLAY";
 
-/// Beginnings of errors after which nothing more can be imported.
+/// The codes of the errors after which nothing more can be imported.
 const FATAL: [&str; 7] = [
     "NOAUTH",
     "WRONGPASS",
@@ -89,42 +90,6 @@ fn field(info: &str, name: &str) -> u64 {
     info.lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.parse().ok())
         .unwrap_or(0)
-}
-
-/// The reason for which an import has ended.
-#[derive(Debug)]
-pub enum ImportError {
-    /// A file cannot be read, or is damaged.
-    File(PathBuf, quipu_rdb::Error),
-    /// The connection to the server is lost.
-    Server(io::Error),
-    /// The server refuses everything.
-    Refused(String),
-    /// The server has keys already, and commands of a file would change them.
-    NotEmpty(PathBuf),
-}
-
-impl fmt::Display for ImportError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File(path, error) => write!(f, "`{}`: {error}", path.display()),
-            Self::Server(error) => write!(f, "lost the connection to the server: {error}"),
-            Self::Refused(error) => write!(f, "the server refuses: {error}"),
-            Self::NotEmpty(path) => write!(
-                f,
-                "`{}` has commands, which could change keys that the server has already: use --replace, or an empty server",
-                path.display()
-            ),
-        }
-    }
-}
-
-impl std::error::Error for ImportError {}
-
-impl From<io::Error> for ImportError {
-    fn from(error: io::Error) -> Self {
-        Self::Server(error)
-    }
 }
 
 /// A command whose reply has not arrived.
@@ -642,7 +607,7 @@ impl Import {
 
     fn count_reply(&mut self, kind: Awaited, reply: Reply) -> Result<(), ImportError> {
         match (kind, &reply) {
-            (_, Reply::Error(error)) if FATAL.iter().any(|fatal| error.starts_with(fatal)) => {
+            (_, Reply::Error(error)) if FATAL.contains(&error_code(error)) => {
                 return Err(ImportError::Refused(error.clone()));
             }
             (kind, Reply::Status(status)) if status == "QUEUED" => self.queued.push(kind),
@@ -659,7 +624,7 @@ impl Import {
             (Awaited::Required, Reply::Error(error)) => {
                 return Err(ImportError::Refused(error.clone()));
             }
-            (Awaited::Key(key), Reply::Error(error)) if error.starts_with("BUSYKEY") => {
+            (Awaited::Key(key), Reply::Error(error)) if error_code(error) == "BUSYKEY" => {
                 self.leave_out("already there (use --replace)", &key);
             }
             (

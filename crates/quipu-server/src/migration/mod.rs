@@ -5,8 +5,9 @@
 //!
 //! - `files.rs` reads RDB and AOF files. `follow.rs` replicates a running Redis, via `source.rs`.
 //! - `import.rs` sends their data to a server or to `scratch.rs`. `summary.rs` is its result.
-//! - `state.rs`: the server's side of a migration.
+//! - `state.rs`: the server's side of a migration. `error.rs`: the errors.
 
+mod error;
 mod files;
 pub(crate) mod follow;
 pub(crate) mod import;
@@ -17,8 +18,9 @@ mod summary;
 
 use std::ops::RangeInclusive;
 
+pub use error::ImportError;
 pub use files::import_files;
-pub use import::{Import, ImportError};
+pub use import::Import;
 pub use summary::{LeftOut, Summary};
 
 /// Reads a line of `CLUSTER NODES`: id, address, roles, five more fields, and the slots of a primary.

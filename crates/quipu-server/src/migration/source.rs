@@ -4,8 +4,9 @@ use std::fmt;
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
-use quipu_rdb::{Error, Input};
+use quipu_rdb::Input;
 
+use super::error::FollowError;
 use crate::net::pem::certificate_problem;
 use crate::net::remote::{BlockingStream, Remote};
 use crate::net::resp::encode;
@@ -22,6 +23,13 @@ pub(crate) struct Source {
     pub(crate) remote: Remote,
 }
 
+/// The position after the latest change of a Redis.
+pub(super) struct SourceEnd {
+    /// The replication ID to which the offset refers, if the Redis has reported it.
+    pub(super) replication_id: Option<String>,
+    pub(super) offset: u64,
+}
+
 impl Source {
     /// Connects. `read_timeout` limits each read.
     pub(super) fn connect(&self, read_timeout: Duration) -> io::Result<BlockingStream> {
@@ -36,38 +44,46 @@ impl Source {
         Ok(stream)
     }
 
-    pub(super) fn log_in(&self, input: &mut Input<impl Read + Write>) -> Result<(), String> {
-        let Some(login) = self.remote.login() else {
-            return Ok(());
-        };
-        request(input.source(), &login).map_err(|error| error.to_string())?;
-        answer(input)
-            .map_err(|error| error.to_string())?
-            .map(|_| ())
+    /// Authenticates, if there is a password.
+    pub(super) fn log_in(&self, input: &mut Input<impl Read + Write>) -> Result<(), FollowError> {
+        if let Some(login) = self.remote.login() {
+            request(input.source(), &login)?;
+            read_reply(input)?;
+        }
+        Ok(())
     }
 
-    /// Returns the replication ID of the Redis and the offset after its latest change, or `None` if it does
-    /// not reply with them. If it replies with an error, that is written to `refusal`.
-    pub(super) fn end(&self, refusal: &mut String) -> Option<(Option<String>, u64)> {
-        let mut input = Input::new(self.connect(TIMEOUT).ok()?);
-        self.log_in(&mut input)
-            .map_err(|error| *refusal = error)
-            .ok()?;
-        request(input.source(), &["INFO", "replication"]).ok()?;
+    /// Asks the Redis for its latest position. Returns `None` if it cannot be reached, or does not report one.
+    /// Fails if the login fails, or `INFO` is refused.
+    pub(super) fn end(&self) -> Result<Option<SourceEnd>, FollowError> {
+        let Ok(stream) = self.connect(TIMEOUT) else {
+            return Ok(None);
+        };
+        let mut input = Input::new(stream);
+        self.log_in(&mut input)?;
+        if request(input.source(), &["INFO", "replication"]).is_err() {
+            return Ok(None);
+        }
+
         let mut replication_id = None;
-        loop {
-            let line = std::str::from_utf8(input.line().ok()??).ok()?;
+        while let Ok(Some(line)) = input.line()
+            && let Ok(line) = str::from_utf8(line)
+        {
             if let Some(id) = line.strip_prefix("master_replid:") {
                 replication_id = Some(id.to_owned());
             }
             if let Some(offset) = line.strip_prefix("master_repl_offset:") {
-                return Some((replication_id, offset.parse().ok()?));
+                let offset = offset.parse().ok();
+                return Ok(offset.map(|offset| SourceEnd {
+                    replication_id,
+                    offset,
+                }));
             }
             if let Some(error) = line.strip_prefix('-') {
-                error.clone_into(refusal);
-                return None;
+                return Err(FollowError::ErrorReply(error.to_owned()));
             }
         }
+        Ok(None)
     }
 }
 
@@ -82,16 +98,17 @@ pub(super) fn request(output: &mut dyn Write, args: &[&str]) -> io::Result<()> {
     output.flush()
 }
 
-/// Reads a reply of one line, or its error.
-pub(super) fn answer(input: &mut Input<impl Read>) -> Result<Result<String, String>, Error> {
+/// Reads a reply of one line. Empty lines before it are keepalives.
+pub(super) fn read_reply(input: &mut Input<impl Read>) -> Result<String, FollowError> {
     loop {
-        match input.line()? {
-            None => return Ok(Err("the connection was closed".to_owned())),
-            Some([]) => {}
-            Some([b'-', error @ ..]) => {
-                return Ok(Err(String::from_utf8_lossy(error).into_owned()));
+        match input.line()?.ok_or(FollowError::Closed)? {
+            [] => {}
+            [b'-', error @ ..] => {
+                return Err(FollowError::ErrorReply(
+                    String::from_utf8_lossy(error).into_owned(),
+                ));
             }
-            Some([_, text @ ..]) => return Ok(Ok(String::from_utf8_lossy(text).into_owned())),
+            [_, text @ ..] => return Ok(String::from_utf8_lossy(text).into_owned()),
         }
     }
 }

@@ -8,6 +8,7 @@ use std::{fmt, fs, io};
 
 use quipu_site::IN_SYNC;
 
+use super::error::FollowError;
 use super::follow::{FollowProgress, Follower, Loopback, SyncStage};
 use super::source::Source;
 use crate::logging::{Level, Logger};
@@ -92,12 +93,12 @@ impl Migration {
         let source = source.to_string();
         if *ranges != held {
             *ranges = held;
-            progress.fail("a range has moved to or from this server".to_owned());
+            progress.fail(FollowError::RangeMoved);
         }
         let stage = progress.stage();
-        let (problem, summary) = progress.report();
-        if !problem.is_empty() {
-            logger.link_state(&source, &problem);
+        let (error, summary) = progress.report();
+        if let Some(error) = error {
+            logger.link_state(&source, &error);
         } else if stage == SyncStage::Streaming {
             logger.link_state(&source, IN_SYNC);
         }

@@ -38,7 +38,8 @@ pub(super) fn add_credentials(
         None => options,
     };
     if !tls.authorities().is_empty() || tls.client_identity().is_some() {
-        options = options.tls_client_config(nats_config(tls).map_err(NatsError::new)?);
+        let config = nats_config(tls).map_err(|error| NatsError::new(error.to_string()))?;
+        options = options.tls_client_config(config);
     }
     Ok(options)
 }

@@ -1,12 +1,13 @@
 //! Sockets and wire formats, without any state of the server.
 //!
 //! - `stream.rs`, `tls.rs`, `limits.rs`: plain and encrypted connections, certificates, open files.
-//! - `pem.rs`: the files of certificates. `unix.rs`: the Unix socket.
+//! - `pem.rs`: the files of certificates. `error.rs`: their errors. `unix.rs`: the Unix socket.
 //! - `remote.rs`: the blocking client of a Redis-compatible server.
 //! - `resp.rs`: the Redis protocol.
 //! - `framing.rs`, `signal.rs`: the messages between sites, and those about the link itself.
 //! - `frame_queue.rs`: the messages of many tasks over one connection.
 
+pub(crate) mod error;
 pub(crate) mod frame_queue;
 pub(crate) mod framing;
 pub(crate) mod limits;

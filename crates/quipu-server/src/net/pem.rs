@@ -1,6 +1,6 @@
 //! The files of certificates and keys, and the causes for which one that OpenSSL accepts is unusable here.
 
-use std::fmt::{Debug, Display};
+use std::fmt::Debug;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey};
 use tokio_rustls::rustls::{Error, InconsistentKeys, RootCertStore};
 
-const SUPPORTED: &str = "use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";
+use super::error::{PemError, TlsError};
 
 /// The encoded object identifiers of kinds of keys that can be unusable, each with its name.
 const KINDS: [(&[u8], &str); 5] = [
@@ -54,7 +54,7 @@ pub fn certificate_problem(error: &dyn Debug) -> Option<&'static str> {
 }
 
 /// Reads a certificate chain with its key. A certificate of version 1 is accepted, as clients can verify it.
-pub(super) fn identity(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, String> {
+pub(super) fn identity(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, TlsError> {
     let identity = CertifiedKey::new(certificates(cert_file)?, private_key(key_file)?);
     let matches = match identity.keys_match() {
         Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => true,
@@ -65,21 +65,18 @@ pub(super) fn identity(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey
             .public_key()
             .is_some_and(|key| contains(&identity.cert[0], &key)),
     };
-    let mismatch = || {
-        format!(
-            "its first certificate does not belong to the key `{}`",
-            key_file.display()
-        )
-    };
-    if matches {
-        Ok(identity)
-    } else {
-        Err(unusable(cert_file, mismatch()))
+
+    if !matches {
+        return Err(TlsError::file(
+            cert_file,
+            PemError::KeyMismatch(key_file.to_owned()),
+        ));
     }
+    Ok(identity)
 }
 
 /// Reads the certificates of authorities from files, and from the PEM files in directories.
-pub(super) fn authorities(paths: &[&Path]) -> Result<RootCertStore, String> {
+pub(super) fn authorities(paths: &[&Path]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for path in paths {
         let found = match fs::read_dir(path) {
@@ -91,78 +88,62 @@ pub(super) fn authorities(paths: &[&Path]) -> Result<RootCertStore, String> {
             Err(_) => certificates(path)?,
         };
         if roots.add_parsable_certificates(found).0 == 0 {
-            return Err(unusable(path, "it has no valid certificate"));
+            return Err(TlsError::file(path, PemError::NoValidCertificate));
         }
     }
     Ok(roots)
 }
 
 /// Reads a file with at least one certificate.
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = read(file)?;
-    match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
-        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        Ok(_) if text.contains("TRUSTED CERTIFICATE") => Err(unusable(
-            file,
-            "it has OpenSSL's TRUSTED CERTIFICATE form: convert it with `openssl x509 -in FILE`",
-        )),
-        Ok(_) => Err(unusable(file, "it has no certificate in PEM format")),
-        Err(error) => Err(unusable(file, error)),
-    }
+    let reason =
+        match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
+            Ok(certificates) if !certificates.is_empty() => return Ok(certificates),
+            Ok(_) if text.contains("TRUSTED CERTIFICATE") => PemError::TrustedCertificate,
+            Ok(_) => PemError::NoCertificate,
+            Err(error) => PemError::Malformed(error),
+        };
+    Err(TlsError::file(file, reason))
 }
 
-fn private_key(file: &Path) -> Result<Arc<dyn SigningKey>, String> {
+fn private_key(file: &Path) -> Result<Arc<dyn SigningKey>, TlsError> {
     let text = read(file)?;
     if text.contains("ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
-        return Err(unusable(
-            file,
-            "the key is encrypted: decrypt it with `openssl pkey -in FILE -out NEW_FILE`",
-        ));
+        return Err(TlsError::file(file, PemError::EncryptedKey));
     }
-    let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
-    let key = key.map_err(|error| {
-        unusable(
-            file,
-            format!("it has no private key in PEM format ({error})"),
-        )
-    })?;
-    any_supported_type(&key).map_err(|_| {
-        let named = KINDS
-            .iter()
-            .find(|(identifier, _)| contains(key.secret_der(), identifier));
-        let other = if matches!(key, PrivateKeyDer::Pkcs1(_)) {
-            "the size of this RSA key"
-        } else {
-            "this kind of key"
-        };
-        unusable(
-            file,
-            format!(
-                "{} is not supported: {SUPPORTED}",
-                named.map_or(other, |(_, name)| name)
-            ),
-        )
-    })
+
+    let key = PrivateKeyDer::from_pem_slice(text.as_bytes())
+        .map_err(|error| TlsError::file(file, PemError::NoKey(error)))?;
+    any_supported_type(&key)
+        .map_err(|_| TlsError::file(file, PemError::UnsupportedKey(describe_unsupported(&key))))
+}
+
+/// Names the property of a key that rustls does not support.
+fn describe_unsupported(key: &PrivateKeyDer<'_>) -> &'static str {
+    let known = KINDS
+        .iter()
+        .find(|(identifier, _)| contains(key.secret_der(), identifier));
+    match known {
+        Some((_, name)) => name,
+        None if matches!(key, PrivateKeyDer::Pkcs1(_)) => "the size of this RSA key",
+        None => "this kind of key",
+    }
 }
 
 /// Reads a PEM file without byte order marks. Concatenated files can have several.
-fn read(file: &Path) -> Result<String, String> {
-    match &*fs::read(file).map_err(|error| unusable(file, error))? {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
-            Err(unusable(file, "it is in UTF-16: save it as UTF-8"))
-        }
-        [0x30, 0x81..=0x83, ..] => Err(unusable(
-            file,
-            "it is in DER or PKCS#12 format: convert it to PEM",
-        )),
-        bytes => Ok(String::from_utf8_lossy(bytes).replace('\u{feff}', "")),
-    }
+fn read(file: &Path) -> Result<String, TlsError> {
+    let reason = match fs::read(file) {
+        Ok(bytes) => match bytes[..] {
+            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => PemError::Utf16,
+            [0x30, 0x81..=0x83, ..] => PemError::Binary,
+            _ => return Ok(String::from_utf8_lossy(&bytes).replace('\u{feff}', "")),
+        },
+        Err(error) => PemError::Unreadable(error),
+    };
+    Err(TlsError::file(file, reason))
 }
 
 fn contains(bytes: &[u8], part: &[u8]) -> bool {
     bytes.windows(part.len()).any(|window| window == part)
-}
-
-pub(super) fn unusable(file: &Path, error: impl Display) -> String {
-    format!("cannot use `{}`: {error}", file.display())
 }

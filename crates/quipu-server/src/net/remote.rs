@@ -12,7 +12,8 @@ use quipu_store::Reply;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, StreamOwned};
 
-use super::resp::write_command;
+use super::error::TlsError;
+use super::resp::{NO_PASSWORD_CONFIGURED, write_command};
 use super::tls::{name_of, redis_config};
 use crate::config::network::Tls;
 use crate::config::url::Location;
@@ -69,7 +70,7 @@ impl Remote {
     ///
     /// # Errors
     /// The reason for which a file cannot be used.
-    pub fn with_tls(self, tls: &Tls) -> Result<Self, String> {
+    pub fn with_tls(self, tls: &Tls) -> Result<Self, TlsError> {
         Ok(Self {
             tls: Some(Arc::new(redis_config(tls)?)),
             ..self
@@ -83,17 +84,15 @@ impl Remote {
     pub fn open(&self) -> io::Result<RemoteConnection> {
         let mut connection = RemoteConnection::new(self.connect()?);
         connection.set_timeout(REPLY_TIMEOUT)?;
-        match self.login().map(|login| connection.ask(&login)) {
+
+        if let Some(login) = self.login()
+            && let Err(error) = connection.ask(&login)
             // A server without a password accepts all other commands.
-            Some(Err(error))
-                if !error
-                    .to_string()
-                    .starts_with("ERR AUTH <password> called without") =>
-            {
-                Err(error)
-            }
-            _ => Ok(connection),
+            && !error.to_string().starts_with(NO_PASSWORD_CONFIGURED)
+        {
+            return Err(error);
         }
+        Ok(connection)
     }
 
     /// Returns the command that logs in, if there is a password.

@@ -24,6 +24,10 @@ const MAX_UNAUTHENTICATED_ARGS: usize = 10;
 /// Minimum size of an encoded argument: `$0`, an end of line, and another one.
 const MIN_ARG_SIZE: usize = 6;
 
+/// The beginning of the error reply to `AUTH` at a server without a password, here and in Redis.
+pub(crate) const NO_PASSWORD_CONFIGURED: &str =
+    "ERR AUTH <password> called without any password configured";
+
 /// The arguments of a command, in the buffer that they were read into.
 pub(crate) type RawArgs<'a> = SmallVec<[&'a [u8]; 4]>;
 
@@ -36,8 +40,37 @@ pub(crate) enum Request<'a> {
     Line(Vec<Vec<u8>>, usize),
     /// An incomplete command, and the least number of bytes that it has in total.
     Partial(usize),
-    /// Not a command of this protocol. The text is the error that Redis sends before closing.
-    Invalid(String),
+    /// Not a command of this protocol. The connection is closed after the error.
+    Invalid(ProtocolError),
+}
+
+/// The reason why a request is invalid. It is displayed as the error reply of Redis.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ProtocolError {
+    #[error("ERR Protocol error: too big mbulk count string")]
+    CountLineTooLong,
+    #[error("ERR Protocol error: invalid multibulk length")]
+    InvalidCount,
+    #[error("ERR Protocol error: unauthenticated multibulk length")]
+    UnauthenticatedCount,
+    #[error("ERR Protocol error: expected '$', got '{0}'")]
+    NotBulk(char),
+    #[error("ERR Protocol error: too big bulk count string")]
+    LengthLineTooLong,
+    #[error("ERR Protocol error: invalid bulk length")]
+    InvalidLength,
+    #[error("ERR Protocol error: unauthenticated bulk length")]
+    UnauthenticatedLength,
+    #[error("ERR Protocol error: too big inline request")]
+    InlineTooLong,
+    #[error("ERR Protocol error: unbalanced quotes in request")]
+    UnbalancedQuotes,
+}
+
+impl From<ProtocolError> for Request<'_> {
+    fn from(error: ProtocolError) -> Self {
+        Self::Invalid(error)
+    }
 }
 
 /// Reads the command at the beginning of a buffer, without copying its arguments.
@@ -64,27 +97,22 @@ pub(crate) fn parse_array<'a>(
     let (count, mut at) = match number(buffer, 0) {
         ParsedNumber::Is(count, after) => (count, after),
         ParsedNumber::Partial => return Err(Request::Partial(buffer.len() + 1)),
-        ParsedNumber::Long => return Err(invalid("too big mbulk count string")),
-        ParsedNumber::Invalid => return Err(invalid("invalid multibulk length")),
+        ParsedNumber::Long => return Err(ProtocolError::CountLineTooLong.into()),
+        ParsedNumber::Invalid => return Err(ProtocolError::InvalidCount.into()),
     };
     // A negative length is an empty command, as in Redis.
     let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
     if count > MAX_ARGS {
-        return Err(invalid("invalid multibulk length"));
+        return Err(ProtocolError::InvalidCount.into());
     }
     if !is_authorized && count > MAX_UNAUTHENTICATED_ARGS {
-        return Err(invalid("unauthenticated multibulk length"));
+        return Err(ProtocolError::UnauthenticatedCount.into());
     }
     for left in (0..count).rev() {
         match buffer.get(at) {
             None => return Err(Request::Partial(at + MIN_ARG_SIZE * (left + 1))),
             Some(b'$') => {}
-            Some(other) => {
-                return Err(invalid(&format!(
-                    "expected '$', got '{}'",
-                    char::from(*other)
-                )));
-            }
+            Some(other) => return Err(ProtocolError::NotBulk(char::from(*other)).into()),
         }
         let (length, after) = match number(buffer, at) {
             ParsedNumber::Is(length, after) => (length, after),
@@ -93,17 +121,17 @@ pub(crate) fn parse_array<'a>(
                     (at + MIN_ARG_SIZE * (left + 1)).max(buffer.len() + 1),
                 ));
             }
-            ParsedNumber::Long => return Err(invalid("too big bulk count string")),
-            ParsedNumber::Invalid => return Err(invalid("invalid bulk length")),
+            ParsedNumber::Long => return Err(ProtocolError::LengthLineTooLong.into()),
+            ParsedNumber::Invalid => return Err(ProtocolError::InvalidLength.into()),
         };
         let Some(length) = usize::try_from(length)
             .ok()
             .filter(|length| *length <= ARGUMENT)
         else {
-            return Err(invalid("invalid bulk length"));
+            return Err(ProtocolError::InvalidLength.into());
         };
         if !is_authorized && length > MAX_UNAUTHENTICATED_LENGTH {
-            return Err(invalid("unauthenticated bulk length"));
+            return Err(ProtocolError::UnauthenticatedLength.into());
         }
         let end = after + length + 2;
         if buffer.len() < end {
@@ -182,14 +210,14 @@ fn parse_line(buffer: &[u8]) -> Request<'_> {
     let Some(end) = buffer.iter().take(MAX_LINE).position(|byte| *byte == b'\n') else {
         let is_long = buffer.len() >= MAX_LINE;
         return if is_long {
-            invalid("too big inline request")
+            ProtocolError::InlineTooLong.into()
         } else {
             Request::Partial(buffer.len() + 1)
         };
     };
     match split_args(&buffer[..end]) {
         Some(args) => Request::Line(args, end + 1),
-        None => invalid("unbalanced quotes in request"),
+        None => ProtocolError::UnbalancedQuotes.into(),
     }
 }
 
@@ -283,8 +311,9 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
         .collect()
 }
 
-fn invalid<'a>(problem: &str) -> Request<'a> {
-    Request::Invalid(format!("ERR Protocol error: {problem}"))
+/// Returns the code of an error reply, which is its first word.
+pub(crate) fn error_code(reply: &str) -> &str {
+    reply.split_once(' ').map_or(reply, |(code, _)| code)
 }
 
 /// Encodes replies in version 2 or 3 of the protocol.
@@ -549,7 +578,7 @@ mod tests {
 
     #[test]
     fn damaged_requests_get_the_errors_of_redis() {
-        for (bytes, problem) in [
+        for (bytes, expected) in [
             (&b"*x\r\n"[..], "invalid multibulk length"),
             (b"*2000000000\r\n", "invalid multibulk length"),
             (b"*01\r\n", "invalid multibulk length"),
@@ -560,8 +589,10 @@ mod tests {
             (b"SET \"a\r\n", "unbalanced quotes in request"),
             (b"SET \"a\"b\r\n", "unbalanced quotes in request"),
         ] {
-            let error = Request::Invalid(format!("ERR Protocol error: {problem}"));
-            assert_eq!(parse(bytes, true), error, "{}", bytes.escape_ascii());
+            let Request::Invalid(error) = parse(bytes, true) else {
+                panic!("{}", bytes.escape_ascii())
+            };
+            assert_eq!(error.to_string(), format!("ERR Protocol error: {expected}"));
         }
         assert!(matches!(parse(b"*11\r\n", false), Request::Invalid(_)));
         assert!(matches!(

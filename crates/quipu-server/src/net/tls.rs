@@ -23,7 +23,8 @@ use tokio_rustls::rustls::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::pem::{self, certificate_problem, unusable};
+use super::error::{PemError, RandomError, TlsError};
+use super::pem::{self, certificate_problem};
 use crate::config::network::{Tls, TlsRule};
 
 /// The certificates as connections need them.
@@ -34,22 +35,18 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    pub(crate) fn load(tls: &Tls) -> Result<Self, String> {
+    pub(crate) fn load(tls: &Tls) -> Result<Self, TlsError> {
         match (&tls.client_cert_file, &tls.client_key_file) {
             (Some(cert), Some(key)) => _ = pem::identity(cert, key)?,
             (None, None) => {}
-            _ => {
-                return Err(
-                    "--tls-client-cert-file and --tls-client-key-file need each other".to_owned(),
-                );
-            }
+            _ => return Err(TlsError::IncompleteClientIdentity),
         }
         let (cert_file, key_file) = match (&tls.cert_file, &tls.key_file) {
             (Some(cert), Some(key)) => (cert, key),
             (None, None) if tls.port.is_none() && tls.cluster == TlsRule::No => {
                 return Ok(Self::default());
             }
-            _ => return Err("TLS needs --tls-cert-file and --tls-key-file".to_owned()),
+            _ => return Err(TlsError::NoIdentity),
         };
         let acceptor = Some(Arc::new(server_config(tls, cert_file, key_file)?).into());
         let connector = if tls.cluster == TlsRule::No {
@@ -73,10 +70,9 @@ impl Certificates {
     }
 }
 
-fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerConfig, String> {
-    let builder = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&versions(tls)?)
-        .map_err(|error| error.to_string())?;
+fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerConfig, TlsError> {
+    let builder =
+        ServerConfig::builder_with_provider(provider()).with_protocol_versions(&versions(tls)?)?;
     let rule = match tls.auth_clients() {
         // Sites have certificates, although clients need none.
         TlsRule::No if tls.cluster != TlsRule::No => TlsRule::Optional,
@@ -84,11 +80,7 @@ fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerC
     };
     let builder = match (rule, &*tls.authorities()) {
         (TlsRule::No, _) => builder.with_no_client_auth(),
-        (_, []) => {
-            return Err(
-                "client certificates need --tls-ca-cert-file, or --tls-auth-clients no".to_owned(),
-            );
-        }
+        (_, []) => return Err(TlsError::NoClientAuthority),
         (rule, paths) => {
             let verifier = WebPkiClientVerifier::builder_with_provider(
                 pem::authorities(paths)?.into(),
@@ -99,22 +91,19 @@ fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerC
             } else {
                 verifier.allow_unauthenticated()
             };
-            builder.with_client_cert_verifier(
-                verifier
-                    .build()
-                    .map_err(|error| unusable(paths[0], error))?,
-            )
+            let verifier = verifier
+                .build()
+                .map_err(|error| TlsError::file(paths[0], PemError::Verifier(error)))?;
+            builder.with_client_cert_verifier(verifier)
         }
     };
-    Ok(
-        builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(pem::identity(
-            cert_file, key_file,
-        )?))),
-    )
+
+    let identity = SingleCertAndKey::from(pem::identity(cert_file, key_file)?);
+    Ok(builder.with_cert_resolver(Arc::new(identity)))
 }
 
 /// Returns the versions that `tls-protocols` allows. Those before 1.2 are never used.
-fn versions(tls: &Tls) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
+fn versions(tls: &Tls) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
     let names = tls.protocols.to_ascii_lowercase();
     let is_allowed =
         |name| names.is_empty() || names.split([' ', ',']).any(|allowed| allowed == name);
@@ -124,7 +113,7 @@ fn versions(tls: &Tls) -> Result<Vec<&'static SupportedProtocolVersion>, String>
         .filter_map(|(name, version)| is_allowed(name).then_some(version))
         .collect();
     if versions.is_empty() {
-        Err("--tls-protocols must include TLSv1.2 or TLSv1.3".to_owned())
+        Err(TlsError::NoProtocol)
     } else {
         Ok(versions)
     }
@@ -147,35 +136,31 @@ fn provider() -> Arc<CryptoProvider> {
 }
 
 /// Fills a buffer with random bytes that nobody can guess.
-pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), &'static str> {
+pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), RandomError> {
     provider()
         .secure_random
         .fill(bytes)
-        .map_err(|_| "ERR the system has no random numbers")
+        .map_err(|_| RandomError)
 }
 
 /// Returns the settings of links to other sites. Fails if those sites could not verify this one.
-fn link_config(tls: &Tls) -> Result<ClientConfig, String> {
+fn link_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
     if tls.authorities().is_empty() {
-        return Err("--tls-cluster needs --tls-ca-cert-file".to_owned());
+        return Err(TlsError::NoClusterAuthority);
     }
-    for (cert_file, key_file) in tls
-        .cert_file
-        .as_deref()
-        .zip(tls.key_file.as_deref())
-        .into_iter()
-        .chain(tls.client_identity())
-    {
-        if let Err(error) =
-            ParsedCertificate::try_from(&pem::identity(cert_file, key_file)?.cert[0])
-        {
-            let problem = certificate_problem(&error).unwrap_or("the certificate is malformed");
-            return Err(unusable(
+
+    let server_identity = tls.cert_file.as_deref().zip(tls.key_file.as_deref());
+    for (cert_file, key_file) in server_identity.into_iter().chain(tls.client_identity()) {
+        let identity = pem::identity(cert_file, key_file)?;
+        if let Err(error) = ParsedCertificate::try_from(&identity.cert[0]) {
+            let reason = certificate_problem(&error).unwrap_or("the certificate is malformed");
+            return Err(TlsError::file(
                 cert_file,
-                format!("with --tls-cluster, {problem}"),
+                PemError::UnverifiableBySites(reason),
             ));
         }
     }
+
     let mut config = redis_config(tls)?;
     // A site without TLS takes the first message for a line; this ends it, so it replies.
     config.alpn_protocols = vec![b"\n".to_vec()];
@@ -184,51 +169,42 @@ fn link_config(tls: &Tls) -> Result<ClientConfig, String> {
 
 /// Returns the settings of connections to a Redis-compatible server. Its certificate must be signed by one of
 /// the given authorities. Without any, it must be signed by one of the system's, and name the server.
-pub(super) fn redis_config(tls: &Tls) -> Result<ClientConfig, String> {
+pub(super) fn redis_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
     let paths = tls.authorities();
-    let mut config = named_config(
-        tls,
-        if paths.is_empty() {
-            system_authorities()
-        } else {
-            RootCertStore::empty()
-        },
-    )?;
-    if !paths.is_empty() {
-        let algorithms = provider().signature_verification_algorithms;
-        config
-            .dangerous()
-            .set_certificate_verifier(Arc::new(AnyName {
-                authorities: pem::authorities(&paths)?,
-                algorithms,
-            }));
+    if paths.is_empty() {
+        return named_config(tls, system_authorities());
     }
+
+    let mut config = named_config(tls, RootCertStore::empty())?;
+    let verifier = AnyName {
+        authorities: pem::authorities(&paths)?,
+        algorithms: provider().signature_verification_algorithms,
+    };
+    config
+        .dangerous()
+        .set_certificate_verifier(Arc::new(verifier));
     Ok(config)
 }
 
 /// Returns the settings of connections to NATS, whose certificate must name it. The given authorities add to
 /// the system's, because they may be meant only for clients.
-pub(crate) fn nats_config(tls: &Tls) -> Result<ClientConfig, String> {
+pub(crate) fn nats_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
     let mut roots = pem::authorities(&tls.authorities())?;
     roots.roots.extend(system_authorities().roots);
     named_config(tls, roots)
 }
 
 /// Returns settings that check the server's name, and present this end's certificate if it is requested.
-fn named_config(tls: &Tls, roots: RootCertStore) -> Result<ClientConfig, String> {
-    let builder =
-        ClientConfig::builder_with_provider(provider()).with_protocol_versions(&versions(tls)?);
-    let builder = builder
-        .map_err(|error| error.to_string())?
+fn named_config(tls: &Tls, roots: RootCertStore) -> Result<ClientConfig, TlsError> {
+    let builder = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&versions(tls)?)?
         .with_root_certificates(roots);
     let Some((cert_file, key_file)) = tls.client_identity() else {
         return Ok(builder.with_no_client_auth());
     };
-    Ok(
-        builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pem::identity(
-            cert_file, key_file,
-        )?))),
-    )
+
+    let identity = SingleCertAndKey::from(pem::identity(cert_file, key_file)?);
+    Ok(builder.with_client_cert_resolver(Arc::new(identity)))
 }
 
 fn system_authorities() -> RootCertStore {

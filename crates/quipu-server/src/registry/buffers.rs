@@ -18,6 +18,30 @@ const MAX_REPLY: u64 = 2 << 30;
 const MIN_BUDGET: u64 = 256 << 20;
 const MIN_BUDGET_WITH_MAXMEMORY: u64 = 512 << 20;
 
+/// The reason why a value of `client-output-buffer-limit` or `maxmemory-clients` is invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.as_str())]
+pub(crate) enum LimitError {
+    ArgumentCount,
+    UnknownClass,
+    InvalidNumber,
+    InvalidTotal,
+}
+
+impl LimitError {
+    /// Returns the message, which is that of Redis.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::ArgumentCount => "Wrong number of arguments in buffer limit configuration.",
+            Self::UnknownClass => "Invalid client class specified in buffer limit configuration.",
+            Self::InvalidNumber => {
+                "Error in hard, soft or soft_seconds setting in buffer limit configuration."
+            }
+            Self::InvalidTotal => "argument must be a memory or percent value",
+        }
+    }
+}
+
 /// The limits of one class of clients. 0 means none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ClassLimit {
@@ -59,23 +83,21 @@ impl Default for OutputLimits {
 
 impl OutputLimits {
     /// Returns these limits, with those of the named classes replaced.
-    fn with(mut self, text: &str) -> Result<Self, &'static str> {
+    fn with(mut self, text: &str) -> Result<Self, LimitError> {
         let args: Vec<&str> = text.split_whitespace().collect();
         let (classes @ [_, ..], []) = args.as_chunks::<4>() else {
-            return Err("Wrong number of arguments in buffer limit configuration.");
+            return Err(LimitError::ArgumentCount);
         };
         for [class, hard, soft, seconds] in classes {
             let class = match &*class.to_ascii_lowercase() {
                 "normal" => &mut self.normal,
                 "replica" | "slave" => &mut self.replica,
                 "pubsub" => &mut self.pubsub,
-                _ => return Err("Invalid client class specified in buffer limit configuration."),
+                _ => return Err(LimitError::UnknownClass),
             };
             let (Some(hard), Some(soft), Ok(seconds)) = (size(hard), size(soft), seconds.parse())
             else {
-                return Err(
-                    "Error in hard, soft or soft_seconds setting in buffer limit configuration.",
-                );
+                return Err(LimitError::InvalidNumber);
             };
             *class = ClassLimit {
                 hard,
@@ -136,11 +158,9 @@ impl Budget {
     }
 
     /// Replaces the output limits of the classes that a value of `client-output-buffer-limit` names.
-    pub(crate) fn set_limits(&self, text: &str) -> Result<(), &'static str> {
-        self.limits
-            .get()
-            .with(text)
-            .map(|limits| self.limits.set(limits))
+    pub(crate) fn set_limits(&self, text: &str) -> Result<(), LimitError> {
+        self.limits.set(self.limits.get().with(text)?);
+        Ok(())
     }
 
     /// Returns the setting `maxmemory-clients`.
@@ -151,7 +171,7 @@ impl Budget {
         }
     }
 
-    pub(crate) fn set_max_total(&self, text: &str) -> Result<(), &'static str> {
+    pub(crate) fn set_max_total(&self, text: &str) -> Result<(), LimitError> {
         let parsed = match text.strip_suffix('%') {
             Some(percent) => percent
                 .parse()
@@ -160,9 +180,8 @@ impl Budget {
                 .map(MaxTotal::Percent),
             None => size(text).map(MaxTotal::Bytes),
         };
-        parsed
-            .map(|total| self.max_total.set(total))
-            .ok_or("argument must be a memory or percent value")
+        self.max_total.set(parsed.ok_or(LimitError::InvalidTotal)?);
+        Ok(())
     }
 
     /// Returns the size of all buffers. Messages are left out, because subscribers share them.

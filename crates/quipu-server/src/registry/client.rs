@@ -40,6 +40,13 @@ pub(crate) struct Client {
     killed: Notify,
 }
 
+/// A client has exceeded its number of commands per second. It is displayed as the error reply.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("ERR too many commands: at most {max} in a second are allowed for one client")]
+pub(crate) struct RateExceeded {
+    max: u64,
+}
+
 /// The settings that a client has chosen with `AUTH`, `HELLO` and `CLIENT`.
 #[derive(Default)]
 pub(crate) struct Profile {
@@ -184,8 +191,8 @@ impl Client {
         )
     }
 
-    /// Counts a command. Returns the error if there were over `max` in this second. `now` is in ms.
-    pub(crate) fn check_rate(&self, max: u64, now: u64) -> Option<String> {
+    /// Counts a command. Fails if there were more than `max` in this second. `now` is in ms.
+    pub(crate) fn check_rate(&self, max: u64, now: u64) -> Result<(), RateExceeded> {
         let (second, commands) = self.rate.get();
         let commands = if second == now / 1000 {
             commands + 1
@@ -193,9 +200,11 @@ impl Client {
             1
         };
         self.rate.set((now / 1000, commands));
-        (commands > max).then(|| {
-            format!("ERR too many commands: at most {max} in a second are allowed for one client")
-        })
+
+        if commands > max {
+            return Err(RateExceeded { max });
+        }
+        Ok(())
     }
 
     /// Returns the maximum size of the replies that wait for the client.

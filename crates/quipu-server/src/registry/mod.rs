@@ -28,6 +28,15 @@ pub(crate) struct Clients {
     logger: Logger,
 }
 
+/// The reason why a new client is rejected. It is displayed as the error reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum AdmitError {
+    #[error("ERR max number of clients reached")]
+    TooManyClients,
+    #[error("ERR max number of clients from this address reached")]
+    TooManyFromAddress,
+}
+
 /// The numbers of connections since the start, or since `CONFIG RESETSTAT`.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ClientCounts {
@@ -80,12 +89,12 @@ impl Clients {
         self.counts = ClientCounts::default();
     }
 
-    /// Registers a client. Returns the error reply if there are too many.
+    /// Registers a client. Fails if there are too many.
     pub(crate) fn admit(
         &mut self,
         config: &Config,
         client: Client,
-    ) -> Result<Rc<Client>, &'static str> {
+    ) -> Result<Rc<Client>, AdmitError> {
         self.counts.received += 1;
         self.check_room(config, &client)
             .inspect_err(|_| self.counts.rejected += 1)?;
@@ -104,12 +113,12 @@ impl Clients {
         Rc::clone(self.by_id.entry(client.id).or_insert(Rc::new(client)))
     }
 
-    fn check_room(&self, config: &Config, new: &Client) -> Result<(), &'static str> {
+    fn check_room(&self, config: &Config, new: &Client) -> Result<(), AdmitError> {
         let max = config.max_clients_per_address;
         if self.len() >= config.max_clients {
-            Err("ERR max number of clients reached")
+            Err(AdmitError::TooManyClients)
         } else if max > 0 && self.iter().filter(|client| client.has_same_ip(new)).count() >= max {
-            Err("ERR max number of clients from this address reached")
+            Err(AdmitError::TooManyFromAddress)
         } else {
             Ok(())
         }

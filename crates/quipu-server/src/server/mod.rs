@@ -37,7 +37,7 @@ use crate::net::tls::Certificates;
 use crate::pubsub::congestion::Pressure;
 use crate::pubsub::monitor::Monitors;
 use crate::pubsub::tracking::TrackingMode;
-use crate::registry::Client;
+use crate::registry::{AdmitError, Client};
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
 use eviction::EvictingRange;
@@ -231,19 +231,19 @@ impl Server {
         &mut self,
         socket: &TcpStream,
         peer: SocketAddr,
-    ) -> Result<Rc<Client>, &'static str> {
+    ) -> Result<Rc<Client>, AdmitError> {
         let client = Client::new(socket, peer, DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
 
     /// Registers a further client of the same connection. Returns the error reply if there are too many.
-    pub(crate) fn admit_beside(&mut self, first: &Client) -> Result<Rc<Client>, &'static str> {
+    pub(crate) fn admit_beside(&mut self, first: &Client) -> Result<Rc<Client>, AdmitError> {
         let client = first.sibling(DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
 
     /// Registers a client of the Unix socket at `path`. Returns the error reply if there are too many.
-    pub(crate) fn admit_local(&mut self, path: &str) -> Result<Rc<Client>, &'static str> {
+    pub(crate) fn admit_local(&mut self, path: &str) -> Result<Rc<Client>, AdmitError> {
         let client = Client::over_unix_socket(path, DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
@@ -283,7 +283,9 @@ impl Server {
     ) -> Option<String> {
         self.ranges
             .as_ref()?
-            .misplaced(client, keys, |range| self.shards.holds(range))
+            .check_keys(client, keys, |range| self.shards.holds(range))
+            .err()
+            .map(|error| error.to_string())
     }
 
     /// Removes a shard that no task uses any more.

@@ -5,7 +5,7 @@ use quipu_crdt::NodeName;
 use crate::database::{Database, key_at};
 use crate::format::{HOMES, MODES, REMOVALS};
 use crate::mode::{Mode, prefix_of};
-use crate::protocol::{Args, ErrorReply, OK, Output, Result, is, reply};
+use crate::protocol::{Args, ErrorReply, OK, OLDER_SITES, Output, Result, is, reply};
 use crate::store::chain::begin_chain;
 use crate::store::{SiteNames, Store};
 use crate::types::chain::ELECTED;
@@ -164,9 +164,7 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
         return Err("ERR this prefix has no home of its own: QUIPU.HOME lists them".into());
     }
     if store.format() < REMOVALS {
-        return Err(
-            "ERR some sites of the cluster run an older Quipu, which cannot remove a home".into(),
-        );
+        return Err(format!("{OLDER_SITES}, which cannot remove a home").into());
     }
     if !forced && let Some(home) = store.homes.above(prefix) {
         check_new_home(store, &home.site)?;

@@ -15,10 +15,62 @@ pub struct ErrorReply(Cow<'static, str>);
 /// Maximum number of bytes of an unknown name, and of the arguments after it, that an error repeats.
 const REPEATED: usize = 128;
 
+/// The error reply for a value or an argument that is not a 64-bit integer.
+pub const NOT_INTEGER: &str = "ERR value is not an integer or out of range";
+
+// The beginnings of the errors that `ReplyErrorKind` recognizes.
+pub(crate) const STATE_MISMATCH: &str = "WRONGTYPE the key holds a state of another type";
+pub(crate) const ID_CONFLICT: &str = "ERR this id was counted with";
+pub(crate) const OLDER_SITES: &str = "ERR some sites of the cluster run an older Quipu";
+const UNKNOWN_COMMAND: &str = "ERR unknown command";
+
+/// The kinds of error replies that a host must tell apart, although they have no code of their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplyErrorKind {
+    /// A value, a field or an argument is not an integer.
+    NotInteger,
+    /// A value, a field or an argument is not a number.
+    NotFloat,
+    /// The result of an increment would be out of range.
+    Overflow,
+    /// The key holds a state of another CRDT.
+    StateMismatch,
+    /// The id of an increment was already used with another amount.
+    IdConflict,
+    /// Some sites run a release that lacks the feature.
+    OlderSites,
+    /// There is no such command.
+    UnknownCommand,
+}
+
+impl ReplyErrorKind {
+    /// Classifies the text of an error reply, which may come from another site.
+    pub fn of(reply: &str) -> Option<Self> {
+        let beginnings = [
+            (ErrorReply::NOT_INTEGER, Self::NotInteger),
+            (ErrorReply::FIELD_NOT_INTEGER, Self::NotInteger),
+            (ErrorReply::NOT_FLOAT, Self::NotFloat),
+            (ErrorReply::FIELD_NOT_FLOAT, Self::NotFloat),
+            (ErrorReply::OVERFLOW, Self::Overflow),
+            (ErrorReply::INFINITE, Self::Overflow),
+            (ErrorReply::new(STATE_MISMATCH), Self::StateMismatch),
+            (ErrorReply::new(ID_CONFLICT), Self::IdConflict),
+            (ErrorReply::new(OLDER_SITES), Self::OlderSites),
+            (ErrorReply::new(UNKNOWN_COMMAND), Self::UnknownCommand),
+        ];
+        beginnings
+            .into_iter()
+            .find(|(beginning, _)| reply.starts_with(&*beginning.0))
+            .map(|(_, kind)| kind)
+    }
+}
+
 impl ErrorReply {
     pub(crate) const WRONG_TYPE: Self =
         Self::new("WRONGTYPE Operation against a key holding the wrong kind of value");
-    pub(crate) const NOT_INTEGER: Self = Self::new("ERR value is not an integer or out of range");
+    pub(crate) const NOT_INTEGER: Self = Self::new(NOT_INTEGER);
+    pub(crate) const FIELD_NOT_INTEGER: Self = Self::new("ERR hash value is not an integer");
+    pub(crate) const FIELD_NOT_FLOAT: Self = Self::new("ERR hash value is not a float");
     pub(crate) const NOT_FLOAT: Self = Self::new("ERR value is not a valid float");
     pub(crate) const INFINITE: Self = Self::new("ERR increment would produce NaN or Infinity");
     pub(crate) const TOO_WIDE: Self =
@@ -94,7 +146,7 @@ impl ErrorReply {
             repeated.extend(["'", &printable(rest), "' "]);
         }
         let name = printable(&name[..name.len().min(REPEATED)]);
-        format!("ERR unknown command '{name}', with args beginning with: {repeated}").into()
+        format!("{UNKNOWN_COMMAND} '{name}', with args beginning with: {repeated}").into()
     }
 }
 

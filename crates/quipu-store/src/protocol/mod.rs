@@ -19,8 +19,8 @@ pub(crate) use args::{
     pop_count, saturating, seconds, unlimited, unsigned,
 };
 pub(crate) use double::{as_integer, text_of};
-pub use error::ErrorReply;
-pub(crate) use error::Result;
+pub use error::{ErrorReply, NOT_INTEGER, ReplyErrorKind};
+pub(crate) use error::{ID_CONFLICT, OLDER_SITES, Result, STATE_MISMATCH};
 pub use glob::fits;
 pub(crate) use output::popped_elements;
 pub use output::{Output, Recording, Replies, Reply, elements_of, play, split_replies};

@@ -61,7 +61,7 @@ use crate::database::{Database, Databases, RESERVED, key_at};
 use crate::draft::state::{Draft, Feed};
 use crate::format::{OLDEST, SEVERAL_DATABASES, TIMED};
 use crate::keyspace::{Content, Keyspace, NEVER};
-use crate::protocol::{ErrorReply, Result};
+use crate::protocol::{ErrorReply, OLDER_SITES, Result};
 use crate::replay::state::Replay;
 use crate::script::state::{LIBRARY_FIELD, Libraries, ScriptFlags, ScriptSource, Scripts};
 use crate::types::stock::Directories;
@@ -303,8 +303,7 @@ impl Store {
 
     /// Fails unless all sites can read a format. `feature` is what that format has added.
     pub(crate) fn require(&self, format: u8, feature: &str) -> Result {
-        let refusal =
-            || format!("ERR some sites of the cluster run an older Quipu, which has no {feature}");
+        let refusal = || format!("{OLDER_SITES}, which has no {feature}");
         if self.format < format {
             Err(refusal().into())
         } else {

@@ -43,7 +43,7 @@ pub(super) fn genpass(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result
         return Err("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096".into());
     }
     let mut bytes = vec![0; bits.div_ceil(8)];
-    crate::net::tls::fill_random(&mut bytes)?;
+    crate::net::tls::fill_random(&mut bytes).map_err(|error| format!("ERR {error}"))?;
     Ok(hex(&bytes)[..bits.div_ceil(4)].into())
 }
 

@@ -107,7 +107,11 @@ pub(super) fn reset(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> 
 
 pub(super) fn auth(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     match args {
-        [_] if server.acl.users().is_open() => Err("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?".into()),
+        [_] if server.acl.users().is_open() => Err(format!(
+            "{} for the default user. Are you sure your configuration is correct?",
+            crate::net::resp::NO_PASSWORD_CONFIGURED
+        )
+        .into()),
         [password] => log_in(server, session, DEFAULT.as_bytes(), password, "AUTH"),
         [user, password] => log_in(server, session, user, password, "AUTH"),
         _ => Err(SYNTAX.into()),

@@ -5,12 +5,15 @@ use std::path::PathBuf;
 use quipu_site::Role;
 use quipu_store::{DATABASES, Store, parse_integer};
 
+use crate::cluster::HoldError;
 use crate::cluster::Ranges;
 use crate::config::holding::listed;
+use crate::config::network::ParseTlsRuleError;
 use crate::config::size;
 use crate::logging::Level;
 use crate::net::limits::reserve_files;
 use crate::net::resp::ARGUMENT;
+use crate::registry::buffers::LimitError;
 use crate::server::Server;
 use crate::shard::saves::NAME;
 use crate::slots::numbers;
@@ -79,7 +82,7 @@ const SETTINGS: &[Setting] = &[
     fixed("bind", |server| spaced(&server.global.config.bind)),
     number!("busy-reply-threshold", 0, tunables.script_timeout),
     setting("client-output-buffer-limit", |server| server.global.clients.budget().limits(), |server, value| {
-        server.global.clients.budget().set_limits(value)
+        server.global.clients.budget().set_limits(value).map_err(LimitError::as_str)
     }),
     fixed("databases", |_| DATABASES.to_string()),
     fixed("dbfilename", |_| NAME.to_owned()),
@@ -101,7 +104,7 @@ const SETTINGS: &[Setting] = &[
     setting("hold", |server| listed(server.ranges.iter().flat_map(Ranges::wanted)), |server, value| {
         let wanted = numbers(value).ok_or("expected range numbers, such as 0-3 or 0,2,5")?;
         let ranges = server.ranges.as_mut().ok_or("the server was started without --ranges")?;
-        ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some())
+        ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some()).map_err(HoldError::as_str)
     }),
     number!("http-client-rate", 0, tunables.http_client_rate),
     number!("http-client-streams", 0, tunables.http_client_streams),
@@ -133,7 +136,7 @@ const SETTINGS: &[Setting] = &[
         Ok(())
     }),
     setting("maxmemory-clients", |server| server.global.clients.budget().max_total(), |server, value| {
-        server.global.clients.budget().set_max_total(value)
+        server.global.clients.budget().set_max_total(value).map_err(LimitError::as_str)
     }),
     setting("maxmemory-policy", |server| store(server).eviction.policy().0.to_string(), |server, value| {
         let policy = value.parse().map_err(|_| POLICIES)?;
@@ -198,7 +201,7 @@ const SETTINGS: &[Setting] = &[
     }),
     number!("timeout", 0, tunables.idle_timeout),
     setting("tls-auth-clients", |server| server.global.config.tls.auth_clients().name().to_owned(), |server, value| {
-        value.parse().map(|rule| server.global.config.tls.auth_clients = Some(rule))
+        value.parse().map(|rule| server.global.config.tls.auth_clients = Some(rule)).map_err(ParseTlsRuleError::as_str)
     }),
     tls_file!("tls-ca-cert-dir", ca_cert_dir),
     tls_file!("tls-ca-cert-file", ca_cert_file),
@@ -207,7 +210,7 @@ const SETTINGS: &[Setting] = &[
     tls_file!("tls-client-key-file", client_key_file),
     tls_file!("tls-key-file", key_file),
     setting("tls-cluster", |server| server.global.config.tls.cluster.name().to_owned(), |server, value| {
-        value.parse().map(|rule| server.global.config.tls.cluster = rule)
+        value.parse().map(|rule| server.global.config.tls.cluster = rule).map_err(ParseTlsRuleError::as_str)
     }),
     fixed("tls-port", |server| server.global.config.tls.port.unwrap_or(0).to_string()),
     setting("tls-protocols", |server| server.global.config.tls.protocols.clone(), |server, value| {

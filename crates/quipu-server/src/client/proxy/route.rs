@@ -175,8 +175,9 @@ impl AnyRange<'_> {
             };
             let max = server.global.config.max_commands;
             let excess = (max > 0)
-                .then(|| client.check_rate(max, server.now()))
-                .flatten();
+                .then(|| client.check_rate(max, server.now()).err())
+                .flatten()
+                .map(|error| error.to_string());
             excess.or_else(|| server.deny(client, spec, args, Occasion::Sent))
         };
         let errors: Vec<_> = unit.calls.iter().map(&mut check).collect();

@@ -202,11 +202,7 @@ pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let [key, field] = [args[0], args[1]];
     let by = integer(args[2])?;
     let visible = store.field(key, field)?;
-    let sum = whole_sum(
-        visible.as_ref(),
-        by,
-        ErrorReply::new("ERR hash value is not an integer"),
-    )?;
+    let sum = whole_sum(visible.as_ref(), by, ErrorReply::FIELD_NOT_INTEGER)?;
     store.refresh(key);
     increment_field(store, key, field, Number::from(by));
     reply(out, sum)
@@ -216,12 +212,7 @@ pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     let [key, field] = [args[0], args[1]];
     let by = decimal(args[2], ErrorReply::new("ERR value is NaN or Infinity"))?;
     let visible = store.field(key, field)?;
-    let sum = sum(
-        store,
-        visible.as_ref(),
-        &by,
-        ErrorReply::new("ERR hash value is not a float"),
-    )?;
+    let sum = sum(store, visible.as_ref(), &by, ErrorReply::FIELD_NOT_FLOAT)?;
     store.refresh(key);
     increment_field(store, key, field, by);
     reply(out, sum.to_string())

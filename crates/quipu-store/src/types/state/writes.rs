@@ -7,7 +7,7 @@ use serde_bytes::Bytes;
 
 use super::{DUMP_PREFIX, Generations, StateChange, encode_for_readers};
 use crate::format::{SETTLEMENTS, STATES};
-use crate::protocol::{ErrorReply, Result};
+use crate::protocol::{ErrorReply, Result, STATE_MISMATCH};
 use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
 
@@ -92,7 +92,7 @@ pub(super) fn refusal(what: &str, error: &AnyError) -> ErrorReply {
     match error {
         AnyError::Mismatch { .. }
         | AnyError::Decode(DecodeError::Kind { .. } | DecodeError::Parameters) => {
-            format!("WRONGTYPE the key holds a state of another type: {cause}")
+            format!("{STATE_MISMATCH}: {cause}")
         }
         _ => format!("BADSTATE the {what} is damaged or not from quipu-crdt: {cause}"),
     }

@@ -93,7 +93,7 @@ impl FromStr for Peer {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let url: ServerUrl = text.parse()?;
+        let url: ServerUrl = text.parse().map_err(quipu_server::ParseUrlError::as_str)?;
         if matches!(url.location, Location::Tcp(_)) {
             Ok(Self(url))
         } else {

@@ -10,7 +10,9 @@ use super::{total_after, whole_sum};
 use crate::format::{IDS, SOURCE_MARKS};
 use crate::keyspace::Object;
 use crate::number::parse_integer;
-use crate::protocol::{Args, ErrorReply, Null, OK, Output, Result, integer, is, reply};
+use crate::protocol::{
+    Args, ErrorReply, ID_CONFLICT, Null, OK, OLDER_SITES, Output, Result, integer, is, reply,
+};
 use crate::store::{Portable, Store};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::counter::source::{MarkSource, is_of_outbox};
@@ -35,7 +37,7 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 /// Returns the value of a counter after an increment with an id, and the digest of the id unless it is known.
 pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64, Option<Digest>)> {
     if store.format() < IDS {
-        return Err("ERR some sites of the cluster run an older Quipu, which knows no ids".into());
+        return Err(format!("{OLDER_SITES}, which knows no ids").into());
     }
     if id.is_empty() {
         return Err("ERR the id is empty, so it cannot tell one event from another".into());
@@ -47,7 +49,7 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
         .and_then(Object::ids)
         .and_then(|ids| ids.get(&id));
     if let Some(known) = known.filter(|known| *known != by) {
-        return Err(format!("ERR this id was counted with {known}").into());
+        return Err(format!("{ID_CONFLICT} {known}").into());
     }
     let visible = store
         .of_kind(key, Kind::String)?
