@@ -1,4 +1,4 @@
-//! Chores of the repository, run as `cargo xtask CHORE`.
+//! Development tasks of the repository, run as `cargo xtask TASK`.
 //!
 //! ```sh
 //! cargo xtask test                 # builds and runs the tests
@@ -21,17 +21,18 @@
 //! | [`js`] | the npm package and the course |
 //! | [`release`] | release files, installation tests, previous releases |
 //! | [`tools`] | finding and installing the programs that tasks need |
-//! | [`command`], [`tree`] | helpers for child processes and directories |
+//! | [`command`], [`dirs`], [`tree`] | helpers for child processes, directories and source files |
 
 #![expect(
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "a command line talks to people"
+    reason = "a command-line program prints its results"
 )]
 
 mod bench;
 mod ci;
 mod command;
+mod dirs;
 mod interop;
 mod js;
 mod release;
@@ -43,6 +44,8 @@ mod verify;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::Result;
+
 use ci::{Suite, quick};
 use interop::{clients, engines, failover, jobs, sentinel};
 use js::{example, npm, web};
@@ -51,13 +54,13 @@ use style::{lint, tidy};
 use verify::{fuzz, growth, museum, mutants, proofs};
 
 const HELP: &str = "\
-Chores of the Quipu repository.
+Development tasks of the Quipu repository.
 
-Usage: cargo xtask <CHORE> [--yes]
+Usage: cargo xtask <TASK> [--yes]
 
-A chore lists the programs that it will install, and asks first on a terminal. --yes answers in advance.
+A task lists the programs that it will install, and asks first on a terminal. --yes answers in advance.
 
-Chores:
+Tasks:
   test            Build and run the tests. Installs nothing, and names the tests that lack a tool; with the environment
                   variable CI, that is a failure
   setup           Install the tools of these tests: Redis, NATS, Prometheus, Node, Python, cargo-nextest and others
@@ -90,7 +93,7 @@ Chores:
                   Race popular Python, JavaScript, Ruby and PHP packages at two sites of `quipu serve`, and print the tables
                   of docs/server/packages.md; installs missing packages. NAME selects scripts by a part of their path
   jobs [NAME]...  Run job queues of such packages at two sites while the link is cut and each site is killed, and check that
-                  each job runs once. Both chores take `--round-trip MS` (80), `--consistency MODES` for `quipu serve`,
+                  each job runs once. Both tasks take `--round-trip MS` (80), `--consistency MODES` for `quipu serve`,
                   `--program FILE` instead of a new build, and `--parallel SCRIPTS` (two for each core)
   clients --failover
                   Race the packages at two of three sites with an elected home
@@ -98,16 +101,16 @@ Chores:
   failover        Run `quipu test` against Quipu and Valkey with Sentinel, under the same faults (4 minutes); `failover --help`
                   lists the faults and options
   sentinel [NAME]...
-                  Connect the Sentinel clients of such packages to three sites, kill the home, and check that they go on
+                  Connect the Sentinel clients of such packages to three sites, kill the home, and check that they continue
                   at another site; takes `--program` and `--parallel`
-  dist            Make the files of a release in target/dist: an archive, a Debian package, and an image's folder;
+  dist            Make the files of a release in target/dist: an archive, a Debian package, and an image's directory;
                   `dist --try` also installs the package in a fresh Debian, and starts the server there
-  record          Record what the last commit offers and stores, so that later commits keep it: once for each release
+  record          Record the last commit's API and stored formats for the compatibility tests; once for each release
   npm             Build the tarball of the npm package; compiles no server, and runs no test
   example NAME    Build and start the example `shop` or `notes`: two pages at two sites, which also work offline
   web             Build the course in the browser, which `quipu learn --open` shows
   lint            Run ESLint, tsc, ruff and mypy
-  tidy            Check file sizes, links between pages, and forbidden words
+  tidy            Check file sizes, links between pages, and forbidden args
   help            Print this text
 
 ";
@@ -130,28 +133,30 @@ Exit codes: 0 success, 1 a check failed, 2 invalid command line.
 ";
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let (yes, words): (Vec<&str>, Vec<&str>) = arguments
-        .iter()
-        .map(String::as_str)
-        .partition(|word| *word == "--yes");
-    if !yes.is_empty() {
-        tools::agree();
+    let all_args: Vec<String> = std::env::args().skip(1).collect();
+    let mut args: Vec<&str> = all_args.iter().map(String::as_str).collect();
+    if args.contains(&"--yes") {
+        tools::assume_yes();
+        args.retain(|arg| *arg != "--yes");
     }
-    if let ["bench", "crdt", rest @ ..] = words.as_slice() {
+
+    // These tasks have their own help.
+    if let ["bench", "crdt", rest @ ..] = args.as_slice() {
         return bench_crdt(rest);
     }
-    if let ["bench", "server", rest @ ..] = words.as_slice() {
+    if let ["bench", "server", rest @ ..] = args.as_slice() {
         return bench_server(rest);
     }
-    if let ["failover", rest @ ..] = words.as_slice() {
+    if let ["failover", rest @ ..] = args.as_slice() {
         return failover(rest);
     }
-    if words == ["help"] || words.iter().any(|word| matches!(*word, "-h" | "--help")) {
+
+    if args == ["help"] || has_help_flag(&args) {
         print!("{HELP}{}{EXAMPLES}", ci::help());
         return ExitCode::SUCCESS;
     }
-    match words.as_slice() {
+
+    match args.as_slice() {
         ["test", "quick"] => exit_code(quick::check(&root())),
         ["test", names @ ..] => run_steps(Suite::Test, names),
         ["check", names @ ..] => run_steps(Suite::Check, names),
@@ -166,10 +171,10 @@ fn main() -> ExitCode {
             ci::build_release(&root()).and_then(|()| bench::pauses::measure(&root(), Some(part))),
         ),
         ["growth"] => exit_code(growth::print(&root())),
-        ["fuzz"] => exit_code(fuzz::look(&root(), "60")),
+        ["fuzz"] => exit_code(fuzz::search(&root(), "60")),
         ["fuzz", "--unpack"] => exit_code(fuzz::unpack(&root())),
         ["fuzz", "--pack"] => exit_code(fuzz::pack(&root())),
-        ["fuzz", seconds] => exit_code(fuzz::look(&root(), seconds)),
+        ["fuzz", seconds] => exit_code(fuzz::search(&root(), seconds)),
         ["mutants"] => exit_code(mutants::test(&root(), "HEAD~1")),
         ["mutants", commit] => exit_code(mutants::test(&root(), commit)),
         ["museum", names @ ..] => exit_code(museum::check(&root(), names)),
@@ -195,98 +200,95 @@ fn main() -> ExitCode {
         ["web", "--test"] => run_steps(Suite::Test, &["full-course"]),
         ["lint"] => exit_code(lint::check(&root()).map(|()| "no findings".to_owned())),
         ["tidy"] => exit_code(tidy::check(&root())),
-        [] => usage_error("no chore given"),
-        other => usage_error(&format!("unknown chore `{}`", other.join(" "))),
+        [] => usage_error("no task given"),
+        other => usage_error(&format!("unknown task `{}`", other.join(" "))),
     }
+}
+
+fn has_help_flag(args: &[&str]) -> bool {
+    args.iter().any(|arg| matches!(*arg, "-h" | "--help"))
 }
 
 fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
     let is_ci =
         std::env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"));
+    let is_strict = is_ci || names == ["--all"];
+
     match ci::select(default, names) {
-        Ok(selected) => exit_code(ci::run_steps(
-            &root(),
-            &selected,
-            is_ci || names == ["--all"],
-        )),
-        Err(message) => usage_error(&message),
+        Ok(selected) => exit_code(ci::run_steps(&root(), &selected, is_strict)),
+        Err(error) => usage_error(&format!("{error:#}")),
     }
 }
 
-fn setup(root: &Path) -> Result<String, String> {
+fn setup(root: &Path) -> Result<String> {
     tools::ensure(root, &ci::test_tools(root)?)?;
     Ok("all tools of `cargo xtask test` are present".to_owned())
 }
 
-fn bench_crdt(arguments: &[&str]) -> ExitCode {
-    if arguments
-        .iter()
-        .any(|word| matches!(*word, "-h" | "--help"))
-    {
+fn bench_crdt(args: &[&str]) -> ExitCode {
+    if has_help_flag(args) {
         print!("{}", bench::crdt::HELP);
         return ExitCode::SUCCESS;
     }
-    bench::crdt::measure(&root(), arguments).unwrap_or_else(|message| exit_code(Err(message)))
+
+    bench::crdt::measure(&root(), args).unwrap_or_else(|error| exit_code(Err(error)))
 }
 
-fn bench_server(arguments: &[&str]) -> ExitCode {
-    if arguments
-        .iter()
-        .any(|word| matches!(*word, "-h" | "--help"))
-    {
+fn bench_server(args: &[&str]) -> ExitCode {
+    if has_help_flag(args) {
         print!("{}", bench::server::HELP);
         return ExitCode::SUCCESS;
     }
-    match bench::server::Options::parse(&root(), arguments) {
+
+    match bench::server::Options::parse(&root(), args) {
         Ok(options) => exit_code(bench::server::run(&options)),
-        Err(message) => {
+        Err(error) => {
             eprintln!(
-                "error: {message}; `cargo xtask bench server --help` lists the parts and options"
+                "error: {error:#}; `cargo xtask bench server --help` lists the parts and options"
             );
             ExitCode::from(2)
         }
     }
 }
 
-fn failover(arguments: &[&str]) -> ExitCode {
-    if arguments
-        .iter()
-        .any(|word| matches!(*word, "-h" | "--help"))
-    {
+fn failover(args: &[&str]) -> ExitCode {
+    if has_help_flag(args) {
         print!("{}", failover::HELP);
         return ExitCode::SUCCESS;
     }
-    match failover::Options::parse(&root(), arguments) {
+
+    match failover::Options::parse(&root(), args) {
         Ok(options) => exit_code(failover::table(options)),
-        Err(message) => {
+        Err(error) => {
             eprintln!(
-                "error: {message}; `cargo xtask failover --help` lists the systems, faults and options"
+                "error: {error:#}; `cargo xtask failover --help` lists the systems, faults and options"
             );
             ExitCode::from(2)
         }
     }
 }
 
-/// The root of the repository: the folder above this crate.
+/// The root of the repository: the directory above this crate.
 fn root() -> PathBuf {
-    let crate_folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-    crate_folder.parent().unwrap_or(crate_folder).to_path_buf()
+    let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
+    manifest_dir.parent().unwrap_or(manifest_dir).to_path_buf()
 }
 
-fn exit_code(outcome: Result<String, String>) -> ExitCode {
+/// Prints a task's final message, or its error with all causes.
+fn exit_code(outcome: Result<String>) -> ExitCode {
     match outcome {
         Ok(message) => {
             println!("{message}");
             ExitCode::SUCCESS
         }
-        Err(message) => {
-            eprintln!("{message}");
+        Err(error) => {
+            eprintln!("{error:#}");
             ExitCode::FAILURE
         }
     }
 }
 
 fn usage_error(message: &str) -> ExitCode {
-    eprintln!("error: {message}; `cargo xtask --help` lists the chores");
+    eprintln!("error: {message}; `cargo xtask --help` lists the tasks");
     ExitCode::from(2)
 }

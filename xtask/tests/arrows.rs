@@ -13,7 +13,7 @@ use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 
 use layers::Crate;
 
-/// Each crate, and the crates of ours that it may know. Whoever adds a crate adds a line here.
+/// Each crate, and the workspace crates on which it may depend. A new crate needs a line here.
 const ARROWS: [(&str, &[&str]); 18] = [
     ("quipu-laws", &[]),
     ("quipu-histories", &[]),
@@ -81,7 +81,7 @@ const ARROWS: [(&str, &[&str]); 18] = [
     ("xtask", &[]),
 ];
 
-/// Foreign crates that a crate must not use, because it must not know what they are for. Its tests may.
+/// Third-party crates for I/O, randomness and JSON, which the pure crates may use only in their tests.
 const FORBIDDEN: [(&str, &[&str]); 6] = [
     (
         "quipu-crdt",
@@ -152,15 +152,15 @@ const FORBIDDEN: [(&str, &[&str]); 6] = [
     ),
 ];
 
-/// The crate of ours that only tests may use; and the lessons, whose subject testing is.
-const TESTS_ALONE: [&str; 1] = ["quipu-laws"];
+/// Workspace crates that only tests may use. The lessons are an exception, because they teach testing.
+const TEST_ONLY: [&str; 1] = ["quipu-laws"];
 
-/// Async runtimes; the process driver has threads and channels.
+/// Async runtimes. The harness uses threads and channels instead.
 const RUNTIMES: [&str; 4] = ["tokio", "async-std", "smol", "futures-executor"];
 
 /// The crates that use one: the clients of the engines need it, a server has thousands of connections, and axum serves the page of
 /// `quipu demo --sites`.
-const MAY_RUN: [(&str, &str); 3] = [
+const ASYNC_CRATES: [(&str, &str); 3] = [
     ("quipu-engines", "tokio"),
     ("quipu-server", "tokio"),
     ("quipu", "tokio"),
@@ -170,7 +170,7 @@ const MAY_RUN: [(&str, &str); 3] = [
 struct Dependency {
     /// The package's own name, also where the manifest renames it.
     name: String,
-    /// For tests and examples alone.
+    /// True for a dev-dependency.
     for_tests: bool,
 }
 
@@ -184,11 +184,11 @@ fn root() -> PathBuf {
 }
 
 /// Returns the output of a cargo command.
-fn cargo(arguments: &str) -> String {
+fn cargo(args: &str) -> String {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .current_dir(root())
-        .args(arguments.split(' '))
+        .args(args.split(' '))
         .arg("--offline")
         .output()
         .unwrap();
@@ -200,7 +200,7 @@ fn cargo(arguments: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Every crate of the workspace with all it depends on: normal, build and development.
+/// Every crate of the workspace with all its dependencies: normal, build and development.
 fn manifests() -> BTreeMap<String, Vec<Dependency>> {
     let metadata = MetadataCommand::new()
         .current_dir(root())
@@ -224,12 +224,12 @@ fn dependencies(package: &Package) -> Vec<Dependency> {
         .collect()
 }
 
-fn is_ours(name: &str) -> bool {
+fn is_workspace_crate(name: &str) -> bool {
     name.starts_with("quipu") || name == "xtask"
 }
 
 #[test]
-fn every_crate_knows_only_what_the_arrows_allow() {
+fn every_crate_depends_only_on_what_the_arrows_allow() {
     let arrows = BTreeMap::from(ARROWS);
     for (package, dependencies) in manifests() {
         let allowed = arrows
@@ -237,26 +237,26 @@ fn every_crate_knows_only_what_the_arrows_allow() {
             .unwrap_or_else(|| panic!("{package} has no line in ARROWS"));
         for Dependency { name, .. } in dependencies
             .iter()
-            .filter(|dependency| is_ours(&dependency.name))
+            .filter(|dependency| is_workspace_crate(&dependency.name))
         {
             assert!(
                 *name == package || allowed.contains(&name.as_str()),
-                "{package} must not know {name}"
+                "{package} must not depend on {name}"
             );
         }
     }
 }
 
 #[test]
-fn what_is_for_tests_is_used_by_tests_alone() {
+fn test_only_crates_are_only_dev_dependencies() {
     for (package, dependencies) in manifests() {
         for Dependency { name, for_tests } in dependencies {
             if (package.as_str(), name.as_str()) == ("quipu-lessons", "quipu-laws") {
                 continue;
             }
             assert!(
-                for_tests || !TESTS_ALONE.contains(&name.as_str()),
-                "only the tests of {package} may know {name}"
+                for_tests || !TEST_ONLY.contains(&name.as_str()),
+                "only the tests of {package} may depend on {name}"
             );
         }
     }
@@ -285,7 +285,7 @@ fn the_arrows_form_no_cycle() {
 }
 
 #[test]
-fn no_crate_uses_what_it_must_not_know() {
+fn no_crate_uses_a_forbidden_dependency() {
     let manifests = manifests();
     for (package, forbidden) in FORBIDDEN {
         for Dependency { name, for_tests } in &manifests[package] {
@@ -298,10 +298,10 @@ fn no_crate_uses_what_it_must_not_know() {
 }
 
 #[test]
-fn no_crate_but_the_engines_uses_an_async_runtime() {
+fn only_the_listed_crates_use_an_async_runtime() {
     for (package, dependencies) in manifests() {
         for Dependency { name, .. } in dependencies {
-            if MAY_RUN.contains(&(package.as_str(), name.as_str())) {
+            if ASYNC_CRATES.contains(&(package.as_str(), name.as_str())) {
                 continue;
             }
             assert!(

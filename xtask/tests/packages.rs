@@ -8,7 +8,7 @@ use std::process::Command;
 
 use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 
-/// The line by which the README of an internal package leads to the program.
+/// The sentence with which the README of an internal package links to the program.
 const INTERNAL: &str = "internal part of [`quipu`](https://docs.rs/crate/quipu)";
 
 /// The members of the workspace as cargo reads them, without those that have `publish = false`.
@@ -58,37 +58,40 @@ fn manifest(package: &Package, text: &str) -> Vec<String> {
             "include.workspace = true",
         ),
     ];
+
     rules
         .iter()
         .filter(|(holds, _)| !holds)
-        .map(|(_, cure)| format!("Cargo.toml needs {cure}"))
+        .map(|(_, fix)| format!("Cargo.toml needs {fix}"))
         .collect()
 }
 
 /// Reports what the README of a package lacks.
 fn readme(name: &str, readme: &str, library: &str) -> Vec<String> {
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     if !readme.starts_with(&format!("# {name}\n")) {
-        breaches.push(format!("README.md needs the title `# {name}`"));
+        violations.push(format!("README.md needs the title `# {name}`"));
     }
+
     let shows_example = readme.contains(&format!("```rust\n{}```\n", example(library)));
     if name != "quipu" && !shows_example && !readme.contains(INTERNAL) {
-        breaches.push(format!(
+        violations.push(format!(
             "README.md needs the first example of src/lib.rs, or the words `{INTERNAL}`"
         ));
     }
-    // Nothing leads from a package's page to the folders of this repository.
+
+    // Relative links do not work on a registry's page.
     for link in readme
         .split("](")
         .skip(1)
         .filter(|link| !link.starts_with("https://"))
     {
         let target = link.split(')').next().unwrap_or_default();
-        breaches.push(format!(
+        violations.push(format!(
             "README.md: the link to `{target}` is dead outside this repository"
         ));
     }
-    breaches
+    violations
 }
 
 #[test]
@@ -97,24 +100,27 @@ fn every_published_package_is_complete() {
     let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
     let packages = published();
     let is_published = |name: &str| packages.iter().any(|package| package.name.as_str() == name);
-    let mut breaches = Vec::new();
+
+    let mut violations = Vec::new();
     for package in &packages {
         let name = package.name.as_str();
         let path = package.manifest_path.as_std_path();
-        let folder = path.parent().unwrap();
+        let directory = path.parent().unwrap();
         let mut found = manifest(package, &read(path));
         found.extend(readme(
             name,
-            &read(&folder.join("README.md")),
-            &read(&folder.join("src/lib.rs")),
+            &read(&directory.join("README.md")),
+            &read(&directory.join("src/lib.rs")),
         ));
+
         for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
-            if read(&folder.join(licence)) != read(&root.join(licence)) {
+            if read(&directory.join(licence)) != read(&root.join(licence)) {
                 found.push(format!(
                     "{licence} is missing: ln -s ../../{licence} crates/{name}/"
                 ));
             }
         }
+
         for dependency in package
             .dependencies
             .iter()
@@ -130,15 +136,21 @@ fn every_published_package_is_complete() {
                 ));
             }
         }
+
         if package.repository != packages[0].repository {
             found.push("Cargo.toml: `repository` differs from that of other packages".to_owned());
         }
-        breaches.extend(found.into_iter().map(|breach| format!("{name}: {breach}")));
+        violations.extend(
+            found
+                .into_iter()
+                .map(|violation| format!("{name}: {violation}")),
+        );
     }
+
     assert!(
-        breaches.is_empty(),
+        violations.is_empty(),
         "CONTRIBUTING.md, \"Add a crate\", explains:\n{}",
-        breaches.join("\n")
+        violations.join("\n")
     );
 }
 
@@ -172,6 +184,7 @@ fn a_package_without_metadata_is_reported() {
     empty.keywords.clear();
     empty.categories.clear();
     assert_eq!(manifest(&empty, "").len(), 6);
+
     let library = "//! Adds.\n//!\n//! ```\n//! # use new::add;\n//! add(1);\n//! ```\n";
     assert_eq!(readme("new", "", library).len(), 2);
     assert!(readme("new", "# new\n```rust\nadd(1);\n```\n", library).is_empty());

@@ -3,22 +3,25 @@
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
+use anyhow::{Context, Result, anyhow};
+
 use crate::command::{cargo, run};
 
 /// The program's own `--help` text. It is included here, so that showing it compiles nothing.
 pub(crate) const HELP: &str = include_str!("../../../bench/help.txt");
 
-/// Runs the program with these arguments and returns its exit code.
-pub(crate) fn measure(root: &Path, arguments: &[&str]) -> Result<ExitCode, String> {
-    let folder = root.join("bench");
+/// Runs the program with these args and returns its exit code.
+pub(crate) fn measure(root: &Path, args: &[&str]) -> Result<ExitCode> {
+    let directory = root.join("bench");
     eprintln!("building the benchmark and the peers; the first time takes some minutes");
-    run(cargo(&folder).args(["build", "--release", "--locked"]))?;
-    // Run in the current folder, so that relative paths in the arguments work.
+    run(cargo(&directory).args(["build", "--release", "--locked"]))?;
+
+    // Run in the current directory, so that relative paths in the args work.
     let program = root.join("target/bench/release/quipu-bench");
-    let status = Command::new(&program).args(arguments).status();
-    let status = status.map_err(|error| format!("cannot run {}: {error}", program.display()))?;
+    let status = Command::new(&program).args(args).status();
+    let status = status.with_context(|| format!("cannot run {}", program.display()))?;
     match status.code().and_then(|code| u8::try_from(code).ok()) {
         Some(code) => Ok(ExitCode::from(code)),
-        None => Err(format!("the benchmark ended with {status}")),
+        None => Err(anyhow!("the benchmark ended with {status}")),
     }
 }

@@ -7,18 +7,23 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::{Row, Target, machine, processor_seconds, table};
+use anyhow::{Context, Result, anyhow, bail};
+
+use super::{Row, Target, cpu_times, machine, table};
 use crate::command::{cargo, run};
+use crate::dirs;
 
 /// Runs every benchmark and prints the table.
-pub(crate) fn measure(root: &Path) -> Result<String, String> {
+pub(crate) fn measure(root: &Path) -> Result<String> {
     let quipu = root.join("target/release/quipu");
     let counter = root.join("target/release/maelstrom-counter");
     println!("{}\n", machine());
+
     let mut rows = Vec::new();
     for node in ["chain", "slots", "gossip"] {
         rows.push(per_seed(&quipu, node)?);
@@ -30,31 +35,33 @@ pub(crate) fn measure(root: &Path) -> Result<String, String> {
     rows.push(scaling(&quipu)?);
     rows.extend(child_processes(root, &quipu, &counter)?);
     rows.push(high_rate(root, &quipu, &counter)?);
-    rows.push(start_up(&counter)?);
+    rows.push(startup_time(&counter)?);
     rows.push(throughput(&counter)?);
+
     print!("{}", table(&rows));
     let missed: Vec<_> = rows
         .iter()
         .filter(|row| !row.is_met())
-        .map(|row| row.what.as_str())
+        .map(|row| row.name.as_str())
         .collect();
     if missed.is_empty() {
         Ok("all targets met".into())
     } else {
-        Err(format!("missed: {}", missed.join("; ")))
+        Err(anyhow!("missed: {}", missed.join("; ")))
     }
 }
 
 /// Milliseconds per seed of the challenge's test with partitions, in virtual time, on one core.
-fn per_seed(quipu: &Path, node: &str) -> Result<Row, String> {
+fn per_seed(quipu: &Path, node: &str) -> Result<Row> {
     const SEEDS: u32 = 200;
     let samples = repeated(5, || {
         let wall = explore(quipu, node, SEEDS, 1)?;
         Ok(wall * 1000.0 / f64::from(SEEDS))
     })?;
-    let what = format!("20 s g-counter test with partition in virtual time, {node}, one core");
+
+    let name = format!("20 s g-counter test with partition in virtual time, {node}, one core");
     Ok(Row::new(
-        what,
+        name,
         &samples,
         "ms per seed",
         Target::AtMost(20.0),
@@ -62,16 +69,16 @@ fn per_seed(quipu: &Path, node: &str) -> Result<Row, String> {
 }
 
 /// The workloads, as `quipu demo` lists them.
-fn workloads(quipu: &Path) -> Result<Vec<String>, String> {
-    let told = finish(Command::new(quipu).arg("demo"))?;
-    let rows = told.lines().take_while(|line| !line.is_empty());
+fn workloads(quipu: &Path) -> Result<Vec<String>> {
+    let output = output_of(Command::new(quipu).arg("demo"))?;
+    let rows = output.lines().take_while(|line| !line.is_empty());
     Ok(rows
         .filter_map(|line| line.split_whitespace().nth(1).map(str::to_owned))
         .collect())
 }
 
 /// Milliseconds of the same test for a workload with its built-in node.
-fn per_workload(quipu: &Path, workload: &str) -> Result<Row, String> {
+fn per_workload(quipu: &Path, workload: &str) -> Result<Row> {
     const SEEDS: u32 = 20;
     let samples = repeated(5, || {
         let mut command = Command::new(quipu);
@@ -86,10 +93,12 @@ fn per_workload(quipu: &Path, workload: &str) -> Result<Row, String> {
             "0",
         ]);
         command.args(["--seeds", &SEEDS.to_string(), "--jobs", "1"]);
-        let begin = Instant::now();
-        finish(&mut command)?;
-        Ok(begin.elapsed().as_secs_f64() * 1000.0 / f64::from(SEEDS))
+
+        let started = Instant::now();
+        output_of(&mut command)?;
+        Ok(started.elapsed().as_secs_f64() * 1000.0 / f64::from(SEEDS))
     })?;
+
     Ok(Row::new(
         format!("the same, workload {workload}"),
         &samples,
@@ -99,7 +108,7 @@ fn per_workload(quipu: &Path, workload: &str) -> Result<Row, String> {
 }
 
 /// Seconds that the checkers of histories take.
-fn checkers(root: &Path) -> Result<Vec<Row>, String> {
+fn checkers(root: &Path) -> Result<Vec<Row>> {
     run(cargo(root).args([
         "build",
         "--release",
@@ -108,30 +117,33 @@ fn checkers(root: &Path) -> Result<Vec<Row>, String> {
         "--example",
         "speed",
     ]))?;
+
     let mut times: BTreeMap<String, Vec<f64>> = BTreeMap::new();
     for _ in 0..5 {
-        let told = finish(Command::new(root.join("target/release/examples/speed")).arg("seconds"))?;
-        for line in told.lines() {
-            let (what, seconds) = line
+        let output =
+            output_of(Command::new(root.join("target/release/examples/speed")).arg("seconds"))?;
+        for line in output.lines() {
+            let (name, seconds) = line
                 .rsplit_once(": ")
-                .ok_or("the example printed something else")?;
+                .context("the example printed something else")?;
             let seconds = seconds
                 .parse()
-                .map_err(|_| format!("`{seconds}` is not a time"))?;
+                .with_context(|| format!("`{seconds}` is not a time"))?;
             times
-                .entry(format!("checking {what}"))
+                .entry(format!("checking {name}"))
                 .or_default()
                 .push(seconds);
         }
     }
+
     Ok(times
         .into_iter()
-        .map(|(what, samples)| Row::new(what, &samples, "s", Target::AtMost(2.0)))
+        .map(|(name, samples)| Row::new(name, &samples, "s", Target::AtMost(2.0)))
         .collect())
 }
 
 /// The speedup of two threads over one.
-fn scaling(quipu: &Path) -> Result<Row, String> {
+fn scaling(quipu: &Path) -> Result<Row> {
     let samples = repeated(7, || {
         Ok(explore(quipu, "chain", 400, 1)? / explore(quipu, "chain", 400, 2)?)
     })?;
@@ -144,7 +156,7 @@ fn scaling(quipu: &Path) -> Result<Row, String> {
 }
 
 /// The wall time of an exploration, in seconds.
-fn explore(quipu: &Path, node: &str, seeds: u32, jobs: u32) -> Result<f64, String> {
+fn explore(quipu: &Path, node: &str, seeds: u32, jobs: u32) -> Result<f64> {
     let mut command = Command::new(quipu);
     command.args([
         "explore",
@@ -159,17 +171,19 @@ fn explore(quipu: &Path, node: &str, seeds: u32, jobs: u32) -> Result<f64, Strin
         node,
     ]);
     command.args(["--seeds", &seeds.to_string(), "--jobs", &jobs.to_string()]);
-    let begin = Instant::now();
-    finish(&mut command)?;
-    Ok(begin.elapsed().as_secs_f64())
+
+    let started = Instant::now();
+    output_of(&mut command)?;
+    Ok(started.elapsed().as_secs_f64())
 }
 
-/// The 20 s test of child processes at rate 100: the wall time beyond load and quiet time, and the processor time of
+/// The 20 s test of child processes at rate 100: the wall time beyond load and quiet time, and the CPU time of
 /// the harness.
-fn child_processes(root: &Path, quipu: &Path, counter: &Path) -> Result<[Row; 2], String> {
-    let (mut beyond, mut processor) = (Vec::new(), Vec::new());
+fn child_processes(root: &Path, quipu: &Path, counter: &Path) -> Result<[Row; 2]> {
+    let mut overheads = Vec::new();
+    let mut cpu_samples = Vec::new();
     for _ in 0..3 {
-        let mut command = program_test(root, quipu, counter, "chain");
+        let mut command = program_test(root, quipu, counter, "chain")?;
         command.args([
             "--node-count",
             "3",
@@ -180,26 +194,31 @@ fn child_processes(root: &Path, quipu: &Path, counter: &Path) -> Result<[Row; 2]
             "--nemesis",
             "partition",
         ]);
-        let begin = Instant::now();
+
+        let started = Instant::now();
         let mut child = command
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            .spawn()
-            .map_err(text)?;
+            .spawn()?;
         let mut used = 0.0;
-        while child.try_wait().map_err(text)?.is_none() {
-            used = processor_seconds(child.id()).map_or(used, |[program, kernel]| program + kernel);
+        while child.try_wait()?.is_none() {
+            if let Some([user, system]) = cpu_times(child.id()) {
+                used = user + system;
+            }
             std::thread::sleep(Duration::from_millis(20));
         }
-        beyond.push(begin.elapsed().as_secs_f64() - 30.0);
-        processor.push(used);
+
+        // The test has 20 s of load and 10 s of quiet time.
+        overheads.push(started.elapsed().as_secs_f64() - 30.0);
+        cpu_samples.push(used);
     }
-    let what = "the same with child processes: wall time beyond load and quiet time";
+
+    let name = "the same with child processes: wall time beyond load and quiet time";
     Ok([
-        Row::new(what.into(), &beyond, "s", Target::AtMost(0.5)),
+        Row::new(name.into(), &overheads, "s", Target::AtMost(0.5)),
         Row::new(
-            "the same: processor time of the harness".into(),
-            &processor,
+            "the same: CPU time of the harness".into(),
+            &cpu_samples,
             "s",
             Target::AtMost(1.0),
         ),
@@ -207,19 +226,21 @@ fn child_processes(root: &Path, quipu: &Path, counter: &Path) -> Result<[Row; 2]
 }
 
 /// Operations per second reached with `--rate 5000` and 5 nodes.
-fn high_rate(root: &Path, quipu: &Path, counter: &Path) -> Result<Row, String> {
+fn high_rate(root: &Path, quipu: &Path, counter: &Path) -> Result<Row> {
     let samples = repeated(3, || {
-        let mut command = program_test(root, quipu, counter, "gossip");
+        let mut command = program_test(root, quipu, counter, "gossip")?;
         command.args(["--node-count", "5", "--rate", "5000"]);
         command.args(["--time-limit", "5", "--quiet-time", "1", "--json"]);
-        finish(&mut command)?;
-        let history =
-            fs::read_to_string(root.join("target/xtask/bench/history.jsonl")).map_err(text)?;
+        output_of(&mut command)?;
+
+        let history = fs::read_to_string(root.join("target/xtask/bench/history.jsonl"))
+            .context("cannot read the history")?;
         let invoked = history
             .lines()
             .filter(|line| line.contains(r#""type":"invoke""#));
         Ok(invoked.filter(|line| !line.contains(r#""final""#)).count() as f64 / 5.0)
     })?;
+
     Ok(Row::new(
         "--rate 5000 with 5 nodes".into(),
         &samples,
@@ -228,49 +249,45 @@ fn high_rate(root: &Path, quipu: &Path, counter: &Path) -> Result<Row, String> {
     ))
 }
 
-fn program_test(root: &Path, quipu: &Path, counter: &Path, node: &str) -> Command {
+fn program_test(root: &Path, quipu: &Path, counter: &Path, node: &str) -> Result<Command> {
     let mut command = Command::new(quipu);
     command.args(["test", "-w", "g-counter", "--seed", "1"]);
     command.arg("--out").arg(root.join("target/xtask/bench"));
-    command.arg("--bin").arg(counter_for(root, counter, node));
-    command
+    command.arg("--bin").arg(counter_for(root, counter, node)?);
+    Ok(command)
 }
 
 /// Writes a script that starts the counter as `node`. It has no arguments, so callers can add flags: a program's own
 /// arguments must come last.
-fn counter_for(root: &Path, counter: &Path, node: &str) -> std::path::PathBuf {
+fn counter_for(root: &Path, counter: &Path, node: &str) -> Result<PathBuf> {
     let path = root.join(format!("target/xtask/counter-{node}.sh"));
     let script = format!("#!/bin/sh\nexec '{}' {node}\n", counter.display());
-    let written =
-        fs::create_dir_all(root.join("target/xtask")).and_then(|()| fs::write(&path, script));
-    let executable = written.and_then(|()| {
-        fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o755))
-    });
-    debug_assert!(
-        executable.is_ok(),
-        "the bench then fails with the harness' own message about the program"
-    );
-    path
+
+    dirs::create(&root.join("target/xtask"))?;
+    fs::write(&path, script)
+        .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o755)))
+        .with_context(|| format!("cannot write {}", path.display()))?;
+    Ok(path)
 }
 
 /// Milliseconds from the start of `maelstrom-counter` to its `init_ok`.
-fn start_up(counter: &Path) -> Result<Row, String> {
+fn startup_time(counter: &Path) -> Result<Row> {
     let samples = repeated(21, || {
-        let begin = Instant::now();
-        let mut child = node(counter, "chain")?;
+        let started = Instant::now();
+        let mut child = start_node(counter, "chain")?;
         write_line(&mut child, INIT)?;
         let mut line = String::new();
-        BufReader::new(child.stdout.as_mut().ok_or("no stdout")?)
-            .read_line(&mut line)
-            .map_err(text)?;
-        let took = begin.elapsed().as_secs_f64() * 1000.0;
-        end(child)?;
+        BufReader::new(child.stdout.as_mut().context("no stdout")?).read_line(&mut line)?;
+        let took = started.elapsed().as_secs_f64() * 1000.0;
+
+        stop_node(child)?;
         if line.contains("init_ok") {
             Ok(took)
         } else {
-            Err(format!("init was answered with {line}"))
+            Err(anyhow!("init was answered with {line}"))
         }
     })?;
+
     Ok(Row::new(
         "maelstrom-counter from start to init_ok".into(),
         &samples,
@@ -282,41 +299,44 @@ fn start_up(counter: &Path) -> Result<Row, String> {
 const INIT: &str = r#"{"src":"c0","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0","n1","n2"]}}"#;
 
 /// Requests per second that `gossip` answers through stdin and stdout, half adds and half reads.
-fn throughput(counter: &Path) -> Result<Row, String> {
+fn throughput(counter: &Path) -> Result<Row> {
     const REQUESTS: usize = 300_000;
     let samples = repeated(5, || {
-        let mut child = node(counter, "gossip")?;
+        let mut child = start_node(counter, "gossip")?;
         write_line(&mut child, INIT)?;
-        let mut input = child.stdin.take().ok_or("no stdin")?;
-        let mut output = BufReader::with_capacity(1 << 20, child.stdout.take().ok_or("no stdout")?);
-        let begin = Instant::now();
+        let mut input = child.stdin.take().context("no stdin")?;
+        let mut output =
+            BufReader::with_capacity(1 << 20, child.stdout.take().context("no stdout")?);
+
+        let started = Instant::now();
         let writer = std::thread::spawn(move || {
             input
                 .write_all(requests(REQUESTS).as_bytes())
                 .map(|()| input)
         });
+
         let mut answered = 0;
         let mut line = Vec::new();
         while answered < REQUESTS {
             line.clear();
-            if output.read_until(b'\n', &mut line).map_err(text)? == 0 {
-                return Err("the node ended early".into());
+            if output.read_until(b'\n', &mut line)? == 0 {
+                bail!("the node ended early");
             }
             answered += usize::from(
                 line.windows(11).any(|part| part == b"in_reply_to")
                     && line.windows(4).any(|part| part == b"\"c9\""),
             );
         }
-        let took = begin.elapsed().as_secs_f64();
-        drop(
-            writer
-                .join()
-                .map_err(|_| "the writer panicked")?
-                .map_err(text)?,
-        );
-        end(child)?;
+        let took = started.elapsed().as_secs_f64();
+
+        let input = writer
+            .join()
+            .map_err(|_| anyhow!("the writer panicked"))??;
+        drop(input);
+        stop_node(child)?;
         Ok(REQUESTS as f64 / took)
     })?;
+
     Ok(Row::new(
         "maelstrom-counter gossip through stdin and stdout".into(),
         &samples,
@@ -341,51 +361,46 @@ fn requests(count: usize) -> String {
     all
 }
 
-fn node(counter: &Path, kind: &str) -> Result<Child, String> {
+fn start_node(counter: &Path, kind: &str) -> Result<Child> {
     Command::new(counter)
         .arg(kind)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .map_err(text)
+        .with_context(|| format!("cannot start {}", counter.display()))
 }
 
-fn write_line(child: &mut Child, line: &str) -> Result<(), String> {
-    let input = child.stdin.as_mut().ok_or("no stdin")?;
-    writeln!(input, "{line}")
-        .and_then(|()| input.flush())
-        .map_err(text)
+fn write_line(child: &mut Child, line: &str) -> Result<()> {
+    let input = child.stdin.as_mut().context("no stdin")?;
+    writeln!(input, "{line}")?;
+    Ok(input.flush()?)
 }
 
-fn end(mut child: Child) -> Result<(), String> {
+/// Closes a node's stdin, and waits until it exits.
+fn stop_node(mut child: Child) -> Result<()> {
     drop(child.stdin.take());
     let mut rest = Vec::new();
     if let Some(mut output) = child.stdout.take() {
-        output.read_to_end(&mut rest).map_err(text)?;
+        output.read_to_end(&mut rest)?;
     }
-    child.wait().map(drop).map_err(text)
+    child.wait()?;
+    Ok(())
 }
 
 /// Runs a command and returns its output. Exit codes 0, 1 and 2 are verdicts; any other is a failure.
-fn finish(command: &mut Command) -> Result<String, String> {
-    let output = command.output().map_err(text)?;
+fn output_of(command: &mut Command) -> Result<String> {
+    let output = command
+        .output()
+        .with_context(|| format!("cannot run {command:?}"))?;
     match output.status.code() {
         Some(0..=2) => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        code => Err(format!(
+        code => Err(anyhow!(
             "{command:?} ended with {code:?}: {}",
             String::from_utf8_lossy(&output.stderr)
         )),
     }
 }
 
-fn repeated(
-    times: usize,
-    mut measure: impl FnMut() -> Result<f64, String>,
-) -> Result<Vec<f64>, String> {
+fn repeated(times: usize, mut measure: impl FnMut() -> Result<f64>) -> Result<Vec<f64>> {
     (0..times).map(|_| measure()).collect()
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err wants")]
-fn text(error: std::io::Error) -> String {
-    error.to_string()
 }

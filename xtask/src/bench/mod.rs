@@ -10,9 +10,11 @@ pub(crate) mod server;
 use std::fmt::Write as _;
 use std::fs;
 
+use anyhow::{Context, Result};
+
 /// One measurement, as a row of the table.
 pub(crate) struct Row {
-    pub(crate) what: String,
+    pub(crate) name: String,
     median: f64,
     lowest: f64,
     highest: f64,
@@ -23,18 +25,18 @@ pub(crate) struct Row {
 /// The target of a measurement.
 #[derive(Clone, Copy)]
 pub(crate) enum Target {
-    /// A figure for comparison.
+    /// The value is shown only for comparison.
     None,
     AtMost(f64),
     AtLeast(f64),
 }
 
 impl Row {
-    pub(crate) fn new(what: String, samples: &[f64], unit: &'static str, target: Target) -> Self {
+    pub(crate) fn new(name: String, samples: &[f64], unit: &'static str, target: Target) -> Self {
         let mut sorted = samples.to_vec();
         sorted.sort_unstable_by(f64::total_cmp);
         Self {
-            what,
+            name,
             median: sorted[sorted.len() / 2],
             lowest: sorted[0],
             highest: sorted[sorted.len() - 1],
@@ -52,6 +54,7 @@ impl Row {
     }
 }
 
+/// Formats the rows as a Markdown table.
 pub(crate) fn table(rows: &[Row]) -> String {
     let mut table = String::from(
         "| what | median | lowest to highest | target | met |\n|---|---|---|---|---|\n",
@@ -68,22 +71,23 @@ pub(crate) fn table(rows: &[Row]) -> String {
             _ if row.is_met() => "yes",
             _ => "NO",
         };
+
         let _ = writeln!(
             table,
             "| {} | {:.digits$} {} | {:.digits$} to {:.digits$} | {target} | {met} |",
-            row.what, row.median, row.unit, row.lowest, row.highest,
+            row.name, row.median, row.unit, row.lowest, row.highest,
         );
     }
     table
 }
 
-/// The processor's name, the number of cores, and the system.
+/// Describes the machine: CPU model, number of cores, and operating system.
 pub(crate) fn machine() -> String {
     let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = info
         .lines()
         .find_map(|line| line.strip_prefix("model name"))
-        .map_or("unknown processor", |rest| {
+        .map_or("unknown CPU", |rest| {
             rest.trim_start_matches([' ', '\t', ':'])
         });
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -94,15 +98,15 @@ pub(crate) fn machine() -> String {
     )
 }
 
-/// The processor time of a running process in seconds, without its children: in the program, and in the kernel.
-pub(crate) fn processor_seconds(id: u32) -> Option<[f64; 2]> {
+/// Returns the user and system CPU time of a running process in seconds, without its children.
+pub(crate) fn cpu_times(id: u32) -> Option<[f64; 2]> {
     stat_seconds(id, 11)
 }
 
 /// Returns the CPU time of all child processes of this one that have ended, in seconds.
-pub(crate) fn children_cpu_seconds() -> Result<f64, String> {
-    let [program, kernel] = stat_seconds(std::process::id(), 13).ok_or("/proc cannot be read")?;
-    Ok(program + kernel)
+pub(crate) fn children_cpu_seconds() -> Result<f64> {
+    let [user, system] = stat_seconds(std::process::id(), 13).context("/proc cannot be read")?;
+    Ok(user + system)
 }
 
 /// Returns two consecutive times in the status of a process, in seconds.

@@ -1,7 +1,8 @@
 //! `cargo xtask bench pauses`: measures how long one client waits while a server does something long for another, beside
 //! Redis in the same run.
 //!
-//! The server runs on the first processor. The client that waits increments a key again and again on the second one.
+//! The server runs on the first core. A probe client on the second one increments a key in a loop, and records its
+//! maximum latency.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,26 +10,29 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{JoinHandle, sleep, spawn};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::bench::server::{Client, Server, emptied, start_quipu, start_redis};
+use anyhow::{Context, Result, anyhow};
+
+use crate::bench::server::{Client, Server, start_quipu, start_redis};
 use crate::bench::{Row, Target, machine, table};
+use crate::dirs;
 use crate::tools::ensure_programs;
 
 /// Rounds, each with both servers.
 const ROUNDS: usize = 3;
 
 /// Number of keys, or of members of one key.
-const MANY: usize = 1_000_000;
+const SIZE: usize = 1_000_000;
 
-/// The time for which the client goes on after the reply to the long command, because servers free memory later.
-const AFTER: Duration = Duration::from_secs(2);
+/// The time for which the probe continues after the reply to the long command, because servers free memory later.
+const COOLDOWN: Duration = Duration::from_secs(2);
 
 /// The time after which the keys expire. Filling takes less.
-const FILL: Duration = Duration::from_secs(20);
+const TIME_TO_EXPIRY: Duration = Duration::from_secs(20);
 
 /// The long command or event.
 #[derive(Clone, Copy)]
-enum Work {
-    /// A command on a set or hash with [`MANY`] members, or on as many keys.
+enum Operation {
+    /// A command on a set or hash with [`SIZE`] members, or on as many keys.
     Command(&'static [&'static str]),
     /// All keys expire within a second.
     Expire,
@@ -38,65 +42,77 @@ enum Work {
     Join,
 }
 
-const WORKS: [(&str, Work); 9] = [
-    ("FLUSHALL of 1,000,000 keys", Work::Command(&["FLUSHALL"])),
+const OPERATIONS: [(&str, Operation); 9] = [
+    (
+        "FLUSHALL of 1,000,000 keys",
+        Operation::Command(&["FLUSHALL"]),
+    ),
     (
         "DEL of a set with 1,000,000 members",
-        Work::Command(&["DEL", "set"]),
+        Operation::Command(&["DEL", "set"]),
     ),
-    ("UNLINK of the same", Work::Command(&["UNLINK", "set"])),
+    ("UNLINK of the same", Operation::Command(&["UNLINK", "set"])),
     (
         "DEL of a hash with 1,000,000 fields",
-        Work::Command(&["DEL", "hash"]),
+        Operation::Command(&["DEL", "hash"]),
     ),
     (
         "UNLINK of the same hash",
-        Work::Command(&["UNLINK", "hash"]),
+        Operation::Command(&["UNLINK", "hash"]),
     ),
     (
         "DEL of a hash with 1,000,000 counters",
-        Work::Command(&["DEL", "counters"]),
+        Operation::Command(&["DEL", "counters"]),
     ),
-    ("1,000,000 keys expire in one second", Work::Expire),
-    ("the content is saved while it is written", Work::Save),
-    ("the content is sent to a server that joins", Work::Join),
+    ("1,000,000 keys expire in one second", Operation::Expire),
+    ("the content is saved while it is written", Operation::Save),
+    (
+        "the content is sent to a server that joins",
+        Operation::Join,
+    ),
 ];
 
 /// Measures everything and prints the table. `only` selects rows by a part of their name.
-pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String, String> {
+pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
     ensure_programs(&[("redis-server", "redis-server"), ("taskset", "util-linux")])?;
     println!("{}\n", machine());
+
     let program = root.join("target/release/quipu");
     let mut rows = Vec::new();
-    for (what, work) in WORKS
+    for (name, work) in OPERATIONS
         .into_iter()
-        .filter(|(what, _)| only.is_none_or(|part| what.contains(part)))
+        .filter(|(name, _)| only.is_none_or(|part| name.contains(part)))
     {
-        let (mut waits, mut ratios) = ([const { Vec::new() }; 3], Vec::new());
+        let mut waits = [const { Vec::new() }; 3];
+        let mut ratios = Vec::new();
         for _ in 0..ROUNDS {
-            let folder = emptied(root, "bench-pauses")?;
-            let redis = start_redis(&folder, "redis", "no")?;
-            // On a busy machine, any program can wait for its turn.
-            let idle = Waiting::begin(redis.port)?;
-            sleep(AFTER);
-            let idle = idle.end()?;
-            let redis = longest_wait(work, &redis, || start_redis(&folder, "replica", "no"))?;
-            let quipu = start_quipu(&program, &folder, "one", "0", &[])?;
+            let directory = dirs::scratch(root, "bench-pauses")?;
+            let redis = start_redis(&directory, "redis", "no")?;
+
+            // The latency of an idle server is the noise floor: on a busy machine, any process can be descheduled.
+            let idle = Probe::start(redis.port)?;
+            sleep(COOLDOWN);
+            let idle = idle.stop()?;
+
+            let redis = longest_wait(work, &redis, || start_redis(&directory, "replica", "no"))?;
+            let quipu = start_quipu(&program, &directory, "one", "0", &[])?;
             let peer = format!("127.0.0.1:{}", quipu.port);
             let quipu = longest_wait(work, &quipu, || {
-                start_quipu(&program, &folder, "other", "1", &["--peer", &peer])
+                start_quipu(&program, &directory, "other", "1", &["--peer", &peer])
             })?;
+
             for (waits, wait) in waits.iter_mut().zip([idle, redis, quipu]) {
                 waits.push(wait);
             }
             ratios.push(quipu.max(idle) / redis.max(idle));
             println!(
-                "{what}: {redis:.1} ms with Redis, {quipu:.1} ms with quipu serve, {idle:.1} ms without it"
+                "{name}: {redis:.1} ms with Redis, {quipu:.1} ms with quipu serve, {idle:.1} ms without it"
             );
         }
+
         let [idle, redis, quipu] = &waits;
         rows.push(Row::new(
-            format!("{what}: Redis"),
+            format!("{name}: Redis"),
             redis,
             "ms",
             Target::None,
@@ -120,54 +136,57 @@ pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String, String>
             Target::AtMost(1.0),
         ));
     }
+
     print!("{}", table(&rows));
     let missed = rows.iter().filter(|row| !row.is_met()).count();
     if missed == 0 {
         Ok("no client waits longer than with Redis".into())
     } else {
-        Err(format!("{missed} targets missed"))
+        Err(anyhow!("{missed} targets missed"))
     }
 }
 
 /// Fills a server, and returns the longest wait of another client during the work, in milliseconds. `join` starts a second
 /// server.
 fn longest_wait(
-    work: Work,
+    work: Operation,
     server: &Server,
-    join: impl FnOnce() -> Result<Server, String>,
-) -> Result<f64, String> {
+    join: impl FnOnce() -> Result<Server>,
+) -> Result<f64> {
     let mut client = Client::new(server.port)?;
     let number = |number: usize| format!("number:{number}");
     let value = "v".repeat(100);
+
     match work {
-        Work::Command(words) => {
-            match words.get(1) {
+        Operation::Command(args) => {
+            match args.get(1) {
                 Some(&"set") => {
-                    client.send((0..MANY).map(|at| vec!["SADD".into(), "set".into(), number(at)]))
+                    client.send((0..SIZE).map(|at| vec!["SADD".into(), "set".into(), number(at)]))
                 }
                 Some(&"counters") => {
-                    client.send((0..MANY).map(|at| {
+                    client.send((0..SIZE).map(|at| {
                         vec!["HINCRBY".into(), "counters".into(), number(at), "1".into()]
                     }))
                 }
                 Some(_) => client.send(
-                    (0..MANY).map(|at| vec!["HSET".into(), "hash".into(), number(at), "v".into()]),
+                    (0..SIZE).map(|at| vec!["HSET".into(), "hash".into(), number(at), "v".into()]),
                 ),
-                None => client.send((0..MANY).map(|at| vec!["SET".into(), number(at), "v".into()])),
+                None => client.send((0..SIZE).map(|at| vec!["SET".into(), number(at), "v".into()])),
             }?;
-            let waiting = Waiting::begin(server.port)?;
-            client.send([words.iter().map(|word| (*word).to_owned()).collect()])?;
-            sleep(AFTER);
-            waiting.end()
+
+            let probe = Probe::start(server.port)?;
+            client.send([args.iter().map(|arg| (*arg).to_owned()).collect()])?;
+            sleep(COOLDOWN);
+            probe.stop()
         }
-        Work::Expire => {
-            let due = SystemTime::now() + FILL;
+        Operation::Expire => {
+            let due = SystemTime::now() + TIME_TO_EXPIRY;
             let millis = due
                 .duration_since(UNIX_EPOCH)
-                .map_err(|_| "the clock is wrong")?
+                .context("the clock is wrong")?
                 .as_millis();
             let at = |key: usize| (millis + (key % 1000) as u128).to_string();
-            client.send((0..MANY).map(|key| {
+            client.send((0..SIZE).map(|key| {
                 vec![
                     "SET".into(),
                     number(key),
@@ -176,69 +195,76 @@ fn longest_wait(
                     at(key),
                 ]
             }))?;
+
             let left = due
                 .duration_since(SystemTime::now())
-                .map_err(|_| "filling took too long")?;
+                .context("filling took too long")?;
             sleep(left);
-            let waiting = Waiting::begin(server.port)?;
-            sleep(3 * AFTER);
-            waiting.end()
+            let probe = Probe::start(server.port)?;
+            sleep(3 * COOLDOWN);
+            probe.stop()
         }
-        Work::Save => {
-            let half = |begin: usize| {
-                (begin..begin + MANY / 2).map(|at| vec!["SET".into(), number(at), value.clone()])
+        Operation::Save => {
+            let half = |first: usize| {
+                (first..first + SIZE / 2).map(|at| vec!["SET".into(), number(at), value.clone()])
             };
             client.send(half(0))?;
-            let waiting = Waiting::begin(server.port)?;
+
+            let probe = Probe::start(server.port)?;
             // `quipu serve` does this by itself, because its log has grown.
-            server.ask(&["BGSAVE"])?;
-            client.send(half(MANY / 2))?;
-            sleep(AFTER);
-            waiting.end()
+            server.query(&["BGSAVE"])?;
+            client.send(half(SIZE / 2))?;
+            sleep(COOLDOWN);
+            probe.stop()
         }
-        Work::Join => {
-            client.send((0..MANY).map(|at| vec!["SET".into(), number(at), value.clone()]))?;
-            sleep(AFTER);
-            let waiting = Waiting::begin(server.port)?;
+        Operation::Join => {
+            client.send((0..SIZE).map(|at| vec!["SET".into(), number(at), value.clone()]))?;
+            sleep(COOLDOWN);
+
+            let probe = Probe::start(server.port)?;
             let other = join()?;
-            other.ask(&["REPLICAOF", "127.0.0.1", &server.port.to_string()])?;
+            other.query(&["REPLICAOF", "127.0.0.1", &server.port.to_string()])?;
             other.wait_until("receives the content", || {
                 Ok(other
                     .number(&["DBSIZE"])
-                    .is_ok_and(|keys| keys >= MANY as f64))
+                    .is_ok_and(|keys| keys >= SIZE as f64))
             })?;
-            waiting.end()
+            probe.stop()
         }
     }
 }
 
-/// A client that increments a key until it is told to end.
-struct Waiting {
-    thread: JoinHandle<Result<Duration, String>>,
-    stops: Arc<AtomicBool>,
+/// A client that increments a key in a loop, and records its maximum latency.
+struct Probe {
+    thread: JoinHandle<Result<Duration>>,
+    stop: Arc<AtomicBool>,
 }
 
-impl Waiting {
-    fn begin(port: u16) -> Result<Self, String> {
+impl Probe {
+    fn start(port: u16) -> Result<Self> {
         let mut client = Client::new(port)?;
-        let stops = Arc::new(AtomicBool::new(false));
-        let is_over = Arc::clone(&stops);
+        let stop = Arc::new(AtomicBool::new(false));
+        let is_stopped = Arc::clone(&stop);
+
         let thread = spawn(move || {
             let mut longest = Duration::ZERO;
-            while !is_over.load(Ordering::Relaxed) {
-                let begin = Instant::now();
+            while !is_stopped.load(Ordering::Relaxed) {
+                let sent = Instant::now();
                 client.send([vec!["INCR".into(), "waiting".into()]])?;
-                longest = longest.max(begin.elapsed());
+                longest = longest.max(sent.elapsed());
             }
             Ok(longest)
         });
-        Ok(Self { thread, stops })
+        Ok(Self { thread, stop })
     }
 
-    /// Returns the longest time between a command and its reply, in milliseconds.
-    fn end(self) -> Result<f64, String> {
-        self.stops.store(true, Ordering::Relaxed);
-        let longest = self.thread.join().map_err(|_| "the client panicked")??;
+    /// Stops the client. Returns the longest time between a command and its reply, in milliseconds.
+    fn stop(self) -> Result<f64> {
+        self.stop.store(true, Ordering::Relaxed);
+        let longest = self
+            .thread
+            .join()
+            .map_err(|_| anyhow!("the client panicked"))??;
         Ok(longest.as_secs_f64() * 1000.0)
     }
 }

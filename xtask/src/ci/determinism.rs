@@ -1,13 +1,16 @@
 //! Checks that the same seed gives the same run, byte for byte. Every case is run twice, in two processes.
 //!
-//! The second process gets another time zone and another working folder, so that a dependency on either is detected.
+//! The second process gets another time zone and another working directory, so that a dependency on either is detected.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result, anyhow, bail};
+
 use crate::ci::{QUIPU, build_release};
 use crate::command::run_quietly;
+use crate::dirs;
 
 /// Options of `quipu test` in virtual time. They include wrong nodes, whose failures must repeat as well.
 const CASES: [&str; 12] = [
@@ -31,31 +34,37 @@ const SEEDS: [u64; 2] = [1, 18_446_744_073_709_551_557];
 const FILES: [&str; 2] = ["history.jsonl", "results.json"];
 
 /// Runs each case twice with each seed, and compares the results.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     compare_runs(root, [QUIPU; 2])
 }
 
 /// Runs each case once with optimizations and once without, and compares the results.
-pub(crate) fn check_release(root: &Path) -> Result<(), String> {
+pub(crate) fn check_release(root: &Path) -> Result<()> {
     build_release(root)?;
     compare_runs(root, ["target/release/quipu", QUIPU])
 }
 
-fn compare_runs(root: &Path, programs: [&str; 2]) -> Result<(), String> {
-    let folder = root.join("target/xtask/determinism");
+fn compare_runs(root: &Path, programs: [&str; 2]) -> Result<()> {
+    let directory = root.join("target/xtask/determinism");
     let [one, other] = programs.map(|program| root.join(program));
+
     for case in CASES {
         for seed in SEEDS {
-            let first = run_once(&one, case, seed, &folder.join("first"), "UTC")?;
-            let second = run_once(&other, case, seed, &folder.join("second"), "Asia/Kathmandu")?;
+            let first = run_once(&one, case, seed, &directory.join("first"), "UTC")?;
+            let second = run_once(
+                &other,
+                case,
+                seed,
+                &directory.join("second"),
+                "Asia/Kathmandu",
+            )?;
             if first != second {
-                return Err(format!(
-                    "`quipu test {case} --seed {seed}` exited with {first}, then with {second}"
-                ));
+                bail!("`quipu test {case} --seed {seed}` exited with {first}, then with {second}");
             }
+
             for file in FILES {
-                compare(&folder, file)
-                    .map_err(|error| format!("`quipu test {case} --seed {seed}`: {error}"))?;
+                compare(&directory, file)
+                    .with_context(|| format!("`quipu test {case} --seed {seed}`"))?;
             }
         }
         println!("equal results for {} seeds: quipu test {case}", SEEDS.len());
@@ -63,20 +72,11 @@ fn compare_runs(root: &Path, programs: [&str; 2]) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs a case with its files under `folder`, which is emptied first. Returns the exit code.
-fn run_once(
-    quipu: &Path,
-    case: &str,
-    seed: u64,
-    folder: &Path,
-    time_zone: &str,
-) -> Result<i32, String> {
-    if folder.exists() {
-        fs::remove_dir_all(folder)
-            .map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
-    }
-    fs::create_dir_all(folder)
-        .map_err(|error| format!("cannot make {}: {error}", folder.display()))?;
+/// Runs a case with its files under `directory`, which is emptied first. Returns the exit code.
+fn run_once(quipu: &Path, case: &str, seed: u64, directory: &Path, time_zone: &str) -> Result<i32> {
+    dirs::remove(directory)?;
+    dirs::create(directory)?;
+
     let mut command = Command::new(quipu);
     command
         .arg("test")
@@ -84,23 +84,27 @@ fn run_once(
         .args(["--rate", "100", "--time-limit", "10"]);
     command
         .args(["--seed", &seed.to_string(), "--out"])
-        .arg(folder.join("run"));
-    command.current_dir(folder).env("TZ", time_zone);
+        .arg(directory.join("run"));
+    command.current_dir(directory).env("TZ", time_zone);
+
     // Valid, invalid and unknown (0, 1, 2) are outcomes that must repeat. A crash or a usage error is a failure.
-    run_quietly(&mut command, &[0, 1, 2]).map(|ended| ended.code)
+    run_quietly(&mut command, &[0, 1, 2]).map(|finished| finished.code)
 }
 
-fn compare(folder: &Path, file: &str) -> Result<(), String> {
+/// Fails unless both runs have written the same non-empty `file`.
+fn compare(directory: &Path, file: &str) -> Result<()> {
     let read = |side: &str| {
         let path =
-            find(&folder.join(side), file).ok_or_else(|| format!("no {file} was written"))?;
-        fs::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+            find(&directory.join(side), file).with_context(|| format!("no {file} was written"))?;
+        fs::read(&path).with_context(|| format!("cannot read {}", path.display()))
     };
-    let (first, second) = (read("first")?, read("second")?);
+    let first = read("first")?;
+    let second = read("second")?;
+
     match first_difference(&first, &second) {
-        None if first.is_empty() => Err(format!("{file} is empty")),
+        None if first.is_empty() => Err(anyhow!("{file} is empty")),
         None => Ok(()),
-        Some(line) => Err(format!(
+        Some(line) => Err(anyhow!(
             "{file} differs between two runs, first in line {line}"
         )),
     }
@@ -115,13 +119,14 @@ fn first_difference(first: &[u8], second: &[u8]) -> Option<usize> {
     Some(first[..same].split(|byte| *byte == b'\n').count())
 }
 
-/// Finds a file by name in a folder or its subfolders.
-fn find(folder: &Path, file: &str) -> Option<PathBuf> {
-    let here = folder.join(file);
+/// Finds a file by name in a directory or its subdirectories.
+fn find(directory: &Path, file: &str) -> Option<PathBuf> {
+    let here = directory.join(file);
     if here.is_file() {
         return Some(here);
     }
-    let entries = fs::read_dir(folder).ok()?;
+
+    let entries = fs::read_dir(directory).ok()?;
     entries
         .flatten()
         .filter(|entry| entry.path().is_dir())

@@ -2,10 +2,13 @@
 //!
 //! Each case has an expected exit code, so a harness that accepts everything fails too.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
+use anyhow::{Result, bail};
+
 use crate::command::{run, run_quietly};
+use crate::dirs;
 
 /// A run of `quipu test --bin` and its expected verdict.
 struct Case {
@@ -14,26 +17,26 @@ struct Case {
     /// The program, relative to the root of the repository.
     program: &'static str,
     /// The program's arguments.
-    arguments: &'static str,
+    args: &'static str,
     /// The expected exit code: 0 valid; 1 invalid, or a node that Maelstrom would ignore; 255 a node that exited by
     /// itself.
-    expected: i32,
+    expected_code: i32,
     /// A text that the output must contain, such as the node's mistake.
-    says: &'static str,
+    expected_text: &'static str,
 }
 
 const COUNTER: &str =
     "-w g-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 6 --nemesis partition";
-const BOTH_WAYS: &str =
+const PN_COUNTER: &str =
     "-w pn-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 6 --nemesis partition";
-/// The store shows an old state whenever this is allowed, so that the verdict does not depend on chance.
-const OLD_ANSWERS: &str =
+/// The store returns a stale value whenever this is allowed, so that the verdict does not depend on chance.
+const STALE_READS: &str =
     "-w g-counter --node-count 3 --rate 50 --time-limit 3 --quiet-time 1 --seq-kv adversary";
 const SET: &str =
     "-w g-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 6 --nemesis partition";
-const ALONE: &str = "-w g-counter --node-count 1 --rate 50 --time-limit 5 --quiet-time 1";
+const ONE_NODE: &str = "-w g-counter --node-count 1 --rate 50 --time-limit 5 --quiet-time 1";
 /// Long enough for an answer after six seconds, even on a busy machine.
-const ALONE_LONGER: &str = "-w g-counter --node-count 1 --rate 50 --time-limit 5 --quiet-time 4";
+const ONE_NODE_LONGER: &str = "-w g-counter --node-count 1 --rate 50 --time-limit 5 --quiet-time 4";
 
 const CART: &str =
     "-w cart --node-count 3 --rate 50 --time-limit 5 --quiet-time 6 --nemesis partition";
@@ -42,139 +45,139 @@ const CASES: [Case; 15] = [
     Case {
         options: COUNTER,
         program: "target/debug/maelstrom-counter",
-        arguments: "",
-        expected: 0,
-        says: "Everything looks good",
+        args: "",
+        expected_code: 0,
+        expected_text: "Everything looks good",
     },
     Case {
-        options: BOTH_WAYS,
+        options: PN_COUNTER,
         program: "target/debug/quipu",
-        arguments: "node gossip",
-        expected: 0,
-        says: "Everything looks good",
+        args: "node gossip",
+        expected_code: 0,
+        expected_text: "Everything looks good",
     },
     Case {
         options: CART,
         program: "target/debug/quipu",
-        arguments: "node cart",
-        expected: 0,
-        says: "Everything looks good",
+        args: "node cart",
+        expected_code: 0,
+        expected_text: "Everything looks good",
     },
     Case {
-        options: BOTH_WAYS,
+        options: PN_COUNTER,
         program: "examples/nodes/gossip_counter.py",
-        arguments: "",
-        expected: 0,
-        says: "Everything looks good",
+        args: "",
+        expected_code: 0,
+        expected_text: "Everything looks good",
     },
     Case {
         options: SET,
         program: "examples/nodes/stubborn_set.js",
-        arguments: "",
-        expected: 0,
-        says: "Everything looks good",
+        args: "",
+        expected_code: 0,
+        expected_text: "Everything looks good",
     },
     Case {
         options: "-w broadcast --rate 50 --time-limit 3 --quiet-time 1",
         program: "examples/nodes/forgetful_broadcast.py",
-        arguments: "",
-        expected: 1,
-        says: "missing in final reads: n0 ",
+        args: "",
+        expected_code: 1,
+        expected_text: "missing in final reads: n0 ",
     },
     Case {
-        options: OLD_ANSWERS,
+        options: STALE_READS,
         program: "examples/nodes/swap_counter.py",
-        arguments: "",
-        expected: 1,
-        says: "Stale read: seq-kv ",
+        args: "",
+        expected_code: 1,
+        expected_text: "Stale read: seq-kv ",
     },
     Case {
         options: COUNTER,
-        program: LONELY,
-        arguments: "",
-        expected: 1,
-        says: "final reads are wrong",
+        program: LONELY_COUNTER,
+        args: "",
+        expected_code: 1,
+        expected_text: "final reads are wrong",
     },
     Case {
-        options: ALONE,
-        program: LONELY,
-        arguments: "garbage",
-        expected: 1,
-        says: "n0 printed a line on stdout that is not a JSON object; Maelstrom ignores",
+        options: ONE_NODE,
+        program: LONELY_COUNTER,
+        args: "garbage",
+        expected_code: 1,
+        expected_text: "n0 printed a line on stdout that is not a JSON object; Maelstrom ignores",
     },
     Case {
-        options: ALONE,
-        program: LONELY,
-        arguments: "extra-key",
-        expected: 1,
-        says: "n0 sent a malformed message; Maelstrom ignores",
+        options: ONE_NODE,
+        program: LONELY_COUNTER,
+        args: "extra-key",
+        expected_code: 1,
+        expected_text: "n0 sent a malformed message; Maelstrom ignores",
     },
     Case {
-        options: ALONE,
-        program: LONELY,
-        arguments: "extra-field",
-        expected: 0,
-        says: "a reply body of the wrong form",
+        options: ONE_NODE,
+        program: LONELY_COUNTER,
+        args: "extra-field",
+        expected_code: 0,
+        expected_text: "a reply body of the wrong form",
     },
     Case {
-        options: ALONE,
-        program: LONELY,
-        arguments: "float",
-        expected: 0,
-        says: "a reply body of the wrong form",
+        options: ONE_NODE,
+        program: LONELY_COUNTER,
+        args: "float",
+        expected_code: 0,
+        expected_text: "a reply body of the wrong form",
     },
     Case {
-        options: ALONE,
-        program: LONELY,
-        arguments: "unknown",
-        expected: 1,
-        says: "n0 sent a message to an unknown destination; Maelstrom ignores",
+        options: ONE_NODE,
+        program: LONELY_COUNTER,
+        args: "unknown",
+        expected_code: 1,
+        expected_text: "n0 sent a message to an unknown destination; Maelstrom ignores",
     },
     Case {
-        options: ALONE_LONGER,
-        program: LONELY,
-        arguments: "late",
-        expected: 0,
-        says: "Everything looks good! ヽ(‘ー`)ノ n0 answered a client that had given up; Maelstrom ignores",
+        options: ONE_NODE_LONGER,
+        program: LONELY_COUNTER,
+        args: "late",
+        expected_code: 0,
+        expected_text: "Everything looks good! ヽ(‘ー`)ノ n0 answered a client that had given up; Maelstrom ignores",
     },
     Case {
-        options: ALONE,
-        program: LONELY,
-        arguments: "exit",
-        expected: 255,
-        says: "exited by itself",
+        options: ONE_NODE,
+        program: LONELY_COUNTER,
+        args: "exit",
+        expected_code: 255,
+        expected_text: "exited by itself",
     },
 ];
 
 /// The path of the compiled wrong node in C.
-const LONELY: &str = "target/xtask/lonely_counter";
+const LONELY_COUNTER: &str = "target/xtask/lonely_counter";
 
-/// Number of parallel runs. Most of a run is waiting, but too many would compete for the processor.
-const AT_ONCE: usize = 3;
+/// Number of parallel runs. Most of a run is waiting, but too many would compete for the CPU.
+const MAX_PARALLEL: usize = 3;
 
 /// Compiles the node in C, and runs every case.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     compile(root)?;
+
     let numbered: Vec<(usize, &Case)> = (1..).zip(&CASES).collect();
-    for group in numbered.chunks(AT_ONCE) {
+    for group in numbered.chunks(MAX_PARALLEL) {
         let verdicts = std::thread::scope(|scope| {
             let run = |(number, case): (usize, &'static Case)| {
-                scope.spawn(move || case.judge(root, number))
+                scope.spawn(move || case.check(root, number))
             };
             let running: Vec<_> = group.iter().copied().map(run).collect();
-            running.into_iter().map(ended).collect::<Vec<_>>()
+            running.into_iter().map(join).collect::<Vec<_>>()
         });
+
         for ((_, case), verdict) in group.iter().zip(verdicts) {
-            println!("{} {} ({})", case.program, case.arguments, case.options);
+            println!("{} {} ({})", case.program, case.args, case.options);
             println!("    {}", verdict?);
         }
     }
     Ok(())
 }
 
-fn ended(
-    running: std::thread::ScopedJoinHandle<'_, Result<String, String>>,
-) -> Result<String, String> {
+fn join(running: std::thread::ScopedJoinHandle<'_, Result<String>>) -> Result<String> {
     running
         .join()
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -182,22 +185,24 @@ fn ended(
 
 impl Case {
     /// Runs the case. Returns a description if the result is as expected.
-    fn judge(&self, root: &Path, number: usize) -> Result<String, String> {
-        let folder = root.join(format!("target/xtask/end-to-end/{number}"));
-        let ended = run_quietly(&mut self.command(root, &folder), &[self.expected])?;
-        if !ended.printed.contains(self.says) {
-            return Err(format!(
+    fn check(&self, root: &Path, number: usize) -> Result<String> {
+        let directory = root.join(format!("target/xtask/end-to-end/{number}"));
+        let finished = run_quietly(&mut self.command(root, &directory), &[self.expected_code])?;
+        if !finished.printed.contains(self.expected_text) {
+            bail!(
                 "{}\nthe output does not contain `{}`",
-                ended.printed, self.says
-            ));
+                finished.printed,
+                self.expected_text
+            );
         }
+
         Ok(format!(
             "exit code {} and `{}`, as expected",
-            ended.code, self.says
+            finished.code, self.expected_text
         ))
     }
 
-    fn command(&self, root: &Path, folder: &Path) -> Command {
+    fn command(&self, root: &Path, directory: &Path) -> Command {
         let mut command = Command::new(root.join("target/debug/quipu"));
         command
             .current_dir(root)
@@ -205,21 +210,20 @@ impl Case {
             .args(self.options.split(' '));
         command
             .arg("--out")
-            .arg(folder)
+            .arg(directory)
             .arg("--bin")
             .arg(root.join(self.program));
-        if !self.arguments.is_empty() {
-            command.arg("--").args(self.arguments.split(' '));
+        if !self.args.is_empty() {
+            command.arg("--").args(self.args.split(' '));
         }
         command
     }
 }
 
-fn compile(root: &Path) -> Result<(), String> {
-    let output: PathBuf = root.join(LONELY);
-    let folder = root.join("target/xtask");
-    std::fs::create_dir_all(&folder)
-        .map_err(|error| format!("cannot make {}: {error}", folder.display()))?;
+fn compile(root: &Path) -> Result<()> {
+    let output = root.join(LONELY_COUNTER);
+    dirs::create(&root.join("target/xtask"))?;
+
     let mut command = Command::new("cc");
     command.args([
         "-std=c11", "-O2", "-Wall", "-Wextra", "-Werror", "-pthread", "-o",

@@ -3,14 +3,16 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::command::{forget_own_package, run};
+use anyhow::Result;
+
+use crate::command::{remove_package_env, run};
 use crate::tools::toolchain::{self, MACOS};
 use crate::tools::{Tool, python_program};
 
 /// cargo-zigbuild and Zig, which compiles the C code of dependencies.
 pub(crate) const ZIG: Tool = Tool::Python("zig");
 
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     let mut check = Command::new(python_program(root, "zig", "cargo-zigbuild"));
     check.current_dir(root).args([
         "check",
@@ -20,13 +22,15 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
         "--all-targets",
     ]);
     check.args(["--target", MACOS, "--target-dir", "target/macos"]);
+
     check.env(
         "CARGO_ZIGBUILD_PYTHON_PATH",
         python_program(root, "zig", "python"),
     );
     check.env("RUSTC", toolchain::compiler(root, MACOS)?);
-    // Code that only Linux uses must say so, or it is dead code here.
+    // Code that only Linux uses needs a `cfg` attribute, or it is dead code here.
     check.env("RUSTFLAGS", "--deny=unused");
-    forget_own_package(&mut check);
+    remove_package_env(&mut check);
+
     run(&mut check)
 }

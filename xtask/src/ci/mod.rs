@@ -18,6 +18,8 @@ use std::fmt::Write;
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::{Result, bail};
+
 use crate::command::{cargo, run};
 use crate::interop::{clients, engines, failover, jobs, sentinel};
 use crate::js::{npm, web};
@@ -33,13 +35,13 @@ pub(crate) use run::{run as run_steps, test_tools};
 /// The program that the step `build` makes.
 pub(crate) const QUIPU: &str = "target/debug/quipu";
 
-/// One check.
+/// A named check, with the tools that it needs.
 #[derive(Clone, Copy)]
 pub(crate) struct Step {
     name: &'static str,
-    what: &'static str,
+    description: &'static str,
     tools: &'static [Tool],
-    check: fn(&Path) -> Result<(), String>,
+    check: fn(&Path) -> Result<()>,
 }
 
 /// A group of steps. Every test of the repository belongs to one.
@@ -67,13 +69,13 @@ impl Suite {
 
 const fn step(
     name: &'static str,
-    what: &'static str,
+    description: &'static str,
     tools: &'static [Tool],
-    check: fn(&Path) -> Result<(), String>,
+    check: fn(&Path) -> Result<()>,
 ) -> Step {
     Step {
         name,
-        what,
+        description,
         tools,
         check,
     }
@@ -137,7 +139,7 @@ const CHECK: &[Step] = &[
     step("fuzz", "Run each fuzz target on its corpus", &[Tool::Debian("c++", "g++")], fuzz::replay),
     step("first-run", "Run the README's first command, which builds without the server",
         &[], readme::check_first_run),
-    step("promises", "Compare public items, flags, settings and npm classes with each release", &[], promises),
+    step("promises", "Compare public items, flags, settings and npm classes with each release", &[], compatibility),
     step("lint", "ESLint, tsc, ruff and mypy", lint::TOOLS, lint::check),
     step("runtimes", "Run Go and Rust in virtual time, and a task of the course in four languages",
         &[GO, NODE, PYTHON], runtimes::check),
@@ -150,7 +152,7 @@ const CHECK: &[Step] = &[
 const LONG: &[Step] = &[
     step("release", "Build the optimized program, and compare its runs with those of `determinism`",
         &[], determinism::check_release),
-    step("lessons", "Run every lesson of `quipu learn`; check figures, claims and site", &[], lessons::check),
+    step("lessons", "Run every lesson of `quipu learn`; check numbers, claims and site", &[], lessons::check),
     step("projects", "`quipu check` on the starter and the solution of each exercise, in four languages",
         &[GO, NODE, PYTHON], projects),
     step("full-course", "All tests of the course: every program in every task, and Firefox",
@@ -191,53 +193,54 @@ pub(crate) fn help() -> String {
     {
         let _ = writeln!(text, "Steps of {title}:");
         for step in suite.steps() {
-            let _ = writeln!(text, "  {:<16}{}", step.name, step.what);
+            let _ = writeln!(text, "  {:<16}{}", step.name, step.description);
         }
         text.push('\n');
     }
     text
 }
 
-/// Selects the steps that `words` name, all steps for `--all`, or those of `default` if there is no word.
+/// Selects the steps that `args` name, all steps for `--all`, or those of `default` if `args` is empty.
 ///
 /// The step `build` is always selected, because most steps run what it has compiled.
-pub(crate) fn select(default: Suite, words: &[&str]) -> Result<Vec<(Suite, Step)>, String> {
+pub(crate) fn select(default: Suite, args: &[&str]) -> Result<Vec<(Suite, Step)>> {
     let in_suite = |suite: Suite| suite.steps().iter().map(move |step| (suite, *step));
     let mut steps: Vec<_> = Suite::ALL.into_iter().flat_map(in_suite).collect();
-    if words == ["--all"] {
+
+    if args == ["--all"] {
         return Ok(steps);
     }
-    if let Some(unknown) = words
+    if let Some(unknown) = args
         .iter()
-        .find(|word| steps.iter().all(|(_, step)| step.name != **word))
+        .find(|name| steps.iter().all(|(_, step)| step.name != **name))
     {
-        return Err(format!("unknown step `{unknown}`"));
+        bail!("unknown step `{unknown}`");
     }
 
     steps.retain(|(suite, step)| {
-        let is_selected = if words.is_empty() {
+        let is_selected = if args.is_empty() {
             *suite == default
         } else {
-            words.contains(&step.name)
+            args.contains(&step.name)
         };
         is_selected || step.name == BUILD.name
     });
     Ok(steps)
 }
 
-fn workflows(root: &Path) -> Result<(), String> {
+fn workflows(root: &Path) -> Result<()> {
     // Without file names, actionlint needs a Git repository.
     run(tools::command(root, "actionlint")?.args(crate::tree::files(root, ".github/workflows")?))
 }
 
-fn clippy(root: &Path) -> Result<(), String> {
+fn clippy(root: &Path) -> Result<()> {
     let selections: [&[&str]; 3] = [
         &["--workspace", "--all-targets", "--all-features"],
         &["--package=quipu", "--all-targets", "--no-default-features"],
         &["--package=quipu-crdt"],
     ];
-    selections.into_iter().try_for_each(|selection| {
-        // With a directory of its own, it blocks no other step.
+    for selection in selections {
+        // A separate target directory keeps Clippy from holding the build lock of the other steps.
         let options = [
             "clippy",
             "--quiet",
@@ -247,30 +250,30 @@ fn clippy(root: &Path) -> Result<(), String> {
         run(cargo(root)
             .args(options)
             .args(selection)
-            .args(["--", "-D", "warnings"]))
-    })
+            .args(["--", "-D", "warnings"]))?;
+    }
+    Ok(())
 }
 
 /// Checks the dependencies of what is shipped: the crates and the npm package.
-fn deny(root: &Path) -> Result<(), String> {
-    ["Cargo.toml", "npm/Cargo.toml"]
-        .into_iter()
-        .try_for_each(|manifest| {
-            let mut deny = tools::command(root, "cargo-deny")?;
-            deny.args([
-                "--locked",
-                "--all-features",
-                "--manifest-path",
-                manifest,
-                "check",
-                "--config",
-                "deny.toml",
-            ]);
-            run(deny.args(["--allow=license-not-encountered", "licenses", "sources"]))
-        })
+fn deny(root: &Path) -> Result<()> {
+    for manifest in ["Cargo.toml", "npm/Cargo.toml"] {
+        let mut deny = tools::command(root, "cargo-deny")?;
+        deny.args([
+            "--locked",
+            "--all-features",
+            "--manifest-path",
+            manifest,
+            "check",
+            "--config",
+            "deny.toml",
+        ]);
+        run(deny.args(["--allow=license-not-encountered", "licenses", "sources"]))?;
+    }
+    Ok(())
 }
 
-fn promises(root: &Path) -> Result<(), String> {
+fn compatibility(root: &Path) -> Result<()> {
     run(rust_tests::cargo_test(root).args([
         "--quiet",
         "--test",
@@ -280,20 +283,20 @@ fn promises(root: &Path) -> Result<(), String> {
     ]))
 }
 
-fn docs(root: &Path) -> Result<(), String> {
+fn docs(root: &Path) -> Result<()> {
     run(cargo(root)
         .args(["doc", "--workspace", "--no-deps", "--all-features"])
         .env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-fn benchmarks(root: &Path) -> Result<(), String> {
+fn benchmarks(root: &Path) -> Result<()> {
     run(cargo(&root.join("bench")).args(["test", "--locked", "--all-features"]))?;
     run(cargo(&root.join("bench/rivals")).args(["check", "--locked", "--all-targets"]))
 }
 
 /// Runs the long checks of the data types. Output is not captured, because the numbers of executions and states are
 /// part of the result.
-fn laws(root: &Path) -> Result<(), String> {
+fn laws(root: &Path) -> Result<()> {
     let mut tests = cargo(root);
     tests.args([
         "test",
@@ -308,16 +311,16 @@ fn laws(root: &Path) -> Result<(), String> {
         .env("QUIPU_LAWS_EXECUTIONS", "1000"))
 }
 
-fn projects(root: &Path) -> Result<(), String> {
+fn projects(root: &Path) -> Result<()> {
     run(rust_tests::runner_without_timeout(root, "cli")?.arg("projects::exercises::"))
 }
 
-fn pairs(root: &Path) -> Result<(), String> {
+fn pairs(root: &Path) -> Result<()> {
     run(rust_tests::runner_without_timeout(root, "serve")?.arg("pairwise::"))
 }
 
-/// Runs the searches for failures of the built-in nodes, and of sites, for longer.
-fn seeds(root: &Path) -> Result<(), String> {
+/// Runs the randomized tests of the built-in nodes and of sites with more seeds.
+fn seeds(root: &Path) -> Result<()> {
     let mut nodes = cargo(root);
     nodes.args([
         "test",
@@ -343,32 +346,29 @@ fn seeds(root: &Path) -> Result<(), String> {
 }
 
 /// Measures the failure rates. The seeds are fixed, so the check fails only after a change, not by chance.
-fn rates(root: &Path) -> Result<(), String> {
+fn rates(root: &Path) -> Result<()> {
     run(Command::new(root.join(QUIPU)).args(["rates", "--seeds", "40"]))
 }
 
-/// Runs a chore on the program of the step `build`, with a fixed and with an elected home.
-fn with_both_homes(
-    root: &Path,
-    chore: fn(&Path, &[&str]) -> Result<String, String>,
-) -> Result<(), String> {
+/// Runs a task on the program of the step `build`, with a fixed and with an elected home.
+fn with_both_homes(root: &Path, task: fn(&Path, &[&str]) -> Result<String>) -> Result<()> {
     let program = root.join(QUIPU);
     let program = program.to_string_lossy();
-    print(chore(root, &["--program", &program]))?;
-    print(chore(root, &["--program", &program, "--failover"]))
+    print(task(root, &["--program", &program]))?;
+    print(task(root, &["--program", &program, "--failover"]))
 }
 
-fn print(outcome: Result<String, String>) -> Result<(), String> {
+fn print(outcome: Result<String>) -> Result<()> {
     outcome.map(|text| println!("{text}"))
 }
 
 /// Builds the program that the tests start, from the same compiled crates.
-pub(crate) fn build_quipu(root: &Path) -> Result<(), String> {
+pub(crate) fn build_quipu(root: &Path) -> Result<()> {
     run(rust_tests::cargo_test(root).args(["--no-run", "--test", "cli"]))
 }
 
 /// Builds the optimized programs.
-pub(crate) fn build_release(root: &Path) -> Result<(), String> {
+pub(crate) fn build_release(root: &Path) -> Result<()> {
     run(cargo(root).args([
         "build",
         "--release",
@@ -383,8 +383,8 @@ pub(crate) fn build_release(root: &Path) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn names(default: Suite, words: &[&str]) -> Vec<&'static str> {
-        select(default, words)
+    fn names(default: Suite, args: &[&str]) -> Vec<&'static str> {
+        select(default, args)
             .unwrap()
             .iter()
             .map(|(_, step)| step.name)
@@ -410,9 +410,12 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_step_is_refused_by_name() {
-        let refusal = select(Suite::Test, &["format", "polish"]).err().unwrap();
-        assert!(refusal.contains("`polish`"), "{refusal}");
+    fn an_unknown_step_is_rejected_by_name() {
+        let error = select(Suite::Test, &["format", "polish"])
+            .err()
+            .unwrap()
+            .to_string();
+        assert!(error.contains("`polish`"), "{error}");
     }
 
     #[test]
@@ -423,7 +426,7 @@ mod tests {
         for name in steps {
             assert!(
                 CHECK.iter().any(|step| step.name == name),
-                "`{name}` is no step of `check`"
+                "`{name}` is not a step of `check`"
             );
         }
     }

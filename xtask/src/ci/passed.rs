@@ -5,22 +5,23 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 
 use crate::{tools, tree};
 
 /// The record of one check with one state of its inputs.
-pub(crate) struct Passed(PathBuf);
+pub(crate) struct PassRecord(PathBuf);
 
-impl Passed {
+impl PassRecord {
     /// The inputs are all files in `directories`, the code of the checks, and the `versions` of the programs used.
-    pub(crate) fn new(root: &Path, directories: &[&str], versions: &str) -> Result<Self, String> {
+    pub(crate) fn new(root: &Path, directories: &[&str], versions: &str) -> Result<Self> {
         let mut hash = Sha256::new();
         hash.update(Sha256::digest(versions));
         for directory in directories.iter().chain(&["xtask/src"]) {
             for path in tree::files(root, directory)? {
-                let content = fs::read(&path)
-                    .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+                let content =
+                    fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
                 let name = path.strip_prefix(root).unwrap_or(&path);
                 hash.update(Sha256::digest(name.as_os_str().as_encoded_bytes()));
                 hash.update(Sha256::digest(content));
@@ -43,10 +44,10 @@ impl Passed {
     }
 
     /// Records that the check has passed.
-    pub(crate) fn record(&self) -> Result<(), String> {
+    pub(crate) fn record(&self) -> Result<()> {
         let written =
             fs::create_dir_all(self.0.with_file_name("")).and_then(|()| fs::write(&self.0, ""));
-        written.map_err(|error| format!("cannot write {}: {error}", self.0.display()))
+        written.with_context(|| format!("cannot write {}", self.0.display()))
     }
 }
 
@@ -62,7 +63,7 @@ mod tests {
         let root = directory.path();
         fs::create_dir_all(root.join("xtask/src")).unwrap();
         fs::create_dir_all(root.join("proofs/more")).unwrap();
-        let record = |version| Passed::new(root, &["proofs"], version).unwrap().0;
+        let record = |version| PassRecord::new(root, &["proofs"], version).unwrap().0;
 
         let mut seen = BTreeSet::from([record("1"), record("2")]);
         assert_eq!(seen.len(), 2);

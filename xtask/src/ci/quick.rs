@@ -6,11 +6,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::Result;
+
 use crate::command::{cargo, run, run_quietly};
 
 /// Checks the changed packages. Returns the last line to print.
-pub(crate) fn check(root: &Path) -> Result<String, String> {
+pub(crate) fn check(root: &Path) -> Result<String> {
     run(cargo(root).args(["fmt", "--check"]))?;
+
     let mut listed = git(root, &["status", "--porcelain", "--no-renames"])?;
     if packages(&listed).is_empty() {
         listed = git(
@@ -22,6 +25,7 @@ pub(crate) fn check(root: &Path) -> Result<String, String> {
     if changed.is_empty() {
         return Ok("PASSED: the format; no package has changed".to_owned());
     }
+
     let selected: Vec<String> = changed
         .iter()
         .map(|package| format!("--package={package}"))
@@ -30,6 +34,7 @@ pub(crate) fn check(root: &Path) -> Result<String, String> {
         "changed: {}",
         changed.into_iter().collect::<Vec<_>>().join(", ")
     );
+
     run(cargo(root).arg("clippy").args(&selected).args([
         "--all-targets",
         "--all-features",
@@ -37,30 +42,31 @@ pub(crate) fn check(root: &Path) -> Result<String, String> {
         "-D",
         "warnings",
     ]))?;
-    // A fifth of the random executions of the data types; a mistake in a join still shows.
-    let few = ("QUIPU_LAWS_EXECUTIONS", "10");
+
+    // A fifth of the usual random executions of the data types still finds a wrong join.
     run(cargo(root)
         .arg("test")
         .args(&selected)
         .arg("--all-features")
-        .env(few.0, few.1))?;
+        .env("QUIPU_LAWS_EXECUTIONS", "10"))?;
+
     Ok(
         "PASSED: format, lints and tests of what changed; `cargo xtask test` checks the rest"
             .to_owned(),
     )
 }
 
-fn git(root: &Path, arguments: &[&str]) -> Result<String, String> {
-    run_quietly(Command::new("git").current_dir(root).args(arguments), &[0])
-        .map(|ended| ended.printed)
+fn git(root: &Path, args: &[&str]) -> Result<String> {
+    run_quietly(Command::new("git").current_dir(root).args(args), &[0])
+        .map(|finished| finished.printed)
 }
 
 /// The packages of the workspace with changed files. Each line ends in a path.
 fn packages(lines: &str) -> BTreeSet<&str> {
     fn package(line: &str) -> Option<&str> {
         let (_, path) = line.trim_start().split_once(char::is_whitespace)?;
-        let folders: Vec<&str> = path.trim_start().split('/').collect();
-        match folders[..] {
+        let components: Vec<&str> = path.trim_start().split('/').collect();
+        match components[..] {
             ["crates", package, _, ..] | [package @ "xtask", ..] => Some(package),
             _ => None,
         }

@@ -4,12 +4,14 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::{Context, Result, anyhow, bail};
+
 use crate::ci::QUIPU;
 use crate::ci::rust_tests;
 use crate::command::{cargo, run, run_quietly};
 
 /// The beginning of each program.
-const BEGINS: &str = "```rust\nuse quipu_crdt::";
+const PROGRAM_START: &str = "```rust\nuse quipu_crdt::";
 
 /// The pages with a program, and a text that its output must contain.
 const PROGRAMS: [(&str, &str); 2] = [
@@ -31,7 +33,7 @@ quipu-crdt = { path = \"../../crates/quipu-crdt\", features = [\"wire\"] }
 ";
 
 /// Runs the first command, and the programs with the library that the step `build` has compiled.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     let library = rust_tests::library(root, "quipu_crdt")?;
     check_programs(root, |directory| {
         let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
@@ -48,11 +50,12 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
         run_quietly(rustc.arg("-L").arg(library.parent().unwrap_or(root)), &[0])?;
         Ok(Command::new(directory.join("shop")))
     })?;
+
     check_first_test(root, &root.join(QUIPU), &root.join("target/readme"))
 }
 
 /// Runs the programs in a fresh crate, as a new user would.
-pub(crate) fn check_with_cargo(root: &Path) -> Result<(), String> {
+pub(crate) fn check_with_cargo(root: &Path) -> Result<()> {
     check_programs(root, |directory| {
         let mut run = cargo(directory);
         run.args(["run", "--quiet"]);
@@ -61,31 +64,29 @@ pub(crate) fn check_with_cargo(root: &Path) -> Result<(), String> {
 }
 
 /// Copies each program into a crate, and runs the command that `prepare` returns for the crate's directory.
-fn check_programs(
-    root: &Path,
-    prepare: impl Fn(&Path) -> Result<Command, String>,
-) -> Result<(), String> {
-    for (page, says) in PROGRAMS {
+fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command>) -> Result<()> {
+    for (page, expected) in PROGRAMS {
         let text = read(root, page)?;
-        let program = program_in(&text)
-            .ok_or_else(|| format!("{page} has no program that begins with `use quipu_crdt::`"))?;
+        let program = program_in(&text).with_context(|| {
+            format!("{page} has no program that begins with `use quipu_crdt::`")
+        })?;
+
         let directory = root.join("target/readme");
         let written = fs::create_dir_all(directory.join("src"))
             .and_then(|()| fs::write(directory.join("Cargo.toml"), MANIFEST))
             .and_then(|()| fs::write(directory.join("src/main.rs"), program));
-        written.map_err(|error| format!("{}: {error}", directory.display()))?;
+        written.with_context(|| format!("{}", directory.display()))?;
+
         let printed = run_quietly(&mut prepare(&directory)?, &[0])?.printed;
-        if !printed.contains(says) {
-            return Err(format!(
-                "{printed}the program in {page} does not print `{says}`"
-            ));
+        if !printed.contains(expected) {
+            bail!("{printed}the program in {page} does not print `{expected}`");
         }
     }
     Ok(())
 }
 
 /// Runs the README's first command as written, and then the tests of that build, which lacks the server.
-pub(crate) fn check_first_run(root: &Path) -> Result<(), String> {
+pub(crate) fn check_first_run(root: &Path) -> Result<()> {
     check_output(root, cargo(root).arg("quipu"))?;
     run(cargo(root).args(["build-counter", "--quiet"]))?;
 
@@ -102,28 +103,29 @@ pub(crate) fn check_first_run(root: &Path) -> Result<(), String> {
 }
 
 /// Runs the README's first command in `directory`, with the program `quipu` in place of the alias.
-pub(crate) fn check_first_test(root: &Path, quipu: &Path, directory: &Path) -> Result<(), String> {
+pub(crate) fn check_first_test(root: &Path, quipu: &Path, directory: &Path) -> Result<()> {
     check_output(root, Command::new(quipu).current_dir(directory))
 }
 
 /// Runs `quipu` with the arguments of the README's first command, and looks for each line of the output that it shows.
-fn check_output(root: &Path, quipu: &mut Command) -> Result<(), String> {
+fn check_output(root: &Path, quipu: &mut Command) -> Result<()> {
     let readme = read(root, "README.md")?;
     let (arguments, expected) =
-        first_test(&readme).ok_or("README.md shows no `cargo quipu` with its output")?;
+        first_test(&readme).context("README.md shows no `cargo quipu` with its output")?;
+
     let printed = run_quietly(quipu.args(arguments.split(' ')), &[0])?.printed;
     match expected.lines().find(|line| !printed.contains(line)) {
-        Some(line) => Err(format!("{printed}README.md shows another line: {line}")),
+        Some(line) => Err(anyhow!("{printed}README.md shows another line: {line}")),
         None => Ok(()),
     }
 }
 
-fn read(root: &Path, page: &str) -> Result<String, String> {
-    fs::read_to_string(root.join(page)).map_err(|error| format!("{page}: {error}"))
+fn read(root: &Path, page: &str) -> Result<String> {
+    fs::read_to_string(root.join(page)).with_context(|| format!("cannot read {page}"))
 }
 
 fn program_in(page: &str) -> Option<&str> {
-    let from = page.find(BEGINS)? + "```rust\n".len();
+    let from = page.find(PROGRAM_START)? + "```rust\n".len();
     let length = page[from..].find("```")?;
     Some(&page[from..from + length])
 }
@@ -141,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_program_is_what_stands_between_the_fences() {
+    fn the_program_is_the_text_between_the_fences() {
         let readme = "text\n```rust\nuse other::X;\n```\n```rust\nuse quipu_crdt::Y;\nfn main() {}\n```\nmore";
         assert_eq!(
             program_in(readme),

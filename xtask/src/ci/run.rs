@@ -6,6 +6,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use anyhow::{Result, bail};
+
 use super::{BUILD, Step, Suite, TESTS};
 use crate::ci::rust_tests::ignored;
 use crate::command::{cores, in_parallel};
@@ -18,12 +20,9 @@ type Omissions = BTreeMap<String, Vec<String>>;
 ///
 /// Steps of the [test suite](Suite::Test) install nothing, and are left out if they lack a tool. With `is_strict`,
 /// that is a failure. The tools of all other steps are installed first.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "chores run in real time, and say how long they took"
-)]
-pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Result<String, String> {
-    let begin = Instant::now();
+#[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
+pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Result<String> {
+    let started = Instant::now();
     let checks = steps.iter().filter(|(suite, _)| *suite != Suite::Test);
     let needed: Vec<Tool> = checks.flat_map(|(_, step)| step.tools).copied().collect();
     tools::ensure(root, &needed)?;
@@ -31,10 +30,10 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Resu
     let mut steps: Vec<Step> = steps.iter().map(|(_, step)| *step).collect();
     let omissions = omissions(root, &steps)?;
     if is_strict && !omissions.is_empty() {
-        return Err(format!(
+        bail!(
             "{}FAILED: in CI, nothing may be left out",
             report(&omissions)
-        ));
+        );
     }
     steps.retain(|step| step.tools.iter().all(|tool| tool.is_present(root)));
 
@@ -44,18 +43,19 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Resu
         .position(|step| step.name == BUILD.name)
         .map_or(0, |index| index + 1);
     let failed = AtomicBool::new(false);
-    let mut table = in_parallel(&steps[..after_build], 1, |step| {
+    let mut lines = in_parallel(&steps[..after_build], 1, |step| {
         run_step(root, step, &failed)
     });
-    let lanes = (cores() / 4).max(2);
-    table.extend(in_parallel(&steps[after_build..], lanes, |step| {
+    let threads = (cores() / 4).max(2);
+    lines.extend(in_parallel(&steps[after_build..], threads, |step| {
         run_step(root, step, &failed)
     }));
 
-    let summary = report(&omissions) + &table.concat();
+    let summary = report(&omissions) + &lines.concat();
     if failed.into_inner() {
-        return Err(summary);
+        bail!(summary);
     }
+
     let remark = if omissions.is_empty() {
         ""
     } else {
@@ -64,32 +64,29 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Resu
     Ok(format!(
         "{summary}PASSED: {} steps in {:.1} s{remark}",
         steps.len(),
-        begin.elapsed().as_secs_f64()
+        started.elapsed().as_secs_f64()
     ))
 }
 
 /// Runs a step, unless one has failed. Returns its lines of the summary.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "chores run in real time, and say how long they took"
-)]
+#[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
 fn run_step(root: &Path, step: &Step, failed: &AtomicBool) -> String {
     if failed.load(Ordering::Relaxed) {
         return String::new();
     }
 
-    println!("==> {}: {}", step.name, step.what);
-    let begin = Instant::now();
+    println!("==> {}: {}", step.name, step.description);
+    let started = Instant::now();
     let outcome = (step.check)(root);
-    let line = format!("{:>8.1} s  {}", begin.elapsed().as_secs_f64(), step.name);
+    let line = format!("{:>8.1} s  {}", started.elapsed().as_secs_f64(), step.name);
     println!("<== {}", line.trim_start());
 
     match outcome {
         Ok(()) => format!("{line}\n"),
-        Err(message) => {
+        Err(error) => {
             failed.store(true, Ordering::Relaxed);
             format!(
-                "{line}\n{message}\nFAILED: step `{}`; no further step was started\n",
+                "{line}\n{error:#}\nFAILED: step `{}`; no further step was started\n",
                 step.name
             )
         }
@@ -97,15 +94,15 @@ fn run_step(root: &Path, step: &Step, failed: &AtomicBool) -> String {
 }
 
 /// Returns the tools of the test suite, which `cargo xtask setup` installs.
-pub(crate) fn test_tools(root: &Path) -> Result<Vec<Tool>, String> {
+pub(crate) fn test_tools(root: &Path) -> Result<Vec<Tool>> {
     Ok(needs(root, Suite::Test.steps())?
         .into_iter()
         .map(|(tool, _)| tool)
         .collect())
 }
 
-/// Pairs each tool of the steps with what needs it.
-fn needs(root: &Path, steps: &[Step]) -> Result<Vec<(Tool, String)>, String> {
+/// Pairs each tool of the steps with the name of the step or test that needs it.
+fn needs(root: &Path, steps: &[Step]) -> Result<Vec<(Tool, String)>> {
     let mut needs = Vec::new();
     for step in steps {
         needs.extend(
@@ -126,7 +123,7 @@ fn needs(root: &Path, steps: &[Step]) -> Result<Vec<(Tool, String)>, String> {
     Ok(needs)
 }
 
-fn omissions(root: &Path, steps: &[Step]) -> Result<Omissions, String> {
+fn omissions(root: &Path, steps: &[Step]) -> Result<Omissions> {
     let mut omissions = Omissions::new();
     for (tool, user) in needs(root, steps)? {
         if !tool.is_present(root) {
@@ -136,6 +133,7 @@ fn omissions(root: &Path, steps: &[Step]) -> Result<Omissions, String> {
     Ok(omissions)
 }
 
+/// Formats the list of skipped tests and steps.
 fn report(omissions: &Omissions) -> String {
     let mut text = String::new();
     for (tool, users) in omissions {
@@ -157,18 +155,18 @@ mod tests {
 
     const PASSES: Step = Step {
         name: "one",
-        what: "",
+        description: "",
         tools: &[],
         check: |_| Ok(()),
     };
     const LACKS_A_TOOL: Step = Step {
         name: "two",
-        what: "",
+        description: "",
         tools: &[Tool::Debian("no-such-program", "none")],
         check: |_| panic!("must not run"),
     };
 
-    fn run_tests(steps: &[Step], is_strict: bool) -> Result<String, String> {
+    fn run_tests(steps: &[Step], is_strict: bool) -> Result<String> {
         let steps: Vec<_> = steps.iter().map(|step| (Suite::Test, *step)).collect();
         run(Path::new("."), &steps, is_strict)
     }
@@ -176,14 +174,16 @@ mod tests {
     #[test]
     fn a_failing_step_is_named_and_stops_the_rest() {
         let fails = Step {
-            check: |_| Err("because".to_owned()),
+            check: |_| bail!("because"),
             ..BUILD
         };
         let never = Step {
             tools: &[],
             ..LACKS_A_TOOL
         };
-        let message = run_tests(&[PASSES, fails, never], false).unwrap_err();
+        let message = run_tests(&[PASSES, fails, never], false)
+            .unwrap_err()
+            .to_string();
         assert!(
             message.contains(" s  build\nbecause\nFAILED: step `build`"),
             "{message}"
@@ -203,7 +203,9 @@ mod tests {
     #[test]
     fn in_ci_an_omission_fails() {
         assert!(run_tests(&[PASSES], true).is_ok());
-        let message = run_tests(&[PASSES, LACKS_A_TOOL], true).unwrap_err();
+        let message = run_tests(&[PASSES, LACKS_A_TOOL], true)
+            .unwrap_err()
+            .to_string();
         assert!(
             message.contains("the step `two`") && message.contains("FAILED"),
             "{message}"

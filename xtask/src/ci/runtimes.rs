@@ -4,6 +4,8 @@
 use std::fs;
 use std::path::Path;
 
+use anyhow::{Context, Result, anyhow, bail};
+
 use crate::ci::QUIPU;
 use crate::ci::rust_tests;
 use crate::command::{cargo, run, run_quietly};
@@ -12,7 +14,7 @@ use crate::tools;
 const GO_PROGRAM: &str = "crates/quipu-harness/src/world/lockstep/runtime/tests/clocks.go";
 const OUTPUT: &str = "target/xtask/runtimes";
 
-/// The arguments with which the Go program escapes, and the expected causes.
+/// The arguments that make the Go program leave virtual time, each with the error that must be reported.
 const ESCAPES: [(&str, &str); 4] = [
     ("socket", "opened a socket"),
     ("process", "started a child process"),
@@ -20,7 +22,7 @@ const ESCAPES: [(&str, &str); 4] = [
     ("memory", "512 MiB of memory"),
 ];
 
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     check_go(root)?;
     check_rust(root)?;
 
@@ -31,7 +33,7 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     run(tests.arg("projects::exercises::"))
 }
 
-fn check_go(root: &Path) -> Result<(), String> {
+fn check_go(root: &Path) -> Result<()> {
     let options = format!("-w echo --node-count 1 --bin {GO_PROGRAM}");
     let log_of = |seed: u64| {
         test(
@@ -41,9 +43,12 @@ fn check_go(root: &Path) -> Result<(), String> {
             "exit status: 3",
         )?;
         let log = root.join(OUTPUT).join("node-logs/n0.log");
-        fs::read_to_string(&log).map_err(|error| format!("{}: {error}", log.display()))
+        fs::read_to_string(&log).with_context(|| format!("{}", log.display()))
     };
-    let (first, again, other) = (log_of(1)?, log_of(1)?, log_of(2)?);
+    let first = log_of(1)?;
+    let again = log_of(1)?;
+    let other = log_of(2)?;
+
     let is_complete = ["2023-11-14 22:13:20\n", "\ngot {", "\n5s\n"]
         .iter()
         .all(|text| first.contains(text));
@@ -51,23 +56,24 @@ fn check_go(root: &Path) -> Result<(), String> {
         .lines()
         .any(|line| line.starts_with("random") && other.contains(line));
     if first != again || !is_complete || ignores_seed {
-        return Err(format!(
-            "unexpected logs of {GO_PROGRAM} for seeds 1, 1 and 2:\n{first}\n{again}\n{other}"
-        ));
+        bail!("unexpected logs of {GO_PROGRAM} for seeds 1, 1 and 2:\n{first}\n{again}\n{other}");
     }
-    ESCAPES
-        .iter()
-        .try_for_each(|(how, cause)| test(root, &format!("{options} -- {how}"), 255, cause))
+
+    for (escape, cause) in ESCAPES {
+        test(root, &format!("{options} -- {escape}"), 255, cause)?;
+    }
+    Ok(())
 }
 
 /// Runs the commands of `docs/harness/rust-nodes.md`.
-fn check_rust(root: &Path) -> Result<(), String> {
+fn check_rust(root: &Path) -> Result<()> {
     run(cargo(root).args([
         "build",
         "--quiet",
         "--manifest-path",
         "examples/rust-node/Cargo.toml",
     ]))?;
+
     let options = "-w g-counter --node-count 3 --rate 20 --time-limit 20 --nemesis kill --seed 1 \
                    --bin examples/rust-node/target/debug/rust-node";
     test(root, options, 0, "Everything looks good")?;
@@ -80,15 +86,18 @@ fn check_rust(root: &Path) -> Result<(), String> {
 }
 
 /// Runs `quipu test --virtual`, and checks its exit code and its output.
-fn test(root: &Path, options: &str, code: i32, says: &str) -> Result<(), String> {
+fn test(root: &Path, options: &str, code: i32, expected: &str) -> Result<()> {
     let mut command = tools::command(root, root.join(QUIPU))?;
     command
         .args(["test", "--virtual", "--out", OUTPUT])
         .args(options.split(' '));
+
     let printed = run_quietly(&mut command, &[code])?.printed;
-    if printed.contains(says) {
+    if printed.contains(expected) {
         Ok(())
     } else {
-        Err(format!("{printed}\nthe output does not contain `{says}`"))
+        Err(anyhow!(
+            "{printed}\nthe output does not contain `{expected}`"
+        ))
     }
 }

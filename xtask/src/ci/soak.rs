@@ -9,6 +9,8 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
+use anyhow::{Context, Result, bail, ensure};
+
 use crate::ci::build_release;
 use crate::interop::clients::scripts::{Language, TARGET, install};
 use crate::interop::clients::sites::Site;
@@ -42,17 +44,22 @@ struct Phase {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
-pub(crate) fn check(root: &Path) -> Result<(), String> {
-    let seconds = std::env::var("QUIPU_SOAK_SECONDS").map_or(Ok(SECONDS), |text| text.parse());
-    let seconds = seconds.map_err(|error| format!("QUIPU_SOAK_SECONDS: {error}"))?;
+pub(crate) fn check(root: &Path) -> Result<()> {
+    let seconds = match std::env::var("QUIPU_SOAK_SECONDS") {
+        Ok(text) => text.parse().context("QUIPU_SOAK_SECONDS")?,
+        Err(_) => SECONDS,
+    };
+
     build_release(root)?;
     let data = root.join(TARGET).join("soak");
     install(root, &[Language::JavaScript])?;
     let _ = fs::remove_dir_all(&data);
+
     let program = root.join("target/release/quipu");
     let paris = Site::start(&program, &data, "paris", &[])?;
     let peer = ["--peer".to_owned(), format!("127.0.0.1:{}", paris.port)];
     let tokyo = Site::start(&program, &data, "tokyo", &peer)?;
+
     let mut load = Language::JavaScript.command(root, "javascript/soak.js", seconds + 60);
     for (name, site) in [("REDIS_URL", &paris), ("REDIS_URL2", &tokyo)] {
         load.env(name, format!("redis://127.0.0.1:{}", site.port));
@@ -60,15 +67,17 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     let mut load = load
         .arg(seconds.to_string())
         .spawn()
-        .map_err(|error| format!("cannot start node: {error}"))?;
+        .context("cannot start node")?;
+
     let mut sites = [("paris", paris, Vec::new()), ("tokyo", tokyo, Vec::new())];
     let status = loop {
-        if let Some(status) = load.try_wait().map_err(|error| error.to_string())? {
+        if let Some(status) = load.try_wait()? {
             break status;
         }
         for (name, site, samples) in &mut sites {
             samples.push(
-                sample(site.port, &data.join(*name)).ok_or(format!("{name} does not answer"))?,
+                sample(site.port, &data.join(*name))
+                    .with_context(|| format!("{name} does not answer"))?,
             );
         }
         if sites[0].2.len() % 60 == 0 {
@@ -77,39 +86,44 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
         sleep(Duration::from_secs(1));
     };
     if !status.success() {
-        return Err(format!("the load has failed: {status}"));
+        bail!("the load has failed: {status}");
     }
-    println!("site   phase  least memory  most disk  CPU time");
+
+    println!("site   phase   min. memory  max. disk  CPU time");
     let verdicts = sites.map(|(name, _, samples)| {
         let phases = phases(&samples);
         for (number, phase) in (1..).zip(&phases) {
-            let (memory, disk) = (phase.min_memory / 1e6, phase.max_disk / 1e6);
+            let memory = phase.min_memory / 1e6;
+            let disk = phase.max_disk / 1e6;
             println!(
                 "{name}  {number:>5}  {memory:>9.2} MB  {disk:>6.0} MB  {:>6.1} s",
                 phase.cpu_seconds
             );
         }
-        judge(&phases).map_err(|problem| format!("{name}: {problem}"))
+        check_growth(&phases).context(name)
     });
     verdicts.into_iter().collect()
 }
 
+/// Reads a site's memory and CPU time from `INFO`, and adds up the files in its data directory.
 fn sample(port: u16, directory: &Path) -> Option<Sample> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     stream
         .set_read_timeout(Some(Duration::from_secs(10)))
         .ok()?;
     stream.write_all(b"INFO memory cpu\r\n").ok()?;
-    let (mut reader, mut head, mut info) = (BufReader::new(stream), String::new(), String::new());
-    reader.read_line(&mut head).ok()?;
-    reader
-        .take(head.strip_prefix('$')?.trim().parse().ok()?)
-        .read_to_string(&mut info)
-        .ok()?;
+
+    let mut reader = BufReader::new(stream);
+    let mut header = String::new();
+    reader.read_line(&mut header).ok()?;
+    let length = header.strip_prefix('$')?.trim().parse().ok()?;
+    let mut info = String::new();
+    reader.take(length).read_to_string(&mut info).ok()?;
     let field = |name: &str| {
         info.lines()
             .find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok())
     };
+
     // A file can be deleted after it was listed.
     let sizes = fs::read_dir(directory)
         .ok()?
@@ -137,19 +151,25 @@ fn phases(samples: &[Sample]) -> Vec<Phase> {
         .collect()
 }
 
-fn judge(phases: &[Phase]) -> Result<(), &'static str> {
+/// Fails if the last phase uses more resources than the first one after the warm-up.
+fn check_growth(phases: &[Phase]) -> Result<()> {
     let [_, early, _, late] = phases else {
-        return Err("the run is too short");
+        bail!("the run is too short");
     };
-    if late.min_memory > early.min_memory + MEMORY_GROWTH {
-        Err("memory grows")
-    } else if late.max_disk > early.max_disk * DISK_GROWTH {
-        Err("the data directory grows")
-    } else if late.cpu_seconds > early.cpu_seconds * CPU_GROWTH {
-        Err("the CPU time per job grows")
-    } else {
-        Ok(())
-    }
+
+    ensure!(
+        late.min_memory <= early.min_memory + MEMORY_GROWTH,
+        "memory grows"
+    );
+    ensure!(
+        late.max_disk <= early.max_disk * DISK_GROWTH,
+        "the data directory grows"
+    );
+    ensure!(
+        late.cpu_seconds <= early.cpu_seconds * CPU_GROWTH,
+        "the CPU time per job grows"
+    );
+    Ok(())
 }
 
 #[cfg(test)]
@@ -158,19 +178,20 @@ mod tests {
 
     #[test]
     fn cycles_pass_and_each_kind_of_growth_fails() {
-        let verdict = |[leak, litter, slowdown]: [f64; 3]| {
+        let verdict = |[leak, disk_leak, slowdown]: [f64; 3]| {
             let sample = |second: f64| Sample {
                 memory: 5e6 + second % 7.0 * 1e6 + leak * second,
-                disk: second % 70.0 * 1e6 + litter * second,
+                disk: second % 70.0 * 1e6 + disk_leak * second,
                 cpu_seconds: 0.1 * second + slowdown * second * second,
             };
-            judge(&phases(
-                &(0..600).map(f64::from).map(sample).collect::<Vec<_>>(),
-            ))
+            let samples: Vec<_> = (0..600).map(f64::from).map(sample).collect();
+            check_growth(&phases(&samples))
         };
-        assert_eq!(verdict([0.0; 3]), Ok(()));
-        assert_eq!(verdict([4000.0, 0.0, 0.0]), Err("memory grows"));
-        assert_eq!(verdict([0.0, 2e5, 0.0]), Err("the data directory grows"));
-        assert_eq!(verdict([0.0, 0.0, 3e-4]), Err("the CPU time per job grows"));
+        let error = |growth| verdict(growth).unwrap_err().to_string();
+
+        verdict([0.0; 3]).unwrap();
+        assert_eq!(error([4000.0, 0.0, 0.0]), "memory grows");
+        assert_eq!(error([0.0, 2e5, 0.0]), "the data directory grows");
+        assert_eq!(error([0.0, 0.0, 3e-4]), "the CPU time per job grows");
     }
 }

@@ -4,36 +4,39 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result, bail};
+
 use crate::ci::QUIPU;
 use crate::command::run_quietly;
+use crate::{dirs, tree};
 
-/// The folder of the committed report.
+/// The directory of the committed report.
 const COMMITTED: &str = "docs/compare";
 
-/// Creates the report again and compares each of its files with the committed one. Other files in that folder are
+/// Creates the report again and compares each of its files with the committed one. Other files in that directory are
 /// ignored.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
-    let folder = root.join("target/xtask/compare");
-    if folder.exists() {
-        fs::remove_dir_all(&folder)
-            .map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
-    }
+pub(crate) fn check(root: &Path) -> Result<()> {
+    let directory = dirs::scratch(root, "compare")?;
     let quipu = root.join(QUIPU);
     run_quietly(
-        Command::new(quipu).args(["compare", "--out"]).arg(&folder),
+        Command::new(quipu)
+            .args(["compare", "--out"])
+            .arg(&directory),
         &[0],
     )?;
-    let files = files_in(&folder)?;
+
+    let files = files_in(&directory)?;
     for file in &files {
-        let made = read(&folder.join(file))?;
+        let generated = read(&directory.join(file))?;
         let committed = read(&root.join(COMMITTED).join(file))?;
-        if made != committed {
-            return Err(format!(
+        if generated != committed {
+            bail!(
                 "{COMMITTED}/{} differs from the report of `quipu compare`; update it with: quipu compare --out {COMMITTED}",
                 file.display()
-            ));
+            );
         }
     }
+
     println!(
         "{} files of {COMMITTED} equal the report of `quipu compare`",
         files.len()
@@ -41,29 +44,25 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     Ok(())
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+fn read(path: &Path) -> Result<Vec<u8>> {
+    fs::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// All files below a folder as relative paths, sorted.
-fn files_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
+/// All files below a directory as relative paths, sorted.
+fn files_in(directory: &Path) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    let mut folders = vec![PathBuf::new()];
-    while let Some(next) = folders.pop() {
-        let below = folder.join(&next);
-        let entries = fs::read_dir(&below)
-            .map_err(|error| format!("cannot list {}: {error}", below.display()))?;
-        for entry in entries {
-            let entry =
-                entry.map_err(|error| format!("cannot list {}: {error}", below.display()))?;
-            let path = next.join(entry.file_name());
-            if entry.path().is_dir() {
-                folders.push(path);
+    let mut directories = vec![PathBuf::new()];
+    while let Some(next) = directories.pop() {
+        for entry in tree::entries(&directory.join(&next))? {
+            let path = next.join(entry.file_name().unwrap_or_default());
+            if entry.is_dir() {
+                directories.push(path);
             } else {
                 files.push(path);
             }
         }
     }
+
     files.sort();
     Ok(files)
 }

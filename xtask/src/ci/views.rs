@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::{Result, bail};
+
 use crate::ci::QUIPU;
 use crate::command::run_quietly;
 use crate::tools::{path_with_tools, python_program};
@@ -17,23 +19,24 @@ const RUNS: [(&str, i32, &str); 2] = [
     ("--events 12000 --kills 6 --careless", 1, "WRONG"),
 ];
 
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     let python = python_program(root, "python", "python");
-    for (options, expected, says) in RUNS {
+    for (options, expected, expected_text) in RUNS {
         let mut example = Command::new(&python);
         example
             .env("PATH", path_with_tools(root)?)
             .arg(root.join("examples/views/run.py"))
             .args(options.split(' '));
-        let ended = run_quietly(example.arg("--quipu").arg(root.join(QUIPU)), &[expected])?;
-        if !ended.printed.contains(says) {
-            return Err(format!(
-                "{}\nthe output does not contain `{says}`",
-                ended.printed
-            ));
+
+        let finished = run_quietly(example.arg("--quipu").arg(root.join(QUIPU)), &[expected])?;
+        if !finished.printed.contains(expected_text) {
+            bail!(
+                "{}\nthe output does not contain `{expected_text}`",
+                finished.printed
+            );
         }
         println!(
-            "examples/views/run.py {options}\n    exit code {expected} and `{says}`, as expected"
+            "examples/views/run.py {options}\n    exit code {expected} and `{expected_text}`, as expected"
         );
     }
     Ok(())

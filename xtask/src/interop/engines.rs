@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use anyhow::Result;
+
 use crate::command::{cargo, run};
 
 /// Runs the conformance suite of `quipu-engines` on each engine. Installs missing engines.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     let example = [
         "--package",
         "quipu-engines",
@@ -17,7 +19,7 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
 }
 
 /// Step `engines`: the tests that need the clients of the engines, and then the real engines.
-pub(crate) fn check_all(root: &Path) -> Result<(), String> {
+pub(crate) fn check_all(root: &Path) -> Result<()> {
     run(cargo(root).args(["test", "--package", "quipu-engines", "--all-features"]))?;
     // The program with this feature must not replace the one that other steps run.
     let command_line = [
@@ -32,9 +34,9 @@ pub(crate) fn check_all(root: &Path) -> Result<(), String> {
     check(root)
 }
 
-/// Measures all engines and writes the page into `docs/compare`. Its figures depend on the machine and its load, so no
+/// Measures all engines and writes the page into `docs/compare`. Its results depend on the machine and its load, so no
 /// check compares them with the committed page.
-pub(crate) fn report(root: &Path) -> Result<(), String> {
+pub(crate) fn report(root: &Path) -> Result<()> {
     let quipu = [
         "--release",
         "--package",

@@ -8,9 +8,12 @@ use std::fs;
 use std::path::{self, Path, PathBuf};
 use std::process::Command;
 
-use crate::bench::server::{emptied, valkey_program};
+use anyhow::{Context, Result, anyhow, bail};
+
+use crate::bench::server::valkey_program;
 use crate::ci::build_release;
 use crate::command::{cores, in_parallel, run_quietly};
+use crate::dirs;
 
 pub(crate) const HELP: &str = "\
 Run the workloads queue and lock against Quipu and against Valkey with Sentinel, under the same faults, and print the table of
@@ -42,14 +45,14 @@ Examples:
   cargo xtask failover
   cargo xtask failover elected strong kill partition-kill --round-trip 200 --rounds 3
 
-Exit codes: 0 the elected home keeps its promises, 1 it does not or a test cannot run, 2 invalid command line.
+Exit codes: 0 the elected home keeps its guarantees, 1 it does not or a test cannot run, 2 invalid command line.
 ";
 
 /// The load of each test. The faults begin after three seconds.
 const LOAD: &str = "--node-count 3 --concurrency 12 --rate 200 --time-limit 12";
 
 /// The longest outage that an elected home may have, in milliseconds.
-const OUTAGE_MAX: u64 = 3000;
+const MAX_OUTAGE_MS: u64 = 3000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum System {
@@ -122,32 +125,39 @@ impl Case {
 }
 
 impl Options {
-    pub(crate) fn parse(root: &Path, words: &[&str]) -> Result<Self, String> {
-        let (mut program, mut valkey, mut systems, mut faults) =
-            (None, None, Vec::new(), Vec::new());
-        let (mut round_trip_ms, mut rounds, mut parallel) = (0, 1, 3 * cores());
-        let mut words = words.iter().copied();
-        while let Some(word) = words.next() {
-            let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
-            let file = |name| path::absolute(name).map_err(|error| format!("{word}: {error}"));
+    pub(crate) fn parse(root: &Path, args: &[&str]) -> Result<Self> {
+        let mut program = None;
+        let mut valkey = None;
+        let mut systems = Vec::new();
+        let mut faults = Vec::new();
+        let mut round_trip_ms = 0;
+        let mut rounds = 1;
+        let mut parallel = 3 * cores();
+
+        let mut args = args.iter().copied();
+        while let Some(arg) = args.next() {
+            let mut value = || args.next().with_context(|| format!("{arg} needs a value"));
+            let file =
+                |name| path::absolute(name).with_context(|| format!("invalid path for {arg}"));
             let number = |text: &str, min: usize| {
                 let number = text
                     .parse()
                     .ok()
                     .filter(|number| (min..=1000).contains(number));
-                number.ok_or_else(|| format!("{word} takes a number from {min} to 1000"))
+                number.with_context(|| format!("{arg} takes a number from {min} to 1000"))
             };
-            match word {
+            match arg {
                 "--program" => program = Some(file(value()?)?),
                 "--valkey" => valkey = Some(file(value()?)?),
                 "--round-trip" => round_trip_ms = number(value()?, 0)?,
                 "--rounds" => rounds = number(value()?, 1)?,
                 "--parallel" => parallel = number(value()?, 1)?,
-                _ if SYSTEMS.iter().any(|(_, name, _)| *name == word) => systems.push(word),
-                _ if FAULTS.iter().any(|(name, ..)| *name == word) => faults.push(word),
-                _ => return Err(format!("`{word}` is no system, fault or option")),
+                _ if SYSTEMS.iter().any(|(_, name, _)| *name == arg) => systems.push(arg),
+                _ if FAULTS.iter().any(|(name, ..)| *name == arg) => faults.push(arg),
+                _ => bail!("`{arg}` is not a system, fault or option"),
             }
         }
+
         let is_chosen = |chosen: &[&str], name| chosen.is_empty() || chosen.contains(&name);
         let mut cases = Vec::new();
         for (fault, fault_title, script) in FAULTS
@@ -158,18 +168,15 @@ impl Options {
                 .into_iter()
                 .filter(|(_, name, _)| is_chosen(&systems, name))
             {
-                let (name, heading) = (
-                    format!("{name}-{fault}"),
-                    format!("{fault_title} | {title}"),
-                );
                 cases.push(Case {
                     system,
-                    name,
-                    heading,
+                    name: format!("{name}-{fault}"),
+                    heading: format!("{fault_title} | {title}"),
                     script,
                 });
             }
         }
+
         Ok(Self {
             root: root.to_owned(),
             cases,
@@ -182,8 +189,8 @@ impl Options {
     }
 }
 
-/// Runs the tests and returns their table. Fails if an elected home breaks a promise.
-pub(crate) fn table(mut options: Options) -> Result<String, String> {
+/// Runs the tests and returns their table. Fails if an elected home violates a guarantee.
+pub(crate) fn table(mut options: Options) -> Result<String> {
     if options.program.is_none() {
         build_release(&options.root)?;
     }
@@ -194,19 +201,23 @@ pub(crate) fn table(mut options: Options) -> Result<String, String> {
     {
         options.valkey = Some(valkey_program(&options.root, options.valkey.take())?);
     }
-    let directory = emptied(&options.root, "failover")?;
+
+    let directory = dirs::scratch(&options.root, "failover")?;
     let mut tests = Vec::new();
     for case in &options.cases {
         for round in 0..options.rounds {
             tests.extend(WORKLOADS.map(|workload| (case, workload, round)));
         }
     }
+
     let results = in_parallel(&tests, options.parallel, |(case, workload, round)| {
         let out = directory.join(format!("{}-{}-{round}", case.name, workload.0));
         test(&options, case, *workload, &out)
     });
-    let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let (mut table, mut broken) = (COLUMNS.to_owned(), String::new());
+    let results = results.into_iter().collect::<Result<Vec<_>>>()?;
+
+    let mut table = COLUMNS.to_owned();
+    let mut violations = String::new();
     for (case, results) in options
         .cases
         .iter()
@@ -219,15 +230,20 @@ pub(crate) fn table(mut options: Options) -> Result<String, String> {
             cells(results)?.join(" | ")
         );
         for result in results {
-            if let Some(promise) = result.broken_promise(case)? {
-                let _ = writeln!(broken, "{promise}: see {}", result.directory.display());
+            if let Some(violation) = result.violation(case)? {
+                let _ = writeln!(
+                    violations,
+                    "{violation}: see {}",
+                    result.directory.display()
+                );
             }
         }
     }
-    if broken.is_empty() {
+
+    if violations.is_empty() {
         Ok(table)
     } else {
-        Err(format!("{table}\n{broken}"))
+        Err(anyhow!("{table}\n{violations}"))
     }
 }
 
@@ -237,7 +253,7 @@ fn test(
     case: &Case,
     (workload, flags): (&'static str, &str),
     out: &Path,
-) -> Result<Results, String> {
+) -> Result<Results> {
     let start = match case.system {
         System::Fixed => "exec \"$QUIPU\" serve",
         System::Elected => "exec \"$QUIPU\" serve --failover",
@@ -247,6 +263,7 @@ fn test(
     // Sentinels need about ten seconds to demote a master that has returned.
     let has_two_masters = case.system == System::Sentinel && !case.kills();
     let quiet_time = if has_two_masters { "12" } else { "2" };
+
     let program = options
         .program
         .clone()
@@ -264,10 +281,12 @@ fn test(
         "--latency",
         &(options.round_trip_ms / 2).to_string(),
     ]);
+
     run_quietly(command.arg("--out").arg(out), &[0, 1, 2])?;
     eprintln!("done: {}, {workload}", case.name);
+
     let json = fs::read_to_string(out.join("results.json"));
-    let json = json.map_err(|error| format!("no results in {}: {error}", out.display()))?;
+    let json = json.with_context(|| format!("no results in {}", out.display()))?;
     Ok(Results {
         workload,
         directory: out.to_owned(),
@@ -276,15 +295,16 @@ fn test(
 }
 
 /// Returns the measured cells of a row.
-fn cells(results: &[Results]) -> Result<Vec<String>, String> {
-    let cell = |workload: &str, read: &dyn Fn(&Results) -> Result<Measured, String>| {
+fn cells(results: &[Results]) -> Result<Vec<String>> {
+    let cell = |workload: &str, read: &dyn Fn(&Results) -> Result<Measured>| {
         let of_workload = results.iter().filter(|result| result.workload == workload);
         of_workload
             .map(read)
-            .collect::<Result<Vec<_>, _>>()
+            .collect::<Result<Vec<_>>>()
             .map(|values| range(&values))
     };
     let count = |workload, key| cell(workload, &|result| result.count(key));
+
     Ok(vec![
         cell("queue", &Results::outage)?,
         cell("lock", &Results::outage)?,
@@ -297,7 +317,7 @@ fn cells(results: &[Results]) -> Result<Vec<String>, String> {
     ])
 }
 
-/// Returns the texts of the lowest and the highest value.
+/// Formats the lowest and the highest value, such as `1.2 to 1.5 s`.
 fn range(values: &[Measured]) -> String {
     match values.iter().min().zip(values.iter().max()) {
         Some(((_, lowest), (_, highest))) if lowest == highest => lowest.clone(),
@@ -323,15 +343,16 @@ struct Results {
 }
 
 impl Results {
-    /// Describes the first promise of an elected home that the test has seen broken.
-    fn broken_promise(&self, case: &Case) -> Result<Option<&'static str>, String> {
+    /// Describes the first guarantee of an elected home that this test shows violated.
+    fn violation(&self, case: &Case) -> Result<Option<&'static str>> {
         if !matches!(case.system, System::Elected | System::Strong) {
             return Ok(None);
         }
+
         // In the default mode, a push and an acknowledgement are plain writes, which a killed site can lose.
         // The test `pops` still shows that no job is handed out twice.
         let may_lose = case.system == System::Elected && self.workload == "queue" && case.kills();
-        Ok(if self.outage()?.0 > OUTAGE_MAX {
+        Ok(if self.outage()?.0 > MAX_OUTAGE_MS {
             Some("the outage was longer than 3 s")
         } else if self.count("error-count")?.0 > 0 {
             Some("a client of a healthy site got an error")
@@ -342,7 +363,7 @@ impl Results {
         })
     }
 
-    fn outage(&self) -> Result<Measured, String> {
+    fn outage(&self) -> Result<Measured> {
         let (milliseconds, _) = self.count("longest-ms")?;
         Ok(match self.value("recovered?")? {
             "true" => (
@@ -353,30 +374,26 @@ impl Results {
         })
     }
 
-    /// Returns the jobs that nobody got. Without a failover, most of them are still in the queue.
-    fn lost(&self) -> Result<Measured, String> {
+    /// Returns the number of jobs that no client received. Without a failover, most of them are still in the queue.
+    fn lost(&self) -> Result<Measured> {
         let (count, text) = self.count("lost-count")?;
         let is_stuck = count > 0 && self.value("recovered?")? != "true";
-        Ok((
-            count,
-            if is_stuck {
-                format!("{text} stuck")
-            } else {
-                text
-            },
-        ))
+        if is_stuck {
+            return Ok((count, format!("{text} stuck")));
+        }
+        Ok((count, text))
     }
 
-    fn count(&self, key: &str) -> Result<Measured, String> {
+    fn count(&self, key: &str) -> Result<Measured> {
         let value = self.value(key)?;
         let count = value
             .parse()
-            .map_err(|_| format!("{key} is {value} in {}", self.directory.display()))?;
+            .map_err(|_| anyhow!("{key} is {value} in {}", self.directory.display()))?;
         Ok((count, value.to_owned()))
     }
 
     /// Returns the number or Boolean after the last occurrence of a key. The entry `workload` comes last.
-    fn value(&self, key: &str) -> Result<&str, String> {
+    fn value(&self, key: &str) -> Result<&str> {
         let rest = self
             .json
             .rsplit_once(&format!("\"{key}\":"))
@@ -384,7 +401,7 @@ impl Results {
         let value = rest.and_then(|rest| rest.split([',', '}']).next());
         value
             .map(str::trim)
-            .ok_or_else(|| format!("the results in {} lack {key}", self.directory.display()))
+            .with_context(|| format!("the results in {} lack {key}", self.directory.display()))
     }
 }
 
@@ -393,22 +410,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_select_rows_and_mistakes_are_refused() {
+    fn names_select_rows_and_mistakes_are_rejected() {
         let names = |line: &str| {
             let options = Options::parse(Path::new(""), &line.split(' ').collect::<Vec<_>>())?;
-            Ok::<Vec<_>, String>(options.cases.into_iter().map(|case| case.name).collect())
+            anyhow::Ok::<Vec<_>>(options.cases.into_iter().map(|case| case.name).collect())
         };
         assert_eq!(
             names("sentinel kill elected").unwrap(),
             ["elected-kill", "sentinel-kill"]
         );
         assert_eq!(
-            names("--rounds 0").unwrap_err(),
+            names("--rounds 0").unwrap_err().to_string(),
             "--rounds takes a number from 1 to 1000"
         );
         assert_eq!(
-            names("crash").unwrap_err(),
-            "`crash` is no system, fault or option"
+            names("crash").unwrap_err().to_string(),
+            "`crash` is not a system, fault or option"
         );
     }
 
@@ -420,8 +437,8 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_or_wrong_failover_breaks_the_promise() {
-        let broken = |milliseconds: u64, is_recovered: bool, errors: u64, is_valid: bool| {
+    fn a_slow_or_wrong_failover_is_a_violation() {
+        let violations = |milliseconds: u64, is_recovered: bool, errors: u64, is_valid: bool| {
             let json = format!(
                 r#"{{"outage": {{"error-count": {errors}, "longest-ms": {milliseconds}, "recovered?": {is_recovered}}},
                 "workload": {{"valid?": {is_valid}}}}}"#
@@ -432,10 +449,10 @@ mod tests {
                 json,
             };
             let options = Options::parse(Path::new(""), &["elected", "kill"]).unwrap();
-            results.broken_promise(&options.cases[0]).unwrap().is_some()
+            results.violation(&options.cases[0]).unwrap().is_some()
         };
-        assert!(!broken(3000, true, 0, true));
-        assert!(broken(3001, true, 0, true) && broken(1, false, 0, true));
-        assert!(broken(1, true, 1, true) && broken(1, true, 0, false));
+        assert!(!violations(3000, true, 0, true));
+        assert!(violations(3001, true, 0, true) && violations(1, false, 0, true));
+        assert!(violations(1, true, 1, true) && violations(1, true, 0, false));
     }
 }

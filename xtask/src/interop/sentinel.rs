@@ -1,4 +1,4 @@
-//! `cargo xtask sentinel`: checks that the Sentinel clients of popular packages leave a home that is killed.
+//! `cargo xtask sentinel`: checks that the Sentinel clients of popular packages switch to another site when the home is killed.
 //!
 //! Each package has a script `sentinel_NAME` in `crates/quipu/tests/packages`. `sentinel_NAME add PORT...` keeps adding
 //! jobs, and `sentinel_NAME work PORT...` runs them. Both write a line into their file `DONE` for each job.
@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail, ensure};
 
 use crate::command::run_quietly;
 use crate::interop::clients::options::Options;
@@ -22,37 +24,37 @@ const TIMEOUT: u32 = 120;
 const SETTLE: Duration = Duration::from_secs(1);
 
 /// Runs the selected scripts, and returns a table.
-pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
-    let options = Options::parse(root, words)?;
+pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
+    let options = Options::parse(root, args)?;
     let scripts = options.select(scripts::with_prefix(root, "sentinel")?)?;
     options.prepare(root, &scripts)?;
     let results = options.run_each(&scripts, |script| trial(root, &options, script));
+
     let mut table =
         "| package | adds jobs after the kill | runs jobs after `--force` |\n|---|---|---|\n"
             .to_owned();
     for (Script { package, .. }, result) in scripts.iter().zip(&results) {
         let _ = match result {
             Ok([adds, runs]) => writeln!(table, "| {package} | {adds:.1?} | {runs:.1?} |"),
-            Err(error) => writeln!(table, "| {package} | {error} | |"),
+            Err(error) => writeln!(table, "| {package} | {error:#} | |"),
         };
     }
-    if results.iter().all(Result::is_ok) {
-        Ok(table)
-    } else {
-        Err(table)
-    }
+
+    ensure!(results.iter().all(Result::is_ok), table);
+    Ok(table)
 }
 
 /// Kills the home of three sites, and later moves it. Returns the times until jobs are added and run again.
-fn trial(root: &Path, options: &Options, script: &Script) -> Result<[Duration; 2], String> {
+fn trial(root: &Path, options: &Options, script: &Script) -> Result<[Duration; 2]> {
     let data = script.new_directory(root, "sites")?;
-    let mut paris = Site::start(&options.program, &data, "paris", &options.of_first_site())?;
+    let mut paris = Site::start(&options.program, &data, "paris", &options.first_site_args())?;
     let peer = ["--peer".to_owned(), format!("127.0.0.1:{}", paris.port)];
     let tokyo = Site::start(&options.program, &data, "tokyo", &peer)?;
     let oslo = Site::start(&options.program, &data, "oslo", &peer)?;
     for site in [&paris, &tokyo, &oslo] {
         site.wait_for("SENTINEL CKQUORUM mymaster", "+OK 3 ")?;
     }
+
     let ports = [&paris, &tokyo, &oslo].map(|site| site.port);
     let producer = Role::start(root, script, "add", ports)?;
     let worker = Role::start(root, script, "work", ports)?;
@@ -80,7 +82,7 @@ struct Role {
 }
 
 impl Role {
-    fn start(root: &Path, script: &Script, role: &str, ports: [u16; 3]) -> Result<Self, String> {
+    fn start(root: &Path, script: &Script, role: &str, ports: [u16; 3]) -> Result<Self> {
         let log = script.new_directory(root, role)?.join("output.log");
         let [first, second, third] = ports.map(|port| port.to_string());
         let child = script.start(
@@ -94,15 +96,14 @@ impl Role {
     }
 
     /// Waits until the script has added or run one more job.
-    fn wait_for_job(&self) -> Result<(), String> {
+    fn wait_for_job(&self) -> Result<()> {
         let done = || fs::metadata(self.log.with_file_name("done")).map_or(0, |file| file.len());
-        let (before, begin) = (done(), Instant::now());
+        let before = done();
+        let started = Instant::now();
+
         while done() == before {
-            if begin.elapsed().as_secs() >= TIMEOUT.into() {
-                return Err(format!(
-                    "no job for {TIMEOUT} s; see {}",
-                    self.log.display()
-                ));
+            if started.elapsed().as_secs() >= TIMEOUT.into() {
+                bail!("no job for {TIMEOUT} s; see {}", self.log.display());
             }
             thread::sleep(Duration::from_millis(20));
         }

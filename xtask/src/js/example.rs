@@ -3,11 +3,13 @@
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::{Context, Result, ensure};
+
 use crate::ci::{QUIPU, build_quipu};
 use crate::js::npm;
 
 /// Builds the server and the npm package, and runs an example until it is interrupted.
-pub(crate) fn start(root: &Path, name: &str) -> Result<String, String> {
+pub(crate) fn start(root: &Path, name: &str) -> Result<String> {
     npm::build(root)?;
     build_quipu(root)?;
 
@@ -16,11 +18,7 @@ pub(crate) fn start(root: &Path, name: &str) -> Result<String, String> {
     node.current_dir(root)
         .args(["examples/launcher/start.js", name])
         .env("QUIPU", root.join(QUIPU));
-    match node
-        .status()
-        .map_err(|error| format!("cannot run node: {error}"))?
-    {
-        status if status.success() => Ok("the example has stopped".to_owned()),
-        status => Err(format!("the example failed: {status}")),
-    }
+    let status = node.status().context("cannot run node")?;
+    ensure!(status.success(), "the example failed: {status}");
+    Ok("the example has stopped".to_owned())
 }

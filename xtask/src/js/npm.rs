@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
 
+use anyhow::{Context, Result};
+
+use super::SharedBuild;
 use crate::ci::QUIPU;
 use crate::command::{run, run_quietly};
 use crate::js::wasm;
@@ -23,7 +25,7 @@ const FAMILIES: [&str; 7] = [
 ];
 
 /// `cargo xtask npm`: builds the tarball. It compiles no server and runs no test.
-pub(crate) fn tarball(root: &Path) -> Result<String, String> {
+pub(crate) fn tarball(root: &Path) -> Result<String> {
     build(root)?;
     let tarball = pack(root, &root.join("npm/dist"))?;
     Ok(format!(
@@ -33,25 +35,25 @@ pub(crate) fn tarball(root: &Path) -> Result<String, String> {
 }
 
 /// Step `npm`: checks the package against its generated types, and runs its tests and those of the client.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     build(root)?;
     run_script(root, "npm", "lint")?;
     run_script(root, "npm", "test")
 }
 
 /// Step `bundlers`.
-pub(crate) fn check_bundlers(root: &Path) -> Result<(), String> {
+pub(crate) fn check_bundlers(root: &Path) -> Result<()> {
     build(root)?;
     run_script(root, "npm", "test:bundlers")
 }
 
 /// Builds the package in `npm/dist`, once for all steps of a run.
-pub(crate) fn build(root: &Path) -> Result<(), String> {
-    static BUILT: OnceLock<Result<(), String>> = OnceLock::new();
-    BUILT.get_or_init(|| build_anew(root)).clone()
+pub(crate) fn build(root: &Path) -> Result<()> {
+    static BUILD: SharedBuild = SharedBuild::new();
+    BUILD.run(|| build_uncached(root))
 }
 
-fn build_anew(root: &Path) -> Result<(), String> {
+fn build_uncached(root: &Path) -> Result<()> {
     tools::ensure(
         root,
         &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("npm")],
@@ -71,24 +73,24 @@ fn build_anew(root: &Path) -> Result<(), String> {
 
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
         fs::copy(root.join(licence), directory.join(licence))
-            .map_err(|error| format!("{licence}: {error}"))?;
+            .with_context(|| format!("cannot copy {licence}"))?;
     }
     run_script(root, "npm", "build")
 }
 
 /// Writes the tarball of the built package into the existing directory `destination`, and returns its path.
-pub(crate) fn pack(root: &Path, destination: &Path) -> Result<PathBuf, String> {
+pub(crate) fn pack(root: &Path, destination: &Path) -> Result<PathBuf> {
     let mut node = Command::new("node");
     let printed = run_quietly(node.arg(root.join("npm/pack.js")).arg(destination), &[0])?.printed;
     let tarball = printed
         .lines()
         .map(|line| destination.join(line))
         .find(|path| path.is_file());
-    tarball.ok_or_else(|| format!("{printed}npm/pack.js named no tarball"))
+    tarball.with_context(|| format!("{printed}npm/pack.js named no tarball"))
 }
 
 /// Runs a script of the npm project in the directory `project`. Its tests start the program of the step `build`.
-pub(crate) fn run_script(root: &Path, project: &str, script: &str) -> Result<(), String> {
+pub(crate) fn run_script(root: &Path, project: &str, script: &str) -> Result<()> {
     let mut npm = tools::command(root, "npm")?;
     run(npm
         .current_dir(root.join(project))

@@ -2,19 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result};
+
 use crate::command::{cargo, compiled_files, run};
 use crate::tools::toolchain::{self, WASM};
 
 /// Builds the crate in `directory` with the release profile, and writes the module `NAME_bg.wasm`, its glue
 /// `NAME.js` and its types `NAME.d.ts` into `out`. The crate depends on `wasm-bindgen` in the version of
 /// `web/bindgen`. `features` are options of cargo.
-pub(crate) fn build(
-    root: &Path,
-    directory: &Path,
-    features: &[&str],
-    out: &Path,
-) -> Result<(), String> {
+pub(crate) fn build(root: &Path, directory: &Path, features: &[&str], out: &Path) -> Result<()> {
     let module = module(root, directory, features)?;
+
     let mut bindgen = cargo(&root.join("web/bindgen"));
     bindgen
         .args(["run", "--quiet", "--locked", "--target-dir"])
@@ -23,7 +21,7 @@ pub(crate) fn build(
 }
 
 /// Compiles the crate and returns the path of its module.
-fn module(root: &Path, directory: &Path, features: &[&str]) -> Result<PathBuf, String> {
+fn module(root: &Path, directory: &Path, features: &[&str]) -> Result<PathBuf> {
     let mut build = cargo(directory);
     build
         .args(["build", "--release", "--lib", "--locked", "--target", WASM])
@@ -38,8 +36,9 @@ fn module(root: &Path, directory: &Path, features: &[&str]) -> Result<PathBuf, S
 
     // The crate itself is the last one that cargo reports.
     let files = compiled_files(&mut build)?;
-    let module = files
-        .into_iter()
-        .rfind(|path| path.extension().is_some_and(|ending| ending == "wasm"));
-    module.ok_or_else(|| format!("{} is not a `cdylib`", directory.display()))
+    let module = files.into_iter().rfind(|path| {
+        path.extension()
+            .is_some_and(|extension| extension == "wasm")
+    });
+    module.with_context(|| format!("{} is not a `cdylib`", directory.display()))
 }

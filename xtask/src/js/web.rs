@@ -6,8 +6,10 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::sync::OnceLock;
 
+use anyhow::Result;
+
+use super::SharedBuild;
 use crate::ci::QUIPU;
 use crate::command::run;
 use crate::js::npm::run_script;
@@ -19,7 +21,7 @@ use crate::tools::{self, NODE, NPM, Tool};
 const PAGE: &str = "crates/quipu/src/commands/learn/course.html.z";
 
 /// `cargo xtask web`: rewrites the committed page.
-pub(crate) fn build(root: &Path) -> Result<String, String> {
+pub(crate) fn build(root: &Path) -> Result<String> {
     build_simulator(root)?;
     run(Command::new("node")
         .current_dir(root.join("web"))
@@ -31,29 +33,29 @@ pub(crate) fn build(root: &Path) -> Result<String, String> {
 }
 
 /// Step `course`.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     build_simulator(root)?;
     run_script(root, "web", "lint")?;
     run_script(root, "web", "test")
 }
 
 /// Step `full-course`.
-pub(crate) fn check_all(root: &Path) -> Result<(), String> {
+pub(crate) fn check_all(root: &Path) -> Result<()> {
     build_simulator(root)?;
     run_script(root, "web", "test:all")
 }
 
 /// Step `page`.
-pub(crate) fn check_committed(root: &Path) -> Result<(), String> {
+pub(crate) fn check_committed(root: &Path) -> Result<()> {
     run(Command::new("node")
         .arg(root.join("web/tests/committed.mjs"))
         .env("QUIPU", root.join(QUIPU)))
 }
 
 /// Builds the simulator in `web/module`, once for all steps of a run.
-fn build_simulator(root: &Path) -> Result<(), String> {
-    static BUILT: OnceLock<Result<(), String>> = OnceLock::new();
-    let build = || {
+fn build_simulator(root: &Path) -> Result<()> {
+    static BUILD: SharedBuild = SharedBuild::new();
+    BUILD.run(|| {
         tools::ensure(
             root,
             &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("web")],
@@ -64,6 +66,5 @@ fn build_simulator(root: &Path) -> Result<(), String> {
             &[],
             &root.join("web/module"),
         )
-    };
-    BUILT.get_or_init(build).clone()
+    })
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask dist`: what a release consists of, in `target/dist`.
+//! `cargo xtask dist`: builds the files of a release in `target/dist`.
 //!
 //! | file | content |
 //! |---|---|
@@ -15,10 +15,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result};
+
 use crate::ci::build_release;
 use crate::command::{run, run_quietly};
 use crate::js::npm;
 use crate::tools::ensure_programs;
+use crate::{dirs, tree};
 
 /// The manual and the deployment files. They keep their paths, so that links between them work.
 const DOCS: [&str; 11] = [
@@ -44,7 +47,7 @@ const SETTINGS: &str = "\
 #QUIPU_SECRET=
 ";
 
-const AFTER_INSTALL: &str = "\
+const POSTINST: &str = "\
 #!/bin/sh
 set -e
 if [ \"$1\" = configure ] && [ -d /run/systemd/system ]; then
@@ -54,7 +57,7 @@ if [ \"$1\" = configure ] && [ -d /run/systemd/system ]; then
 fi
 ";
 
-const BEFORE_REMOVAL: &str = "\
+const PRERM: &str = "\
 #!/bin/sh
 set -e
 if [ \"$1\" = remove ] && [ -d /run/systemd/system ]; then
@@ -62,7 +65,7 @@ if [ \"$1\" = remove ] && [ -d /run/systemd/system ]; then
 fi
 ";
 
-const AFTER_REMOVAL: &str = "\
+const POSTRM: &str = "\
 #!/bin/sh
 set -e
 [ ! -d /run/systemd/system ] || systemctl daemon-reload
@@ -71,8 +74,8 @@ if [ \"$1\" = purge ] && [ -d /var/lib/quipu ]; then
 fi
 ";
 
-/// The shell commands that try the package in a fresh Debian.
-const TRIAL: &str = "\
+/// The shell commands that test the package in a fresh Debian.
+const SMOKE_TEST: &str = "\
 set -e
 dpkg --install /tmp/quipu.deb
 quipu --version
@@ -88,11 +91,12 @@ dpkg --purge quipu
 test ! -e /usr/bin/quipu
 ";
 
-/// Makes all files.
-pub(crate) fn make(root: &Path) -> Result<String, String> {
+/// Builds all files, and returns a list of their paths and sizes.
+pub(crate) fn make(root: &Path) -> Result<String> {
     ensure_programs(&[("strip", "binutils"), ("dpkg-deb", "dpkg")])?;
     npm::build(root)?;
     build_release(root)?;
+
     let release = Release::new(root)?;
     let directory = &release.directory;
     let _ = fs::remove_dir_all(directory);
@@ -102,33 +106,27 @@ pub(crate) fn make(root: &Path) -> Result<String, String> {
         npm::pack(root, directory)?,
         release.image()?,
     ];
+
     let mut printed = String::new();
     for file in files {
-        let size = if file.is_file() {
-            fs::metadata(&file).map_or(0, |file| file.len())
-        } else {
-            0
+        let path = file.strip_prefix(root).unwrap_or(&file).display();
+        let _ = match fs::metadata(&file) {
+            Ok(metadata) if metadata.is_file() => {
+                writeln!(printed, "{path} ({:.1} MB)", metadata.len() as f64 / 1e6)
+            }
+            _ => writeln!(printed, "{path}"),
         };
-        let size = if size > 0 {
-            format!(" ({:.1} MB)", size as f64 / 1e6)
-        } else {
-            String::new()
-        };
-        let _ = writeln!(
-            printed,
-            "{}{size}",
-            file.strip_prefix(root).unwrap_or(&file).display()
-        );
     }
     Ok(printed)
 }
 
-/// Makes all files, and tries the package in a fresh Debian root directory.
-pub(crate) fn make_and_try(root: &Path) -> Result<String, String> {
+/// Builds all files, and tests the package in a fresh Debian root directory.
+pub(crate) fn make_and_try(root: &Path) -> Result<String> {
     let printed = make(root)?;
     ensure_programs(&[("debootstrap", "debootstrap")])?;
     let release = Release::new(root)?;
     let debian = release.directory.join("debian");
+
     // The mirror and the release of this machine.
     let list = [
         "indextargets",
@@ -141,7 +139,8 @@ pub(crate) fn make_and_try(root: &Path) -> Result<String, String> {
     let mut sources = sources.lines().filter_map(|line| line.split_once(' '));
     let (mirror, codename) = sources
         .find(|(_, codename)| !codename.contains('-'))
-        .ok_or("apt has no source of Debian")?;
+        .context("apt has no source of Debian")?;
+
     println!("installing Debian {codename} in {}", debian.display());
     let mut bootstrap = Command::new("debootstrap");
     bootstrap
@@ -149,17 +148,19 @@ pub(crate) fn make_and_try(root: &Path) -> Result<String, String> {
         .arg(&debian)
         .arg(mirror);
     run_quietly(&mut bootstrap, &[0])?;
-    let trial = fs::copy(release.package_file(), debian.join("tmp/quipu.deb"))
-        .map_err(|error| format!("cannot copy the package: {error}"))
+
+    let result = fs::copy(release.package_file(), debian.join("tmp/quipu.deb"))
+        .context("cannot copy the package")
         .and_then(|_| {
             run(Command::new("chroot")
                 .arg(&debian)
-                .args(["sh", "-c", TRIAL]))
+                .args(["sh", "-c", SMOKE_TEST]))
         });
     let _ = fs::remove_dir_all(&debian);
-    trial.map(|()| printed)
+    result.map(|()| printed)
 }
 
+/// The paths and the version from which the files of a release are built.
 struct Release<'a> {
     root: &'a Path,
     directory: PathBuf,
@@ -168,7 +169,7 @@ struct Release<'a> {
 }
 
 impl<'a> Release<'a> {
-    fn new(root: &'a Path) -> Result<Self, String> {
+    fn new(root: &'a Path) -> Result<Self> {
         let architecture =
             run_quietly(Command::new("dpkg").arg("--print-architecture"), &[0])?.printed;
         Ok(Self {
@@ -180,8 +181,8 @@ impl<'a> Release<'a> {
     }
 
     /// Copies the stripped program into a directory.
-    fn program(&self, directory: &Path) -> Result<(), String> {
-        create(directory)?;
+    fn copy_program(&self, directory: &Path) -> Result<()> {
+        dirs::create(directory)?;
         let mut strip = Command::new("strip");
         run(strip
             .arg("-o")
@@ -190,22 +191,24 @@ impl<'a> Release<'a> {
     }
 
     /// Copies the manual and the deployment files into a directory.
-    fn docs(&self, directory: &Path) -> Result<(), String> {
+    fn copy_docs(&self, directory: &Path) -> Result<()> {
         DOCS.iter()
             .try_for_each(|path| copy(&self.root.join(path), &directory.join(path)))
     }
 
-    fn archive(&self) -> Result<PathBuf, String> {
+    fn archive(&self) -> Result<PathBuf> {
         let name = format!("quipu-{}-{}-linux", self.version, self.architecture);
         let content = self.directory.join(&name);
-        self.program(&content)?;
-        self.docs(&content)?;
+        self.copy_program(&content)?;
+        self.copy_docs(&content)?;
+
         let file = self.directory.join(format!("{name}.tar.gz"));
         let mut tar = Command::new("tar");
         tar.args(["--create", "--gzip", "--owner=0", "--group=0", "--file"])
             .arg(&file);
         run(tar.arg("--directory").arg(&self.directory).arg(&name))?;
-        fs::remove_dir_all(&content).map_err(|error| error.to_string())?;
+
+        dirs::remove(&content)?;
         Ok(file)
     }
 
@@ -214,12 +217,13 @@ impl<'a> Release<'a> {
             .join(format!("quipu_{}_{}.deb", self.version, self.architecture))
     }
 
-    fn package(&self) -> Result<PathBuf, String> {
+    fn package(&self) -> Result<PathBuf> {
         let content = self.directory.join("package");
-        self.program(&content.join("usr/bin"))?;
-        self.docs(&content.join("usr/share/doc/quipu"))?;
+        self.copy_program(&content.join("usr/bin"))?;
+        self.copy_docs(&content.join("usr/share/doc/quipu"))?;
+
         let unit = fs::read_to_string(self.root.join("deploy/quipu.service"))
-            .map_err(|error| error.to_string())?;
+            .context("cannot read deploy/quipu.service")?;
         // The first line says how to install it by hand.
         let unit = unit
             .split_once('\n')
@@ -232,15 +236,17 @@ impl<'a> Release<'a> {
             0o644,
         )?;
         write(&content.join("etc/quipu.env"), SETTINGS, 0o600)?;
+
         write(&content.join("DEBIAN/conffiles"), "/etc/quipu.env\n", 0o644)?;
-        write(&content.join("DEBIAN/postinst"), AFTER_INSTALL, 0o755)?;
-        write(&content.join("DEBIAN/prerm"), BEFORE_REMOVAL, 0o755)?;
-        write(&content.join("DEBIAN/postrm"), AFTER_REMOVAL, 0o755)?;
+        write(&content.join("DEBIAN/postinst"), POSTINST, 0o755)?;
+        write(&content.join("DEBIAN/prerm"), PRERM, 0o755)?;
+        write(&content.join("DEBIAN/postrm"), POSTRM, 0o755)?;
         write(
             &content.join("DEBIAN/control"),
             &self.control(&content)?,
             0o644,
         )?;
+
         let file = self.package_file();
         let mut pack = Command::new("dpkg-deb");
         run_quietly(
@@ -249,12 +255,13 @@ impl<'a> Release<'a> {
                 .arg(&file),
             &[0],
         )?;
-        fs::remove_dir_all(&content).map_err(|error| error.to_string())?;
+
+        dirs::remove(&content)?;
         Ok(file)
     }
 
     /// The description of the Debian package.
-    fn control(&self, content: &Path) -> Result<String, String> {
+    fn control(&self, content: &Path) -> Result<String> {
         let size = run_quietly(
             Command::new("du")
                 .args(["--summarize", "--block-size=1K"])
@@ -267,6 +274,7 @@ impl<'a> Release<'a> {
             .next()
             .unwrap_or_default()
             .to_owned();
+
         Ok(format!(
             "Package: quipu\n\
              Version: {}\n\
@@ -285,17 +293,18 @@ impl<'a> Release<'a> {
         ))
     }
 
-    /// Returns the oldest version of libc that has all functions of the program.
-    fn oldest_libc(&self) -> Result<String, String> {
+    /// Returns the oldest version of libc that has all symbols that the program imports.
+    fn oldest_libc(&self) -> Result<String> {
         let mut list = Command::new("objdump");
         let symbols = run_quietly(
             list.arg("--dynamic-syms")
                 .arg(self.root.join("target/release/quipu")),
             &[0],
         )?;
+
         let versions = symbols.printed.split("GLIBC_").skip(1).filter_map(|rest| {
             let numbers = rest
-                .split(|letter: char| !letter.is_ascii_digit() && letter != '.')
+                .split(|ch: char| !ch.is_ascii_digit() && ch != '.')
                 .next()?;
             let (major, minor) = numbers.split_once('.')?;
             Some((
@@ -303,19 +312,20 @@ impl<'a> Release<'a> {
                 minor.split('.').next()?.parse::<u32>().ok()?,
             ))
         });
-        let (major, minor) = versions.max().ok_or("the program does not use libc")?;
+        let (major, minor) = versions.max().context("the program does not use libc")?;
         Ok(format!("{major}.{minor}"))
     }
 
-    fn image(&self) -> Result<PathBuf, String> {
+    fn image(&self) -> Result<PathBuf> {
         let directory = self.directory.join("image");
-        self.program(&directory)?;
+        self.copy_program(&directory)?;
+
         let file = fs::read_to_string(self.root.join("deploy/Dockerfile"))
-            .map_err(|error| error.to_string())?;
+            .context("cannot read deploy/Dockerfile")?;
         // The first stage compiles the program.
         let last = file
             .rsplit_once("\nFROM ")
-            .ok_or("deploy/Dockerfile has one stage")?
+            .context("deploy/Dockerfile has one stage")?
             .1;
         let text = format!(
             "# docker build --tag quipu .\nFROM {}",
@@ -329,28 +339,23 @@ impl<'a> Release<'a> {
     }
 }
 
-fn create(directory: &Path) -> Result<(), String> {
-    fs::create_dir_all(directory)
-        .map_err(|error| format!("cannot create {}: {error}", directory.display()))
-}
-
 /// Copies a file, or a directory with its content.
-fn copy(from: &Path, to: &Path) -> Result<(), String> {
-    let cannot = |error: std::io::Error| format!("cannot copy {}: {error}", from.display());
+fn copy(from: &Path, to: &Path) -> Result<()> {
     if !from.is_dir() {
-        create(to.parent().unwrap_or(to))?;
-        return fs::copy(from, to).map(drop).map_err(cannot);
+        dirs::create(to.parent().unwrap_or(to))?;
+        fs::copy(from, to).with_context(|| format!("cannot copy {}", from.display()))?;
+        return Ok(());
     }
-    for entry in fs::read_dir(from).map_err(cannot)? {
-        let entry = entry.map_err(cannot)?;
-        copy(&entry.path(), &to.join(entry.file_name()))?;
+
+    for path in tree::entries(from)? {
+        copy(&path, &to.join(path.file_name().unwrap_or_default()))?;
     }
     Ok(())
 }
 
-fn write(file: &Path, text: &str, mode: u32) -> Result<(), String> {
-    create(file.parent().unwrap_or(file))?;
+fn write(file: &Path, text: &str, mode: u32) -> Result<()> {
+    dirs::create(file.parent().unwrap_or(file))?;
     fs::write(file, text)
         .and_then(|()| fs::set_permissions(file, fs::Permissions::from_mode(mode)))
-        .map_err(|error| format!("cannot write {}: {error}", file.display()))
+        .with_context(|| format!("cannot write {}", file.display()))
 }

@@ -1,6 +1,6 @@
 //! Steps `packages` and `install`: install `quipu` as its users do, and try what the README shows.
 //!
-//! Both install outside the checkout. A file that is missing from a package, or that a crate reads from a folder beside
+//! Both install outside the checkout. A file that is missing from a package, or that a crate reads from a directory beside
 //! it, is found there.
 
 use std::collections::hash_map::DefaultHasher;
@@ -13,28 +13,30 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use anyhow::{Context, Result, ensure};
 use cargo_metadata::MetadataCommand;
 
 use crate::ci::readme;
 use crate::command::{cargo, run_quietly};
+use crate::dirs;
 
 /// All packages have the version of the workspace.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// An empty folder outside the checkout, which is deleted when this value is dropped.
+/// An empty directory outside the checkout, which is deleted when this value is dropped.
 ///
-/// Each checkout has its own, always with the same path. Otherwise, the compiler's results would pile up.
-struct Folder(PathBuf);
+/// Each checkout has its own, always with the same path. Otherwise, build artifacts would pile up.
+struct ScratchDir(PathBuf);
 
-impl Folder {
-    fn new(root: &Path, name: &str) -> Result<Self, String> {
+impl ScratchDir {
+    fn new(root: &Path, name: &str) -> Result<Self> {
         let mut hasher = DefaultHasher::new();
         root.hash(&mut hasher);
-        let folder = Self(std::env::temp_dir().join(format!("quipu-{name}-{:x}", hasher.finish())));
-        folder.delete();
-        fs::create_dir_all(&folder.0)
-            .map_err(|error| format!("{}: {error}", folder.0.display()))?;
-        Ok(folder)
+        let directory =
+            Self(std::env::temp_dir().join(format!("quipu-{name}-{:x}", hasher.finish())));
+        directory.delete();
+        dirs::create(&directory.0)?;
+        Ok(directory)
     }
 
     fn delete(&self) {
@@ -42,40 +44,42 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         self.delete();
     }
 }
 
 /// Installs `quipu` from its packages, unoptimized. The dependencies that the tests have compiled are used again.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     readme::check_with_cargo(root)?;
-    let folder = Folder::new(root, "packages")?;
-    let place = folder.0.as_path();
-    make_packages(root, place)?;
-    let written = fs::write(place.join("Cargo.toml"), manifest(&unpack(place)?))
-        .and_then(|()| fs::copy(root.join("Cargo.lock"), place.join("Cargo.lock")));
-    written.map_err(|error| format!("{}: {error}", place.display()))?;
+
+    let temporary = ScratchDir::new(root, "packages")?;
+    let directory = temporary.0.as_path();
+    make_packages(root, directory)?;
+    let written = fs::write(directory.join("Cargo.toml"), manifest(&unpack(directory)?))
+        .and_then(|()| fs::copy(root.join("Cargo.lock"), directory.join("Cargo.lock")));
+    written.with_context(|| format!("{}", directory.display()))?;
     // The lock file keeps its versions, and loses the members that are not published.
     run_quietly(
-        cargo(place).args(["update", "--workspace", "--offline"]),
+        cargo(directory).args(["update", "--workspace", "--offline"]),
         &[0],
     )?;
+
     let source = format!("quipu-{VERSION}");
     install(
         root,
-        place,
+        directory,
         &["--path", &source, "--bin", "quipu", "--debug", "--offline"],
     )?;
-    try_out(root, place)
+    smoke_test(root, directory)
 }
 
 /// Installs `quipu` from a git repository, optimized.
-pub(crate) fn check_git(root: &Path) -> Result<(), String> {
-    let folder = Folder::new(root, "install")?;
-    let place = folder.0.as_path();
-    let clone = place.join("clone");
+pub(crate) fn check_git(root: &Path) -> Result<()> {
+    let temporary = ScratchDir::new(root, "install")?;
+    let directory = temporary.0.as_path();
+    let clone = directory.join("clone");
     run_quietly(
         Command::new("git")
             .args(["clone", "--quiet"])
@@ -85,18 +89,19 @@ pub(crate) fn check_git(root: &Path) -> Result<(), String> {
     )?;
     install(
         root,
-        place,
+        directory,
         &["--git", &format!("file://{}", clone.display()), "quipu"],
     )?;
-    let program = place.join("bin/quipu");
+
+    let program = directory.join("bin/quipu");
     let size = fs::metadata(&program)
-        .map_err(|error| format!("{}: {error}", program.display()))?
+        .with_context(|| format!("{}", program.display()))?
         .len();
     println!("the installed program has {:.1} MB", size as f64 / 1e6);
-    try_out(root, place)
+    smoke_test(root, directory)
 }
 
-fn make_packages(root: &Path, place: &Path) -> Result<(), String> {
+fn make_packages(root: &Path, directory: &Path) -> Result<()> {
     let mut package = cargo(root);
     package.args([
         "package",
@@ -106,11 +111,8 @@ fn make_packages(root: &Path, place: &Path) -> Result<(), String> {
         "--offline",
         "--quiet",
     ]);
-    let metadata = MetadataCommand::new()
-        .current_dir(root)
-        .no_deps()
-        .exec()
-        .map_err(|error| error.to_string())?;
+
+    let metadata = MetadataCommand::new().current_dir(root).no_deps().exec()?;
     for member in metadata
         .packages
         .iter()
@@ -118,13 +120,19 @@ fn make_packages(root: &Path, place: &Path) -> Result<(), String> {
     {
         package.args(["--exclude", &member.name]);
     }
-    run_quietly(package.arg("--target-dir").arg(place.join("made")), &[0]).map(drop)
+
+    run_quietly(
+        package.arg("--target-dir").arg(directory.join("made")),
+        &[0],
+    )
+    .map(drop)
 }
 
-/// Unpacks all packages into `place`. Returns their names.
-fn unpack(place: &Path) -> Result<Vec<String>, String> {
-    let made = place.join("made/package");
-    let entries = fs::read_dir(&made).map_err(|error| format!("{}: {error}", made.display()))?;
+/// Unpacks all packages into `directory`. Returns their names.
+fn unpack(directory: &Path) -> Result<Vec<String>> {
+    let made = directory.join("made/package");
+    let entries = fs::read_dir(&made).with_context(|| format!("{}", made.display()))?;
+
     let mut names = Vec::new();
     for file in entries
         .flatten()
@@ -133,16 +141,17 @@ fn unpack(place: &Path) -> Result<Vec<String>, String> {
         let Some(name) = file.strip_suffix(&format!("-{VERSION}.crate")) else {
             continue;
         };
-        // `m`: the files are new. Packages say that they are from 2006, and cargo would not compile them again.
+        // `-m` gives the files the current time. Packages date them to 2006, so cargo would not compile them again.
         run_quietly(
             Command::new("tar")
-                .current_dir(place)
+                .current_dir(directory)
                 .arg("-xmf")
                 .arg(made.join(&file)),
             &[0],
         )?;
         names.push(name.to_owned());
     }
+
     names.sort();
     Ok(names)
 }
@@ -157,28 +166,29 @@ fn manifest(names: &[String]) -> String {
     text
 }
 
-/// Runs `cargo install`. The program is then in `place/bin`.
-fn install(root: &Path, place: &Path, source: &[&str]) -> Result<(), String> {
-    let mut install = cargo(place);
+/// Runs `cargo install`. The program is then in `directory/bin`.
+fn install(root: &Path, directory: &Path, source: &[&str]) -> Result<()> {
+    let mut install = cargo(directory);
     install
         .args(["install", "--locked", "--quiet", "--root"])
-        .arg(place)
+        .arg(directory)
         .args(source);
-    // Intermediate results go to the folder of the other steps, the programs to another one.
+    // Intermediate results go to the directory of the other steps, the programs to another one.
     install
         .env("CARGO_BUILD_BUILD_DIR", root.join("target"))
-        .env("CARGO_TARGET_DIR", place.join("target"));
+        .env("CARGO_TARGET_DIR", directory.join("target"));
     // As for the dependencies of the other steps, which are then used again.
     install.env("CARGO_PROFILE_DEV_DEBUG", "none");
     run_quietly(&mut install, &[0]).map(drop)
 }
 
-/// Does with the installed program what the README shows first.
-fn try_out(root: &Path, place: &Path) -> Result<(), String> {
-    readme::check_first_test(root, &place.join("bin/quipu"), place)?;
+/// Runs the README's first commands with the installed program.
+fn smoke_test(root: &Path, directory: &Path) -> Result<()> {
+    readme::check_first_test(root, &directory.join("bin/quipu"), directory)?;
+
     let quipu = || {
-        let mut quipu = Command::new(place.join("bin/quipu"));
-        quipu.current_dir(place);
+        let mut quipu = Command::new(directory.join("bin/quipu"));
+        quipu.current_dir(directory);
         quipu
     };
     run_quietly(
@@ -190,33 +200,40 @@ fn try_out(root: &Path, place: &Path) -> Result<(), String> {
 }
 
 /// Starts a server, and sends `PING` to the port that it names.
-fn ping(serve: &mut Command) -> Result<(), String> {
+fn ping(serve: &mut Command) -> Result<()> {
     let started = serve.stdin(Stdio::null()).stderr(Stdio::piped()).spawn();
-    let mut server = started.map_err(|error| format!("cannot start `quipu serve`: {error}"))?;
-    let reply = server.stderr.take().map_or(Ok(String::new()), |printed| {
-        let mut lines = BufReader::new(printed).lines().map_while(Result::ok);
-        let port = lines.find_map(|line| {
-            line.split_once(" listens on ")?
-                .1
-                .rsplit(':')
-                .next()?
-                .parse()
-                .ok()
-        });
-        ask(port.unwrap_or_default())
+    let mut server = started.context("cannot start `quipu serve`")?;
+
+    let port = server.stderr.take().and_then(|log| {
+        let mut lines = BufReader::new(log).lines().map_while(Result::ok);
+        let port = lines.find_map(|line| listening_port(&line))?;
+        // The pipe must stay open while the server runs.
+        Some((port, lines))
     });
+    let reply = port.map(|(port, _log)| send_ping(port));
     let _ = server.kill();
     let _ = server.wait();
-    match reply {
-        Ok(reply) if reply == "+PONG\r\n" => Ok(()),
-        other => Err(format!("`quipu serve` answers PING with {other:?}")),
-    }
+
+    let reply = reply.context("`quipu serve` has not logged its port")?;
+    let reply = reply.context("`quipu serve` does not answer PING")?;
+    ensure!(
+        reply == "+PONG\r\n",
+        "`quipu serve` answers PING with {reply:?}"
+    );
+    Ok(())
 }
 
-fn ask(port: u16) -> std::io::Result<String> {
+/// Returns the port in a log line such as `paris listens on 127.0.0.1:6379`.
+fn listening_port(line: &str) -> Option<u16> {
+    let (_, address) = line.split_once(" listens on ")?;
+    address.rsplit(':').next()?.parse().ok()
+}
+
+fn send_ping(port: u16) -> std::io::Result<String> {
     let mut client = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
     client.set_read_timeout(Some(Duration::from_secs(10)))?;
     client.write_all(b"PING\r\n")?;
+
     let mut reply = [0; 7];
     client.read_exact(&mut reply)?;
     Ok(String::from_utf8_lossy(&reply).into_owned())

@@ -6,8 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result, anyhow};
+
 use crate::ci::rust_tests;
 use crate::command::{cargo, run, run_quietly};
+use crate::dirs;
 use crate::tools::{self, GIT, Tool};
 
 /// The oldest release. Some tests find its program among the tools, as `quipu-a41cb8c`.
@@ -24,12 +27,13 @@ pub(crate) const TOOLS: &[Tool] = &[
 ];
 
 /// Step `upgrade`.
-pub(crate) fn check_upgrades(root: &Path) -> Result<(), String> {
-    PREVIOUS.iter().try_for_each(|commit| {
+pub(crate) fn check_upgrades(root: &Path) -> Result<()> {
+    for commit in PREVIOUS {
         run(rust_tests::runner(root)?
             .arg("upgrade::")
-            .env("QUIPU_PREVIOUS", program(root, commit)))
-    })
+            .env("QUIPU_PREVIOUS", program(root, commit)))?;
+    }
+    Ok(())
 }
 
 /// The path of a release's program among the tools.
@@ -45,8 +49,8 @@ pub(crate) fn cached(root: &Path, commit: &str) -> PathBuf {
     ))
 }
 
-/// Puts the program of a release among the tools.
-pub(crate) fn provide(root: &Path, commit: &str) -> Result<(), String> {
+/// Copies the program of a release into the tools directory. Builds it first unless it is cached.
+pub(crate) fn install(root: &Path, commit: &str) -> Result<()> {
     let cached = cached(root, commit);
     if !cached.exists() {
         build(root, commit, &cached)?;
@@ -54,10 +58,10 @@ pub(crate) fn provide(root: &Path, commit: &str) -> Result<(), String> {
     copy(&cached, &program(root, commit))
 }
 
-fn build(root: &Path, commit: &str, program: &Path) -> Result<(), String> {
+fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
     let sources = root.join("target").join(commit);
-    fs::create_dir_all(&sources)
-        .map_err(|error| format!("cannot create {}: {error}", sources.display()))?;
+    dirs::create(&sources)?;
+
     let archive = sources.join("sources.tar");
     let mut git = Command::new("git");
     git.current_dir(root)
@@ -65,13 +69,14 @@ fn build(root: &Path, commit: &str, program: &Path) -> Result<(), String> {
         .arg("--output")
         .arg(&archive)
         .arg(commit);
-    let cure =
+    let hint =
         "the tests of upgrades need the whole history: use `git clone`, or `git fetch --unshallow`";
-    run_quietly(&mut git, &[0]).map_err(|error| format!("{error}\n{cure}"))?;
+    run_quietly(&mut git, &[0]).map_err(|error| anyhow!("{error:#}\n{hint}"))?;
     run(Command::new("tar")
         .current_dir(&sources)
         .arg("-xf")
         .arg(&archive))?;
+
     let mut build = cargo(&sources);
     build.args([
         "build",
@@ -96,17 +101,17 @@ fn build(root: &Path, commit: &str, program: &Path) -> Result<(), String> {
     run(build
         .env("CARGO_PROFILE_DEV_DEBUG", "none")
         .env("CARGO_INCREMENTAL", "0"))?;
+
     copy(&sources.join("built/debug/quipu"), program)?;
-    fs::remove_dir_all(&sources)
-        .map_err(|error| format!("cannot remove {}: {error}", sources.display()))
+    dirs::remove(&sources)
 }
 
 /// Copies a program. An interrupted copy leaves nothing at `to`.
-fn copy(from: &Path, to: &Path) -> Result<(), String> {
+fn copy(from: &Path, to: &Path) -> Result<()> {
     let partial = to.with_extension(std::process::id().to_string());
     let directory = to.parent().unwrap_or(to);
     let copied = fs::create_dir_all(directory).and_then(|()| fs::copy(from, &partial));
     copied
         .and_then(|_| fs::rename(&partial, to))
-        .map_err(|error| format!("cannot write {}: {error}", to.display()))
+        .with_context(|| format!("cannot write {}", to.display()))
 }

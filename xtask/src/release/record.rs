@@ -1,7 +1,10 @@
-//! Records the samples of a release that later ones must read, and what its programs offer. `docs/internals/formats.md` lists them.
+//! Records a release's API, and samples of its stored data, for the compatibility tests.
+//! `docs/internals/formats.md` lists them.
 
 use std::path::Path;
 use std::process::Command;
+
+use anyhow::Result;
 
 use crate::ci::QUIPU;
 use crate::ci::rust_tests::cargo_test;
@@ -18,7 +21,7 @@ const TESTS: [&[&str]; 4] = [
 ];
 
 /// Records the last commit. Returns the last message.
-pub(crate) fn release(root: &Path) -> Result<String, String> {
+pub(crate) fn release(root: &Path) -> Result<String> {
     let mut git = Command::new("git");
     let commit = run_quietly(
         git.current_dir(root)
@@ -27,6 +30,7 @@ pub(crate) fn release(root: &Path) -> Result<String, String> {
     )?
     .printed;
     let commit = commit.trim();
+
     tools::ensure(root, &[CHROMIUM, NATS])?;
     npm::build(root)?;
 
@@ -38,6 +42,7 @@ pub(crate) fn release(root: &Path) -> Result<String, String> {
             .env("QUIPU_RELEASE", commit);
         run(&mut cargo)?;
     }
+
     for script in [
         "web/tests/released.test.mjs",
         "npm/tests/client/released.test.js",
@@ -48,6 +53,7 @@ pub(crate) fn release(root: &Path) -> Result<String, String> {
             .args([script, "record", commit])
             .env("QUIPU", root.join(QUIPU)))?;
     }
+
     Ok(format!(
         "recorded {commit}: commit the new files, and never change them"
     ))

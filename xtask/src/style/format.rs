@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Result, anyhow};
+
 use crate::command::{cargo, run, run_quietly};
 use crate::{tools, tree};
 
@@ -15,7 +17,7 @@ const WORKSPACES: [&str; 5] = [
     "web/bindgen/Cargo.toml",
 ];
 
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     for manifest in WORKSPACES {
         run(cargo(&root.join(manifest).with_file_name("")).args(["fmt", "--check"]))?;
     }
@@ -33,12 +35,12 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     if unformatted.trim().is_empty() {
         Ok(())
     } else {
-        Err(format!("run `gofmt -w` on:\n{unformatted}"))
+        Err(anyhow!("run `gofmt -w` on:\n{unformatted}"))
     }
 }
 
 /// Returns the course's programs and runtimes in one language. They belong to no package.
-fn course_files(root: &Path, extension: &str) -> Result<Vec<PathBuf>, String> {
+fn course_files(root: &Path, extension: &str) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for directory in ["tasks", "challenges", "runtimes"] {
         files.extend(tree::files(
@@ -46,6 +48,6 @@ fn course_files(root: &Path, extension: &str) -> Result<Vec<PathBuf>, String> {
             &format!("crates/quipu-lessons/{directory}"),
         )?);
     }
-    files.retain(|file| file.extension().is_some_and(|ending| ending == extension));
+    files.retain(|file| file.extension().is_some_and(|found| found == extension));
     Ok(files)
 }

@@ -1,4 +1,4 @@
-//! Installs tools. Nothing is installed unannounced, and on a terminal nothing without consent.
+//! Installs tools. It lists them first and, on a terminal, asks for confirmation.
 
 use std::fs;
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -7,8 +7,11 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use anyhow::{Context, Result, anyhow, bail};
+
 use super::{TOOLS, Tool, cache, python_program, requirements};
-use crate::command::{answers_version, run, run_quietly};
+use crate::command::{is_installed, run, run_quietly};
+use crate::dirs;
 use crate::release::previous;
 use crate::tools::toolchain;
 
@@ -20,23 +23,23 @@ const NPM_OPTIONS: [&str; 4] = [
 ];
 
 /// True after `--yes`.
-static AGREED: AtomicBool = AtomicBool::new(false);
+static ASSUME_YES: AtomicBool = AtomicBool::new(false);
 
 /// Held during an installation, because steps run in parallel.
 static INSTALLING: Mutex<()> = Mutex::new(());
 
 /// Answers all later questions with yes.
-pub(crate) fn agree() {
-    AGREED.store(true, Ordering::Relaxed);
+pub(crate) fn assume_yes() {
+    ASSUME_YES.store(true, Ordering::Relaxed);
 }
 
 /// Lists the missing tools, asks on a terminal, and installs them.
-pub(crate) fn ensure(root: &Path, tools: &[Tool]) -> Result<(), String> {
+pub(crate) fn ensure(root: &Path, tools: &[Tool]) -> Result<()> {
     let _guard = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
     let missing = missing(root, tools);
 
     let lines: Vec<String> = missing.iter().map(|tool| describe(root, *tool)).collect();
-    let must_ask = io::stdin().is_terminal() && !AGREED.load(Ordering::Relaxed);
+    let must_ask = io::stdin().is_terminal() && !ASSUME_YES.load(Ordering::Relaxed);
     confirm(
         &lines,
         must_ask.then(|| io::stdin().lock()),
@@ -46,7 +49,8 @@ pub(crate) fn ensure(root: &Path, tools: &[Tool]) -> Result<(), String> {
     // The other installations need Debian's programs.
     install_debian_packages(&missing)?;
     for tool in missing {
-        install(root, tool).map_err(|error| format!("{error}\ncannot install {}", tool.name()))?;
+        install(root, tool)
+            .map_err(|error| anyhow!("{error:#}\ncannot install {}", tool.name()))?;
     }
     Ok(())
 }
@@ -62,13 +66,13 @@ fn missing(root: &Path, tools: &[Tool]) -> Vec<Tool> {
 
     // Debian's Python makes no virtual environments without this package.
     let needs_environment = missing.iter().any(|tool| matches!(tool, Tool::Python(_)));
-    if needs_environment && !answers_version("python3", &["-m", "ensurepip"]) {
+    if needs_environment && !is_installed("python3", &["-m", "ensurepip"]) {
         missing.push(Tool::DebianLibrary("python3-venv"));
     }
     missing
 }
 
-/// Says how a tool will be installed, and where.
+/// Describes how a tool will be installed, and where.
 fn describe(root: &Path, tool: Tool) -> String {
     let method = match tool {
         Tool::Debian(_, packages) | Tool::DebianLibrary(packages) => {
@@ -99,39 +103,35 @@ fn describe(root: &Path, tool: Tool) -> String {
 }
 
 /// Prints the lines, and reads the user's answer from `terminal` if there is one.
-fn confirm(
-    lines: &[String],
-    terminal: Option<impl BufRead>,
-    out: &mut impl Write,
-) -> Result<(), String> {
+fn confirm(lines: &[String], terminal: Option<impl BufRead>, out: &mut impl Write) -> Result<()> {
     if lines.is_empty() {
         return Ok(());
     }
-    let failed = |error: io::Error| format!("cannot ask: {error}");
     writeln!(
         out,
         "The following is missing and will be installed:\n  {}",
         lines.join("\n  ")
     )
-    .map_err(failed)?;
+    .context("cannot ask")?;
 
     let Some(mut terminal) = terminal else {
         return Ok(());
     };
     write!(out, "Continue? [y/N] ")
         .and_then(|()| out.flush())
-        .map_err(failed)?;
+        .context("cannot ask")?;
+
     let mut answer = String::new();
-    terminal.read_line(&mut answer).map_err(failed)?;
+    terminal.read_line(&mut answer).context("cannot ask")?;
     match answer.trim().to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(
-            "Nothing was installed. Install the above yourself, and repeat the command.".to_owned(),
-        ),
+        _ => Err(anyhow!(
+            "Nothing was installed. Install the above yourself, and repeat the command."
+        )),
     }
 }
 
-fn install_debian_packages(tools: &[Tool]) -> Result<(), String> {
+fn install_debian_packages(tools: &[Tool]) -> Result<()> {
     let mut packages = Vec::new();
     for tool in tools {
         if let Tool::Debian(_, names) | Tool::DebianLibrary(names) = tool {
@@ -150,16 +150,16 @@ fn install_debian_packages(tools: &[Tool]) -> Result<(), String> {
     apt(&["update"])
         .and_then(|()| apt(&install))
         .map_err(|error| {
-            format!(
-                "{error}\ninstall these packages, or their equivalents on your system: {}",
+            anyhow!(
+                "{error:#}\ninstall these packages, or their equivalents on your system: {}",
                 packages.join(" ")
             )
         })
 }
 
-fn install(root: &Path, tool: Tool) -> Result<(), String> {
+fn install(root: &Path, tool: Tool) -> Result<()> {
     let tools = root.join(TOOLS);
-    create(&tools.join("bin"))?;
+    dirs::create(&tools.join("bin"))?;
 
     match tool {
         Tool::Debian(..) | Tool::DebianLibrary(_) => {}
@@ -185,7 +185,7 @@ fn install(root: &Path, tool: Tool) -> Result<(), String> {
         }
         Tool::NpmPackage(package) => {
             let directory = tools.join("javascript");
-            create(&directory)?;
+            dirs::create(&directory)?;
             run(Command::new("npm")
                 .args(["install", package])
                 .args(NPM_OPTIONS)
@@ -199,25 +199,23 @@ fn install(root: &Path, tool: Tool) -> Result<(), String> {
             run(npm.args(NPM_OPTIONS))?;
         }
         Tool::RustTarget(target) => toolchain::install(root, target)?,
-        Tool::Release(commit) => previous::provide(root, commit)?,
+        Tool::Release(commit) => previous::install(root, commit)?,
     }
 
     let Some((path, versions)) = tool.stamp(root) else {
         return Ok(());
     };
-    fs::write(&path, versions).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    fs::write(&path, versions).with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Installs a package into a prefix of its own, unless it is cached, and links its program into the tools
 /// under a name.
-fn install_from_conda(root: &Path, package: &str, program: &str, name: &str) -> Result<(), String> {
+fn install_from_conda(root: &Path, package: &str, program: &str, name: &str) -> Result<()> {
     let prefix = cache(root).join("conda").join(name);
     let installed = prefix.join("bin").join(program);
     if !installed.exists() {
-        if !answers_version("micromamba", &[]) {
-            return Err(format!(
-                "install `{name}` yourself, or install micromamba, which then provides it"
-            ));
+        if !is_installed("micromamba", &[]) {
+            bail!("install `{name}` yourself, or install micromamba, which then provides it");
         }
         let mut create = Command::new("micromamba");
         create.args([
@@ -230,6 +228,7 @@ fn install_from_conda(root: &Path, package: &str, program: &str, name: &str) -> 
         ]);
         run(create.arg(&prefix).arg(package))?;
     }
+
     run(Command::new("ln")
         .arg("-sf")
         .arg(installed)
@@ -237,36 +236,38 @@ fn install_from_conda(root: &Path, package: &str, program: &str, name: &str) -> 
 }
 
 /// Runs apt-get as root. On a terminal, sudo may ask for a password.
-fn apt(arguments: &[&str]) -> Result<(), String> {
+fn apt(args: &[&str]) -> Result<()> {
     let is_root =
         run_quietly(Command::new("id").arg("-u"), &[0]).is_ok_and(|id| id.printed.trim() == "0");
     let mut command = Command::new(if is_root { "env" } else { "sudo" });
     if !is_root {
-        command
-            .args((!io::stdin().is_terminal()).then_some("--non-interactive"))
-            .arg("env");
+        if !io::stdin().is_terminal() {
+            command.arg("--non-interactive");
+        }
+        command.arg("env");
     }
+
     run(command
         .args(["DEBIAN_FRONTEND=noninteractive", "apt-get"])
-        .args(arguments))
+        .args(args))
 }
 
 /// Downloads a Debian package and extracts its files into `tools`.
-fn unpack(tools: &Path, package: &str) -> Result<(), String> {
+fn unpack(tools: &Path, package: &str) -> Result<()> {
     let download = || {
         run(Command::new("apt-get")
             .args(["download", package])
             .current_dir(tools))
     };
-    download().or_else(|_| apt(&["update"]).and_then(|()| download()))?;
+    if download().is_err() {
+        // The package lists may be missing or outdated.
+        apt(&["update"])?;
+        download()?;
+    }
+
     let extract =
         r#"for package in *.deb; do dpkg --extract "$package" . && rm "$package" || exit; done"#;
     run(Command::new("sh").args(["-c", extract]).current_dir(tools))
-}
-
-fn create(directory: &Path) -> Result<(), String> {
-    fs::create_dir_all(directory)
-        .map_err(|error| format!("cannot create {}: {error}", directory.display()))
 }
 
 #[cfg(test)]

@@ -11,9 +11,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result};
+
 use crate::command::run_quietly;
 use crate::release::previous;
-pub(crate) use install::{agree, ensure};
+pub(crate) use install::{assume_yes, ensure};
 
 /// The directory of the tools, from the root of the repository. The tests of `quipu serve` look there, too.
 pub(crate) const TOOLS: &str = "target/tools";
@@ -71,6 +73,7 @@ impl Tool {
             Self::CondaVersion(..) => search_path(root)
                 .iter()
                 .any(|directory| directory.join(self.name()).is_file()),
+            // Without dpkg, the user is responsible for the package.
             Self::DebianLibrary(package) => {
                 let mut query = Command::new("dpkg-query");
                 query.args(["--show", "--showformat=${db:Status-Status}", package]);
@@ -132,7 +135,7 @@ impl Tool {
 }
 
 /// Installs those of the programs that are missing. Each has the Debian packages that provide it.
-pub(crate) fn ensure_programs(programs: &[(&'static str, &'static str)]) -> Result<(), String> {
+pub(crate) fn ensure_programs(programs: &[(&'static str, &'static str)]) -> Result<()> {
     let tools: Vec<Tool> = programs
         .iter()
         .map(|(program, packages)| Tool::Debian(program, packages))
@@ -141,7 +144,7 @@ pub(crate) fn ensure_programs(programs: &[(&'static str, &'static str)]) -> Resu
 }
 
 /// Returns a command that runs in `root`, and finds the installed tools.
-pub(crate) fn command(root: &Path, program: impl AsRef<OsStr>) -> Result<Command, String> {
+pub(crate) fn command(root: &Path, program: impl AsRef<OsStr>) -> Result<Command> {
     let mut command = Command::new(program);
     command
         .current_dir(root)
@@ -150,9 +153,8 @@ pub(crate) fn command(root: &Path, program: impl AsRef<OsStr>) -> Result<Command
 }
 
 /// The `PATH`, preceded by the directories of the installed tools.
-pub(crate) fn path_with_tools(root: &Path) -> Result<OsString, String> {
-    std::env::join_paths(search_path(root))
-        .map_err(|error| format!("cannot extend the PATH: {error}"))
+pub(crate) fn path_with_tools(root: &Path) -> Result<OsString> {
+    std::env::join_paths(search_path(root)).context("cannot extend the PATH")
 }
 
 /// The path of a program in the virtual environment of [`Tool::Python`].

@@ -7,7 +7,9 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::command::{answers_version, run, run_quietly};
+use anyhow::{Context, Result, bail};
+
+use crate::command::{is_installed, run, run_quietly};
 use crate::tools::cache;
 
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
@@ -24,12 +26,12 @@ pub(crate) fn find(root: &Path, target: &str) -> Option<PathBuf> {
         .find(|compiler| has_target(compiler, target))
 }
 
-/// Like [`find`], with an error that names the cure.
-pub(crate) fn compiler(root: &Path, target: &str) -> Result<PathBuf, String> {
-    find(root, target).ok_or_else(|| lacks(target))
+/// Like [`find`], with an error that says how to add the target.
+pub(crate) fn compiler(root: &Path, target: &str) -> Result<PathBuf> {
+    find(root, target).with_context(|| missing_target(target))
 }
 
-/// Says what [`install`] will do, and how to avoid it.
+/// Describes what [`install`] will do, and how to avoid it.
 pub(crate) fn describe(root: &Path, target: &str) -> String {
     let prefix = prefix(root);
     format!(
@@ -39,18 +41,15 @@ pub(crate) fn describe(root: &Path, target: &str) -> String {
 }
 
 /// Installs conda-forge's compiler, or adds the target to it.
-pub(crate) fn install(root: &Path, target: &str) -> Result<(), String> {
-    if !answers_version("micromamba", &[]) {
-        return Err(lacks(target));
+pub(crate) fn install(root: &Path, target: &str) -> Result<()> {
+    if !is_installed("micromamba", &[]) {
+        bail!(missing_target(target));
     }
 
     let prefix = prefix(root);
     let mut micromamba = Command::new("micromamba");
-    micromamba.arg(if prefix.join("conda-meta").exists() {
-        "install"
-    } else {
-        "create"
-    });
+    let exists = prefix.join("conda-meta").exists();
+    micromamba.arg(if exists { "install" } else { "create" });
     micromamba
         .args(["--yes", "--quiet", "--channel", "conda-forge", "--prefix"])
         .arg(prefix);
@@ -60,7 +59,7 @@ pub(crate) fn install(root: &Path, target: &str) -> Result<(), String> {
     ]))
 }
 
-fn lacks(target: &str) -> String {
+fn missing_target(target: &str) -> String {
     format!("the compiler lacks the target {target}; add it with: rustup target add {target}")
 }
 
@@ -74,11 +73,11 @@ fn prefix(root: &Path) -> PathBuf {
 fn has_target(compiler: &Path, target: &str) -> bool {
     let mut print = Command::new(compiler);
     print.args(["--print", "target-libdir", "--target", target]);
-    let Ok(ended) = run_quietly(&mut print, &[0]) else {
+    let Ok(finished) = run_quietly(&mut print, &[0]) else {
         return false;
     };
 
     let is_std = |name: OsString| name.to_string_lossy().starts_with("libstd");
-    let files = std::fs::read_dir(ended.printed.lines().next().unwrap_or_default());
+    let files = std::fs::read_dir(finished.printed.lines().next().unwrap_or_default());
     files.is_ok_and(|mut files| files.any(|file| file.is_ok_and(|file| is_std(file.file_name()))))
 }

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::command::{answers_version, cargo, run, run_quietly};
+use anyhow::{Context, Result, anyhow, bail};
+
+use crate::command::{cargo, is_installed, run, run_quietly};
 
 /// The fuzz targets, as `fuzz/Cargo.toml` names them.
 const TARGETS: [&str; 7] = ["binary", "json", "resp", "log", "link", "rdb", "lua"];
@@ -20,12 +22,14 @@ const COVERAGE: [&str; 4] = [
 const MIN_NEW_EDGES: u64 = 1000;
 
 /// Runs every target for `seconds`, then reduces its corpus to inputs that add coverage.
-pub(crate) fn look(root: &Path, seconds: &str) -> Result<String, String> {
+pub(crate) fn search(root: &Path, seconds: &str) -> Result<String> {
     let seconds: u32 = seconds
         .parse()
-        .map_err(|_| format!("`{seconds}` is not a number of seconds"))?;
+        .map_err(|_| anyhow!("`{seconds}` is not a number of seconds"))?;
+
     install(root)?;
     unpack(root)?;
+
     for target in TARGETS {
         println!("==> {target}: {seconds} s");
         let limit = format!("-max_total_time={seconds}");
@@ -36,6 +40,7 @@ pub(crate) fn look(root: &Path, seconds: &str) -> Result<String, String> {
             "-verbosity=0",
         ]))?;
     }
+
     pack(root)?;
     Ok(format!(
         "NOTHING FOUND: {} targets for {seconds} s each; fuzz/corpus contains the inputs that reached new code",
@@ -44,7 +49,7 @@ pub(crate) fn look(root: &Path, seconds: &str) -> Result<String, String> {
 }
 
 /// Step `fuzz`: builds the targets without cargo-fuzz, and runs each on its corpus.
-pub(crate) fn replay(root: &Path) -> Result<(), String> {
+pub(crate) fn replay(root: &Path) -> Result<()> {
     // With an explicit target, build scripts are compiled without the instrumentation.
     let host = run_quietly(Command::new("rustc").args(["--print", "host-tuple"]), &[0])?.printed;
     let host = host.trim();
@@ -61,16 +66,16 @@ pub(crate) fn replay(root: &Path) -> Result<(), String> {
         let replayed = coverage(root, &program, &[&format!("corpus/{target}")])?;
         println!("{target}: the corpus reaches {replayed} edges, an empty input {idle}");
         if replayed < idle + MIN_NEW_EDGES {
-            return Err(format!(
+            bail!(
                 "the corpus of `{target}` reaches too little code; does the target use its input?"
-            ));
+            );
         }
     }
     Ok(())
 }
 
 /// Runs a target once on each input of the corpus, and returns the number of covered edges.
-fn coverage(root: &Path, program: &Path, corpus: &[&str]) -> Result<u64, String> {
+fn coverage(root: &Path, program: &Path, corpus: &[&str]) -> Result<u64> {
     let mut fuzzer = Command::new(program);
     fuzzer.current_dir(root.join("fuzz")).args([
         "-runs=0",
@@ -82,22 +87,22 @@ fn coverage(root: &Path, program: &Path, corpus: &[&str]) -> Result<u64, String>
     let edges = printed
         .rsplit_once(" cov: ")
         .and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
-    edges.ok_or_else(|| format!("{printed}{} reports no coverage", program.display()))
+    edges.with_context(|| format!("{printed}{} reports no coverage", program.display()))
 }
 
-/// Makes a folder of files from the archive of each target.
-pub(crate) fn unpack(root: &Path) -> Result<String, String> {
+/// Extracts the archive of each target into a directory.
+pub(crate) fn unpack(root: &Path) -> Result<String> {
     run(archives(root).arg("unpack").args(TARGETS))?;
     Ok(
-        "fuzz/corpus has a folder for each target; `cargo xtask fuzz --pack` packs them again"
+        "fuzz/corpus has a directory for each target; `cargo xtask fuzz --pack` packs them again"
             .to_owned(),
     )
 }
 
-/// Adds the folder of each target to its archive, reduced to inputs that add coverage.
-pub(crate) fn pack(root: &Path) -> Result<String, String> {
+/// Adds the directory of each target to its archive, reduced to inputs that add coverage.
+pub(crate) fn pack(root: &Path) -> Result<String> {
     install(root)?;
-    // A folder may have only what `cargo fuzz` has just found.
+    // A directory may have only what `cargo fuzz` has just found.
     unpack(root)?;
     for target in TARGETS {
         // Compare only which edges were taken, not how often. This leaves a tenth of the files.
@@ -107,8 +112,8 @@ pub(crate) fn pack(root: &Path) -> Result<String, String> {
     Ok("fuzz/corpus has a new archive for each target".to_owned())
 }
 
-fn install(root: &Path) -> Result<(), String> {
-    if answers_version(cargo(root).get_program(), &["fuzz"]) {
+fn install(root: &Path) -> Result<()> {
+    if is_installed(cargo(root).get_program(), &["fuzz"]) {
         return Ok(());
     }
     println!("cargo fuzz: missing, installing it from source");

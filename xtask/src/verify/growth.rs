@@ -3,15 +3,17 @@
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::command::{cargo, shown};
+use anyhow::{Context, Result, anyhow};
 
-const HEAD: &str = "\
+use crate::command::{cargo, command_line};
+
+const TABLE_HEADER: &str = "\
 | work | cost | n | at n | x2 | x4 | x8 | x16 | at 16 n |
 |---|---|---|---|---|---|---|---|---|";
 
 /// Prints one row per operation: its cost at the smallest size, the factor of each doubling, and the cost at the
 /// largest size.
-pub(crate) fn print(root: &Path) -> Result<String, String> {
+pub(crate) fn print(root: &Path) -> Result<String> {
     let mut tests = cargo(root);
     tests.args([
         "test",
@@ -29,16 +31,17 @@ pub(crate) fn print(root: &Path) -> Result<String, String> {
     tests.env("QUIPU_GROWTH_DOUBLINGS", "4");
     let output = tests
         .output()
-        .map_err(|error| format!("cannot run `{}`: {error}", shown(&tests)))?;
+        .with_context(|| format!("cannot run `{}`", command_line(&tests)))?;
+
     let printed = String::from_utf8_lossy(&output.stdout);
-    println!("{HEAD}");
-    printed
-        .lines()
-        .filter(|line| line.starts_with('|'))
-        .for_each(|line| println!("{line}"));
+    println!("{TABLE_HEADER}");
+    for row in printed.lines().filter(|line| line.starts_with('|')) {
+        println!("{row}");
+    }
+
     if output.status.success() {
         Ok("every cost grows as documented".to_owned())
     } else {
-        Err("a cost grows faster than documented".to_owned())
+        Err(anyhow!("a cost grows faster than documented"))
     }
 }

@@ -1,13 +1,16 @@
-//! `cargo xtask museum`: repeats known bugs in a copy of the repository, and checks that a test finds each.
+//! `cargo xtask museum`: reintroduces known bugs in a copy of the repository, and checks that a test finds each.
 //!
-//! Each bug is a patch in the folder `museum`, whose README describes the text above the patch.
+//! Each bug is a patch in the directory `museum`, whose README describes the text above the patch.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result, anyhow, bail};
+
 use crate::command::{cargo, run, run_quietly};
 use crate::tools::path_with_tools;
+use crate::tree;
 
 /// The beginning of the line with the check that finds the bug. The rest of the line is arguments of cargo.
 const FOUND_BY: &str = "Found by: ";
@@ -21,7 +24,7 @@ struct Bug {
 }
 
 /// Checks the bugs whose path contains one of `names`, or all bugs.
-pub(crate) fn check(root: &Path, names: &[&str]) -> Result<String, String> {
+pub(crate) fn check(root: &Path, names: &[&str]) -> Result<String> {
     let mut bugs = bugs(root)?;
     if !names.is_empty() {
         bugs.retain(|bug| {
@@ -31,18 +34,19 @@ pub(crate) fn check(root: &Path, names: &[&str]) -> Result<String, String> {
         });
     }
     if bugs.is_empty() {
-        return Err("no patch in museum has such a name".to_owned());
+        bail!("no patch in museum has such a name");
     }
+
     let copy = copy(root)?;
     let mut missed = Vec::new();
     for (index, bug) in bugs.iter().enumerate() {
-        let (result, problem) = match bug.is_found(root, &copy) {
+        let (result, failure) = match bug.is_found(root, &copy) {
             Ok(true) => ("found", None),
             Ok(false) => (
                 "MISSED",
                 Some(format!("`cargo {}` passes", bug.found_by.join(" "))),
             ),
-            Err(error) => ("BROKEN", Some(error)),
+            Err(error) => ("BROKEN", Some(format!("{error:#}"))),
         };
         println!(
             "{:>2}/{} {result:<6}  {}",
@@ -50,24 +54,25 @@ pub(crate) fn check(root: &Path, names: &[&str]) -> Result<String, String> {
             bugs.len(),
             bug.patch.display()
         );
-        missed.extend(problem.map(|problem| format!("{}: {problem}", bug.patch.display())));
+        missed.extend(failure.map(|failure| format!("{}: {failure}", bug.patch.display())));
     }
+
     if missed.is_empty() {
         Ok(format!("all {} bugs are found", bugs.len()))
     } else {
-        Err(missed.join("\n"))
+        Err(anyhow!(missed.join("\n")))
     }
 }
 
 /// Reads all patches, in the order of their paths.
-fn bugs(root: &Path) -> Result<Vec<Bug>, String> {
-    let (mut folders, mut patches) = (vec![PathBuf::from("museum")], Vec::new());
-    while let Some(folder) = folders.pop() {
-        let cannot = |error| format!("cannot list {}: {error}", folder.display());
-        for entry in fs::read_dir(root.join(&folder)).map_err(cannot)? {
-            let path = folder.join(entry.map_err(cannot)?.file_name());
+fn bugs(root: &Path) -> Result<Vec<Bug>> {
+    let mut directories = vec![PathBuf::from("museum")];
+    let mut patches = Vec::new();
+    while let Some(directory) = directories.pop() {
+        for entry in tree::entries(&root.join(&directory))? {
+            let path = directory.join(entry.file_name().unwrap_or_default());
             if root.join(&path).is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else if path
                 .extension()
                 .is_some_and(|extension| extension == "patch")
@@ -76,6 +81,7 @@ fn bugs(root: &Path) -> Result<Vec<Bug>, String> {
             }
         }
     }
+
     patches.sort();
     patches
         .into_iter()
@@ -85,7 +91,7 @@ fn bugs(root: &Path) -> Result<Vec<Bug>, String> {
 
 /// Makes a copy of the last commit, or updates the existing one. Files that did not change keep their time, so cargo
 /// compiles only what a patch affects.
-fn copy(root: &Path) -> Result<PathBuf, String> {
+fn copy(root: &Path) -> Result<PathBuf> {
     let copy = root.join("target/museum/copy");
     if !copy.exists() {
         run(Command::new("git")
@@ -93,6 +99,7 @@ fn copy(root: &Path) -> Result<PathBuf, String> {
             .arg(root)
             .arg(&copy))?;
     }
+
     git(&copy, &["fetch", "--quiet", "origin", "HEAD"])?;
     git(
         &copy,
@@ -101,35 +108,37 @@ fn copy(root: &Path) -> Result<PathBuf, String> {
     Ok(copy)
 }
 
-fn git(folder: &Path, arguments: &[&str]) -> Result<(), String> {
-    run(Command::new("git").current_dir(folder).args(arguments))
+fn git(directory: &Path, arguments: &[&str]) -> Result<()> {
+    run(Command::new("git").current_dir(directory).args(arguments))
 }
 
 impl Bug {
-    fn read(root: &Path, patch: PathBuf) -> Result<Self, String> {
-        let shown = patch.display();
-        let text = fs::read_to_string(root.join(&patch))
-            .map_err(|error| format!("cannot read {shown}: {error}"))?;
+    fn read(root: &Path, patch: PathBuf) -> Result<Self> {
+        let file = patch.display();
+        let text =
+            fs::read_to_string(root.join(&patch)).with_context(|| format!("cannot read {file}"))?;
+
         let (head, _) = text
             .split_once("\n---\n")
-            .ok_or_else(|| format!("{shown} has no line `---`"))?;
+            .with_context(|| format!("{file} has no line `---`"))?;
         let (names, _) = head
             .split_once("\n\n")
-            .ok_or_else(|| format!("{shown} does not explain its bug"))?;
+            .with_context(|| format!("{file} does not explain its bug"))?;
         let found_by = names
             .lines()
             .skip(1)
             .find_map(|line| line.strip_prefix(FOUND_BY));
         let found_by =
-            found_by.ok_or_else(|| format!("{shown} has no line `{FOUND_BY}` below its title"))?;
+            found_by.with_context(|| format!("{file} has no line `{FOUND_BY}` below its title"))?;
+
         Ok(Self {
             found_by: found_by.split_whitespace().map(str::to_owned).collect(),
             patch,
         })
     }
 
-    /// Applies the patch to the copy, runs the check, and takes the patch back.
-    fn is_found(&self, root: &Path, copy: &Path) -> Result<bool, String> {
+    /// Applies the patch to the copy, runs the check, and reverts the patch.
+    fn is_found(&self, root: &Path, copy: &Path) -> Result<bool> {
         git(
             copy,
             &[
@@ -138,20 +147,25 @@ impl Bug {
                 &root.join(&self.patch).to_string_lossy(),
             ],
         )?;
-        // Cargo ends with 101 if a test fails and also if the code does not compile. A program passes on its own code.
+
         let mut command = cargo(copy);
         command
             .env("CARGO_TARGET_DIR", root.join("target/museum/target"))
             .args(&self.found_by);
         command.env("PATH", path_with_tools(root)?);
-        let ended = run_quietly(&mut command, &[0, 1, 101]);
+        let finished = run_quietly(&mut command, &[0, 1, 101]);
         git(copy, &["checkout", "--quiet", "--force", "."])?;
-        let ended = ended?;
-        match ended.code {
+
+        let finished = finished?;
+        // Cargo exits with 101 if a test fails, and also if the code does not compile. `cargo run` returns the
+        // program's exit code.
+        match finished.code {
             0 => Ok(false),
-            101 if !ended.printed.contains("test result: FAILED") => Err(ended.printed),
+            101 if !finished.printed.contains("test result: FAILED") => {
+                Err(anyhow!(finished.printed))
+            }
             // A test that lacks a program has not found the bug.
-            101 if ended.printed.contains("this test needs `") => Err(ended.printed),
+            101 if finished.printed.contains("this test needs `") => Err(anyhow!(finished.printed)),
             _ => Ok(true),
         }
     }

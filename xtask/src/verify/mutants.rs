@@ -4,24 +4,28 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::command::{answers_version, cargo, run, run_quietly};
+use anyhow::{Context, Result};
+
+use crate::command::{cargo, is_installed, run, run_quietly};
 
 /// Changes the lines that differ from `commit`, one at a time, and runs the tests of their crate on each change.
 ///
 /// `.cargo/mutants.toml` lists the files, and the mutants that no test can notice.
-pub(crate) fn test(root: &Path, commit: &str) -> Result<String, String> {
-    if !answers_version(cargo(root).get_program(), &["mutants"]) {
+pub(crate) fn test(root: &Path, commit: &str) -> Result<String> {
+    if !is_installed(cargo(root).get_program(), &["mutants"]) {
         println!("cargo mutants: missing, installing it from source");
         run(cargo(root).args(["install", "cargo-mutants", "--locked"]))?;
     }
-    let difference = run_quietly(
+
+    let diff = run_quietly(
         Command::new("git").current_dir(root).args(["diff", commit]),
         &[0],
     )?;
     let file = root.join("target/mutants.diff");
     let written =
-        fs::create_dir_all(root.join("target")).and_then(|()| fs::write(&file, difference.printed));
-    written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+        fs::create_dir_all(root.join("target")).and_then(|()| fs::write(&file, diff.printed));
+    written.with_context(|| format!("cannot write {}", file.display()))?;
+
     run(cargo(root)
         .args(["mutants", "--output", "target", "--in-diff"])
         .arg(file))?;

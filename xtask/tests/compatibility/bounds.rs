@@ -1,9 +1,9 @@
-//! Bounds of generic items, in one form: `pub struct a::T<S> where S: Eq, S: Ord`.
+//! Normalizes the bounds of generic items: `pub struct a::T<S> where S: Eq, S: Ord`.
 
 use std::collections::BTreeSet;
 
-/// The line with all bounds behind `where`, together with `more` bounds.
-pub(crate) fn behind_where(line: &str, more: &BTreeSet<String>) -> String {
+/// Moves all bounds of an item into its `where` clause, and adds `more` bounds.
+pub(crate) fn normalize(line: &str, more: &BTreeSet<String>) -> String {
     let (item, mut bounds) = split(line);
     bounds.extend(more.iter().cloned());
     let bounds: Vec<_> = bounds.into_iter().collect();
@@ -18,12 +18,13 @@ pub(crate) fn behind_where(line: &str, more: &BTreeSet<String>) -> String {
 pub(crate) fn split(line: &str) -> (String, BTreeSet<String>) {
     let (mut rest, clause) = line.split_once(" where ").unwrap_or((line, ""));
     let mut bounds: BTreeSet<String> = parts(clause, ',').flat_map(of_parameter).collect();
+
     let mut item = String::new();
-    while let Some(begin) = rest.find('<') {
-        let (before, inside) = rest.split_at(begin + 1);
+    while let Some(open) = rest.find('<') {
+        let (before, inside) = rest.split_at(open + 1);
         let length = parts(inside, '>').next().map_or(inside.len(), str::len);
         let parameters = parts(&inside[..length], ',').map(|parameter| {
-            // `?Sized` is the only bound whose absence demands more.
+            // `?Sized` stays in place: removing it makes an item stricter, unlike any other bound.
             let is_bounded = parameter.contains(": ")
                 && !parameter.contains('?')
                 && !parameter.starts_with("const ");
@@ -33,6 +34,7 @@ pub(crate) fn split(line: &str) -> (String, BTreeSet<String>) {
             bounds.extend(of_parameter(parameter));
             parameter.split(": ").next().unwrap_or(parameter)
         });
+
         item += before;
         item += &parameters.collect::<Vec<_>>().join(", ");
         rest = &inside[length..];
@@ -54,13 +56,14 @@ fn of_parameter(parameter: &str) -> Vec<String> {
 fn parts(text: &str, separator: char) -> impl Iterator<Item = &str> {
     let mut depth = 0_i32;
     let mut last = ' ';
-    let split = text.split(move |letter| {
-        let is_arrow = last == '-' && letter == '>';
-        last = letter;
-        if letter == separator && depth == 0 && !is_arrow {
+    let split = text.split(move |ch| {
+        let is_arrow = last == '-' && ch == '>';
+        last = ch;
+
+        if ch == separator && depth == 0 && !is_arrow {
             return true;
         }
-        match letter {
+        match ch {
             '<' | '(' | '[' => depth += 1,
             '>' | ')' | ']' if !is_arrow => depth -= 1,
             _ => {}
@@ -99,11 +102,11 @@ mod tests {
                 "pub fn a::f(a::R<Item = a::S<u8>>)",
             ),
         ] {
-            assert_eq!(behind_where(line, &none), shown);
+            assert_eq!(normalize(line, &none), shown);
         }
         let more = BTreeSet::from(["S: Eq".to_owned()]);
         assert_eq!(
-            behind_where("pub fn a::T<S>::f(&self)", &more),
+            normalize("pub fn a::T<S>::f(&self)", &more),
             "pub fn a::T<S>::f(&self) where S: Eq"
         );
     }

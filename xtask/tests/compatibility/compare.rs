@@ -1,76 +1,86 @@
-//! Compares what a release offered with what is offered today.
+//! Compares the API of a release with the current one.
 //!
-//! An offer is a line of text. It must stay as it is, and others may be added. A line that begins with `must` is a
-//! demand, such as `must match quipu_crdt::Json: Bool Null`: what programs have to do, as words after the colon. Words
-//! may go, but none may be added.
+//! An API is a set of lines. A released line must stay as it is, and others may be added. A line that begins with `must`
+//! is a requirement on callers, such as `must match quipu_crdt::Json: Bool Null`. The names after its colon may be
+//! removed, but none may be added.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
+use anyhow::{Result, bail};
+
 use crate::bounds::split;
 
-/// Offers and demands, one a line.
-pub(crate) type Offers = BTreeSet<String>;
+/// The items and requirements of an API, one on each line.
+pub(crate) type Api = BTreeSet<String>;
 
 /// A difference that can break a program.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(crate) struct Break {
+pub(crate) struct BreakingChange {
     pub(crate) old: String,
-    /// The form of today, unless there is none.
+    /// The current line of the same item, unless the item was removed.
     pub(crate) new: Option<String>,
 }
 
-impl fmt::Display for Break {
+impl fmt::Display for BreakingChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "- {}", self.old)?;
-        self.new
-            .as_ref()
-            .map_or(Ok(()), |new| write!(f, "\n+ {new}"))
+        if let Some(new) = &self.new {
+            write!(f, "\n+ {new}")?;
+        }
+        Ok(())
     }
 }
 
-/// Everything released that is gone or changed today.
-pub(crate) fn breaks(released: &Offers, today: &Offers) -> Vec<Break> {
-    let added: Vec<_> = today.difference(released).collect();
-    let broken = released.difference(today).filter_map(|old| {
+/// Returns the released lines that were removed or changed incompatibly.
+pub(crate) fn breaks(released: &Api, current: &Api) -> Vec<BreakingChange> {
+    let added: Vec<_> = current.difference(released).collect();
+
+    let mut changes = Vec::new();
+    for old in released.difference(current) {
         let new = added
             .iter()
             .find(|new| name(new) == name(old))
             .map(|new| (*new).clone());
-        let is_fine = if old.starts_with("must ") {
+        let is_compatible = if old.starts_with("must ") {
             new.as_ref()
                 .is_none_or(|new| !is_stricter(old, new, released))
         } else {
             added.iter().any(|new| is_relaxed(old, new))
         };
-        (!is_fine).then(|| Break {
-            old: old.clone(),
-            new,
-        })
-    });
-    broken.collect()
+        if !is_compatible {
+            changes.push(BreakingChange {
+                old: old.clone(),
+                new,
+            });
+        }
+    }
+    changes
 }
 
-/// True if a demand has grown. A flag may exclude new ones, which no program combines with it yet.
-fn is_stricter(old: &str, new: &str, released: &Offers) -> bool {
+/// True if a requirement has grown. A flag may exclude new ones, which no program combines with it yet.
+fn is_stricter(old: &str, new: &str, released: &Api) -> bool {
     let flag = old
         .strip_prefix("must not combine ")
         .and_then(|rest| rest.split_once(": "));
     let command = flag
         .and_then(|(flag, _)| flag.rsplit_once(' '))
         .map(|(command, _)| command);
-    let (old, new) = (words(old), words(new));
+
+    let old = required_names(old);
+    let new = required_names(new);
     let mut added = new.difference(&old);
     added.any(|word| command.is_none_or(|command| released.contains(&format!("{command} {word}"))))
 }
 
 /// True if two items differ only in bounds that the new one no longer has.
 fn is_relaxed(old: &str, new: &str) -> bool {
-    let ((old, bounds), (new, fewer)) = (split(old), split(new));
-    old == new && fewer.is_subset(&bounds)
+    let (old, old_bounds) = split(old);
+    let (new, new_bounds) = split(new);
+    old == new && new_bounds.is_subset(&old_bounds)
 }
 
-/// The part of a line that says what it is about. The rest is its form.
+/// Returns the part of a line that identifies its item, without signature, type or value.
 fn name(line: &str) -> String {
     let line = without_generics(line);
     let end = ["(", ": ", " = ", " where "]
@@ -78,13 +88,13 @@ fn name(line: &str) -> String {
         .filter_map(|mark| line.find(mark))
         .min();
     let head = &line[..end.unwrap_or(line.len())];
+
     // `pub const fn path` and `pub fn path` are two forms of one item.
     let is_rust = head.split(' ').any(|word| word == "pub");
-    head.rsplit(' ')
-        .next()
-        .filter(|_| is_rust)
-        .unwrap_or(head)
-        .to_owned()
+    match head.rsplit_once(' ') {
+        Some((_, path)) if is_rust => path.to_owned(),
+        _ => head.to_owned(),
+    }
 }
 
 /// The line without the parts in angle brackets, in which names are those of types.
@@ -92,49 +102,46 @@ fn without_generics(line: &str) -> String {
     let mut depth = 0_usize;
     let mut rest = String::new();
     let mut last = ' ';
-    for letter in line.chars() {
-        match letter {
+    for ch in line.chars() {
+        match ch {
             '<' => depth += 1,
             '>' if last != '-' => depth = depth.saturating_sub(1),
-            _ if depth == 0 => rest.push(letter),
+            _ if depth == 0 => rest.push(ch),
             _ => {}
         }
-        last = letter;
+        last = ch;
     }
     rest
 }
 
-/// The line of a demand.
-pub(crate) fn demand(what: &str, words: &[&str]) -> String {
-    format!(
-        "must {what}: {}",
-        if words.is_empty() {
-            NOTHING.to_owned()
-        } else {
-            words.join(" ")
-        }
-    )
+/// Formats the line of a requirement.
+pub(crate) fn requirement(what: &str, names: &[&str]) -> String {
+    if names.is_empty() {
+        format!("must {what}: {NOTHING}")
+    } else {
+        format!("must {what}: {}", names.join(" "))
+    }
 }
 
-/// The words of a demand.
-fn words(line: &str) -> BTreeSet<&str> {
-    let (_, words) = line.split_once(": ").unwrap_or_default();
-    words.split(' ').filter(|word| *word != NOTHING).collect()
+/// Returns the names after the colon of a requirement.
+fn required_names(line: &str) -> BTreeSet<&str> {
+    let (_, names) = line.split_once(": ").unwrap_or_default();
+    names.split(' ').filter(|name| *name != NOTHING).collect()
 }
 
 const NOTHING: &str = "nothing";
 
-/// Differences that break no program. Each group of them has its reason above it.
-pub(crate) fn accepted(text: &str) -> Result<BTreeSet<Break>, String> {
+/// Parses `accepted.txt`: differences that break no program. Each group of them has its reason above it.
+pub(crate) fn accepted(text: &str) -> Result<BTreeSet<BreakingChange>> {
     let mut accepted = BTreeSet::new();
     for group in text.split("\n\n") {
-        let mut last: Option<Break> = None;
+        let mut last: Option<BreakingChange> = None;
         let mut has_reason = false;
         for line in group.lines().filter(|line| !line.is_empty()) {
             match (line.split_at_checked(2), &mut last) {
                 (Some(("# ", _)), None) => has_reason = true,
                 (Some(("- ", old)), _) if has_reason => {
-                    accepted.extend(last.replace(Break {
+                    accepted.extend(last.replace(BreakingChange {
                         old: old.to_owned(),
                         new: None,
                     }));
@@ -143,9 +150,7 @@ pub(crate) fn accepted(text: &str) -> Result<BTreeSet<Break>, String> {
                     last.new = Some(new.to_owned());
                 }
                 _ => {
-                    return Err(format!(
-                        "`{line}`: a group is a reason (#), then pairs of old (-) and new (+)"
-                    ));
+                    bail!("`{line}`: a group is a reason (#), then pairs of old (-) and new (+)");
                 }
             }
         }
@@ -158,13 +163,13 @@ pub(crate) fn accepted(text: &str) -> Result<BTreeSet<Break>, String> {
 mod tests {
     use super::*;
 
-    fn offers(lines: &[&str]) -> Offers {
+    fn api(lines: &[&str]) -> Api {
         lines.iter().map(|line| (*line).to_owned()).collect()
     }
 
     /// The differences between two lines, as they are printed.
     fn between(old: &str, new: &str) -> String {
-        let breaks = breaks(&offers(&[old]), &offers(&[new]));
+        let breaks = breaks(&api(&[old]), &api(&[new]));
         breaks
             .iter()
             .map(ToString::to_string)
@@ -174,14 +179,12 @@ mod tests {
 
     #[test]
     fn additions_pass_and_what_is_gone_is_named() {
-        let (one, both) = (
-            offers(&["quipu test"]),
-            offers(&["quipu learn", "quipu test"]),
-        );
+        let one = api(&["quipu test"]);
+        let both = api(&["quipu learn", "quipu test"]);
         assert_eq!(breaks(&one, &both), []);
         assert_eq!(
             breaks(&both, &one),
-            [Break {
+            [BreakingChange {
                 old: "quipu learn".into(),
                 new: None
             }]
@@ -217,24 +220,22 @@ mod tests {
     }
 
     #[test]
-    fn bounds_may_go() {
-        let (old, new) = (
-            "pub struct a::T<S> where S: Eq, S: Ord",
-            "pub struct a::T<S> where S: Ord",
-        );
+    fn bounds_may_be_removed() {
+        let old = "pub struct a::T<S> where S: Eq, S: Ord";
+        let new = "pub struct a::T<S> where S: Ord";
         assert_eq!(between(old, new), "");
         assert_eq!(between(new, old), format!("- {new}\n+ {old}"));
     }
 
     #[test]
-    fn demands_may_shrink_but_not_grow() {
-        let (few, many) = ("must match a::E: One", "must match a::E: One Two");
+    fn requirements_may_shrink_but_not_grow() {
+        let few = "must match a::E: One";
+        let many = "must match a::E: One Two";
         assert_eq!(between(many, few), "");
         assert_eq!(between(few, many), format!("- {few}\n+ {many}"));
-        let (none, one) = (
-            demand("implement a::T", &[]),
-            demand("implement a::T", &["f"]),
-        );
+
+        let none = requirement("implement a::T", &[]);
+        let one = requirement("implement a::T", &["f"]);
         assert_eq!(between(&none, &one), format!("- {none}\n+ {one}"));
         assert_eq!(between(&one, &none), "");
         assert_eq!(between(many, "pub enum a::E"), "");
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_may_exclude_new_flags_alone() {
+    fn a_flag_may_only_exclude_new_flags() {
         let released = [
             "must not combine shop sell --a: --b",
             "shop sell --a",
@@ -250,34 +251,38 @@ mod tests {
             "shop sell --c",
         ];
         let with = |flag: &str| {
-            offers(&[
+            api(&[
                 &format!("{} {flag}", released[0]),
                 released[1],
                 released[2],
                 released[3],
             ])
         };
-        assert_eq!(breaks(&offers(&released), &with("--new")), []);
-        assert_eq!(breaks(&offers(&released), &with("--c")).len(), 1);
+        assert_eq!(breaks(&api(&released), &with("--new")), []);
+        assert_eq!(breaks(&api(&released), &with("--c")).len(), 1);
     }
 
     #[test]
     fn an_accepted_difference_needs_a_reason() {
-        let pair = Break {
+        let pair = BreakingChange {
             old: "a: 1".into(),
             new: Some("a: 2".into()),
         };
-        let gone = Break {
+        let gone = BreakingChange {
             old: "b".into(),
             new: None,
         };
         let text = format!("# Why.\n{pair}\n{gone}\n");
-        assert_eq!(accepted(&text), Ok(BTreeSet::from([pair.clone(), gone])));
+        assert_eq!(
+            accepted(&text).unwrap(),
+            BTreeSet::from([pair.clone(), gone])
+        );
         assert!(
             accepted(&format!("# Why.\n{pair}\n\n- c"))
                 .unwrap_err()
+                .to_string()
                 .contains("`- c`")
         );
-        assert_eq!(accepted(""), Ok(BTreeSet::new()));
+        assert_eq!(accepted("").unwrap(), BTreeSet::new());
     }
 }

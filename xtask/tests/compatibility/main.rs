@@ -1,6 +1,6 @@
-//! Programs that use a released commit keep working: nothing that it offered may be gone or changed.
+//! Programs that use a released commit keep working: no part of its API may be removed or changed.
 //!
-//! `released` has a folder for each released commit, with one file for each crate, for the programs and for the npm
+//! `released` has a directory for each released commit, with one file for each crate, for the programs and for the npm
 //! package. The files are made by this test in a checkout of the commit, and never edited:
 //!
 //! ```sh
@@ -13,7 +13,7 @@
 //! - `compare.rs`: the rules. `rust.rs`, `bounds.rs`: public items of crates. `npm.rs`: entries and classes of the npm package. The
 //!   example `offers` of the crate `quipu` lists commands, flags and settings.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod bounds;
 mod compare;
@@ -26,9 +26,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use compare::{Offers, accepted, breaks};
+use compare::{Api, accepted, breaks};
 
-/// The program that lists what the programs offer.
+/// The program that lists commands, flags and settings.
 const PROGRAMS: &str = "target/debug/examples/offers";
 
 /// Builds it, and the server that it asks. `--workspace` selects the features of `cargo test`, so that nothing is compiled twice.
@@ -42,7 +42,7 @@ const BUILD: [&str; 7] = [
     "offers",
 ];
 
-/// The folder with the lists of released commits.
+/// The directory with the lists of released commits.
 const RELEASED: &str = "xtask/tests/compatibility/released";
 
 /// Differences that break no program.
@@ -55,15 +55,15 @@ copy its lines to xtask/tests/compatibility/accepted.txt, with the reason above 
 
 #[test]
 #[ignore = "run by the step promises"]
-fn public_items_of_the_crates_are_still_offered() {
-    check(&rust::of_crates(root()).unwrap_or_else(|problem| panic!("{problem}")));
+fn the_crates_still_have_their_public_items() {
+    check(&rust::of_crates(root()).unwrap_or_else(|error| panic!("{error:#}")));
 }
 
 #[test]
 #[ignore = "run by the step promises"]
-fn the_npm_package_still_offers_its_classes() {
-    let offers = npm::offers(&root().join("npm")).unwrap_or_else(|problem| panic!("{problem}"));
-    check(&BTreeMap::from([("npm.txt".to_owned(), offers)]));
+fn the_npm_package_still_has_its_classes() {
+    let api = npm::api(&root().join("npm")).unwrap_or_else(|error| panic!("{error:#}"));
+    check(&BTreeMap::from([("npm.txt".to_owned(), api)]));
 }
 
 #[test]
@@ -71,6 +71,7 @@ fn the_npm_package_still_offers_its_classes() {
 fn the_programs_still_have_their_commands_flags_and_settings() {
     let name = "programs.txt";
     let releases = releases(&root().join(RELEASED));
+
     let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     build.current_dir(root()).args(BUILD);
     // These describe this package. The build script of ring watches them, and would run again.
@@ -81,9 +82,10 @@ fn the_programs_still_have_their_commands_flags_and_settings() {
         build.env_remove(name);
     }
     assert!(build.status().unwrap().success());
-    let earlier = releases.keys().filter(|file| file.ends_with(name));
+
+    let lists = releases.keys().filter(|file| file.ends_with(name));
     let output = Command::new(root().join(PROGRAMS))
-        .args(earlier)
+        .args(lists)
         .output()
         .unwrap();
     assert!(
@@ -91,6 +93,7 @@ fn the_programs_still_have_their_commands_flags_and_settings() {
         "{PROGRAMS}: {}",
         String::from_utf8_lossy(&output.stderr)
     );
+
     check(&BTreeMap::from([(
         name.to_owned(),
         lines(&String::from_utf8_lossy(&output.stdout)),
@@ -101,22 +104,24 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-/// Compares what this tree offers with the files of the same names of each release, or writes those of a new one.
-fn check(today: &BTreeMap<String, Offers>) {
+/// Compares the current APIs with the files of the same names of each release, or writes those of a new one.
+fn check(current: &BTreeMap<String, Api>) {
     if let Some(commit) = std::env::var_os("QUIPU_RELEASE") {
-        return record(&root().join(RELEASED).join(commit), today);
+        return record(&root().join(RELEASED).join(commit), current);
     }
+
     let text = fs::read_to_string(root().join(ACCEPTED)).unwrap();
-    let accepted = accepted(&text).unwrap_or_else(|problem| panic!("{ACCEPTED}: {problem}"));
+    let accepted = accepted(&text).unwrap_or_else(|error| panic!("{ACCEPTED}: {error}"));
     let mut report = String::new();
     let releases = releases(&root().join(RELEASED));
     let is_released = |name: &String| releases.keys().any(|file| file.ends_with(name));
-    assert!(today.keys().all(is_released), "{RELEASED} lacks a list");
+    assert!(current.keys().all(is_released), "{RELEASED} lacks a list");
+
     for (file, released) in releases {
-        let Some(today) = today.get(&*file.file_name().unwrap().to_string_lossy()) else {
+        let Some(current) = current.get(&*file.file_name().unwrap().to_string_lossy()) else {
             continue;
         };
-        let broken = breaks(&released, today)
+        let broken = breaks(&released, current)
             .into_iter()
             .filter(|broken| !accepted.contains(broken));
         let broken: String = broken.map(|broken| broken.to_string() + "\n").collect();
@@ -128,19 +133,20 @@ fn check(today: &BTreeMap<String, Offers>) {
             );
         }
     }
+
     assert!(report.is_empty(), "\n{report}{ADVICE}");
 }
 
 /// The lists of all released commits, by their files.
-fn releases(folder: &Path) -> BTreeMap<PathBuf, Offers> {
-    let entries = |folder: &Path| -> BTreeSet<PathBuf> {
-        fs::read_dir(folder)
+fn releases(directory: &Path) -> BTreeMap<PathBuf, Api> {
+    let entries = |directory: &Path| -> BTreeSet<PathBuf> {
+        fs::read_dir(directory)
             .into_iter()
             .flatten()
             .map(|entry| entry.unwrap().path())
             .collect()
     };
-    let files = entries(folder)
+    let files = entries(directory)
         .into_iter()
         .flat_map(|commit| entries(&commit));
     files
@@ -148,15 +154,15 @@ fn releases(folder: &Path) -> BTreeMap<PathBuf, Offers> {
         .collect()
 }
 
-fn lines(text: &str) -> Offers {
+fn lines(text: &str) -> Api {
     text.lines().map(str::to_owned).collect()
 }
 
 /// Writes the lists of a release.
-fn record(folder: &Path, today: &BTreeMap<String, Offers>) {
-    fs::create_dir_all(folder).unwrap();
-    for (name, offers) in today {
-        let text: String = offers.iter().flat_map(|line| [line, "\n"]).collect();
-        fs::write(folder.join(name), text).unwrap();
+fn record(directory: &Path, current: &BTreeMap<String, Api>) {
+    fs::create_dir_all(directory).unwrap();
+    for (name, api) in current {
+        let text: String = api.iter().flat_map(|line| [line, "\n"]).collect();
+        fs::write(directory.join(name), text).unwrap();
     }
 }

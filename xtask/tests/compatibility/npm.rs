@@ -9,20 +9,22 @@ mod signature;
 use std::fs;
 use std::path::Path;
 
+use anyhow::{Context, Result};
 use serde_json::Value;
 use syn::{Attribute, Expr, ImplItem, Item, Lit, Visibility};
 
-use crate::compare::Offers;
+use crate::compare::Api;
 use macros::Macros;
 use signature::{Aliases, Options};
 
-/// Lists what the package in this folder offers.
-pub(crate) fn offers(folder: &Path) -> Result<Offers, String> {
+/// Lists the API of the package in this directory.
+pub(crate) fn api(directory: &Path) -> Result<Api> {
     let read = |name: &str| {
-        fs::read_to_string(folder.join(name)).map_err(|error| format!("npm/{name}: {error}"))
+        fs::read_to_string(directory.join(name)).with_context(|| format!("npm/{name}"))
     };
-    let mut offers = entries(&read("package.json")?)?;
-    let listed = fs::read_dir(folder.join("src")).map_err(|error| format!("npm/src: {error}"))?;
+    let mut api = entries(&read("package.json")?)?;
+
+    let listed = fs::read_dir(directory.join("src")).context("npm/src")?;
     let mut sources = Vec::new();
     for name in listed
         .filter_map(Result::ok)
@@ -31,21 +33,23 @@ pub(crate) fn offers(folder: &Path) -> Result<Offers, String> {
         let module = name.strip_suffix(".rs").unwrap_or(&name).to_owned();
         sources.push((module, read(&format!("src/{name}"))?));
     }
-    offers.extend(classes(&sources, &offers)?);
-    Ok(offers)
+
+    api.extend(classes(&sources, &api)?);
+    Ok(api)
 }
 
 /// The entries of the package, and whether each has types.
-fn entries(manifest: &str) -> Result<Offers, String> {
-    let manifest: Value =
-        serde_json::from_str(manifest).map_err(|error| format!("npm/package.json: {error}"))?;
-    let mut offers = Offers::from([format!("Node.js: {}", manifest["engines"]["node"])]);
+fn entries(manifest: &str) -> Result<Api> {
+    let manifest: Value = serde_json::from_str(manifest).context("npm/package.json")?;
+    let mut api = Api::from([format!("Node.js: {}", manifest["engines"]["node"])]);
     for (entry, targets) in manifest["exports"].as_object().into_iter().flatten() {
         let name = entry.replacen('.', "quipu-crdt", 1);
-        offers.extend(has_types(targets).then(|| format!("import {name}, with types")));
-        offers.insert(format!("import {name}"));
+        if has_types(targets) {
+            api.insert(format!("import {name}, with types"));
+        }
+        api.insert(format!("import {name}"));
     }
-    Ok(offers)
+    Ok(api)
 }
 
 /// True if an entry names a file with types, under whichever condition.
@@ -55,37 +59,40 @@ fn has_types(targets: &Value) -> bool {
 }
 
 /// The classes and types in the sources, each with the name of its module. A module may be an entry too.
-fn classes(sources: &[(String, String)], entries: &Offers) -> Result<Offers, String> {
+fn classes(sources: &[(String, String)], entries: &Api) -> Result<Api> {
     let mut files = Vec::new();
     for (module, text) in sources {
         files.push((
             module,
             syn::parse_file(text)
-                .map_err(|error| format!("npm/src/{module}.rs: {error}"))?
+                .with_context(|| format!("npm/src/{module}.rs"))?
                 .items,
         ));
     }
+
     let all = || files.iter().flat_map(|(_, items)| items);
-    let (macros, aliases) = (Macros::among(all()), Aliases::among(all()));
-    let mut offers = Offers::new();
+    let macros = Macros::among(all());
+    let aliases = Aliases::among(all());
+
+    let mut api = Api::new();
     for (module, items) in &files {
         for item in macros.expanded(items) {
             if let Item::Struct(class) = &item
-                && is_marked(&class.attrs)
+                && is_exported(&class.attrs)
                 && entries.contains(&format!("import quipu-crdt/{module}"))
             {
-                offers.insert(format!("class {} in quipu-crdt/{module}", class.ident));
+                api.insert(format!("class {} in quipu-crdt/{module}", class.ident));
             }
-            offers.extend(of_item(&item, &aliases));
+            api.extend(of_item(&item, &aliases));
         }
     }
-    Ok(offers)
+    Ok(api)
 }
 
 fn of_item(item: &Item, aliases: &Aliases) -> Vec<String> {
     match item {
-        Item::Struct(class) if is_marked(&class.attrs) => vec![format!("class {}", class.ident)],
-        Item::Impl(methods) if is_marked(&methods.attrs) => {
+        Item::Struct(class) if is_exported(&class.attrs) => vec![format!("class {}", class.ident)],
+        Item::Impl(methods) if is_exported(&methods.attrs) => {
             let class = signature::text(&methods.self_ty);
             let methods = methods.items.iter().filter_map(|item| match item {
                 ImplItem::Fn(method) if matches!(method.vis, Visibility::Public(_)) => Some(method),
@@ -97,7 +104,7 @@ fn of_item(item: &Item, aliases: &Aliases) -> Vec<String> {
                 .flat_map(|method| signature::of_method(&class, method, aliases))
                 .collect()
         }
-        Item::Fn(function) if is_marked(&function.attrs) => {
+        Item::Fn(function) if is_exported(&function.attrs) => {
             signature::of_function("", &function.attrs, &function.sig, aliases)
         }
         Item::Const(section) if Options::of(&section.attrs).has("typescript_custom_section") => {
@@ -113,7 +120,7 @@ fn of_item(item: &Item, aliases: &Aliases) -> Vec<String> {
     }
 }
 
-fn is_marked(attributes: &[Attribute]) -> bool {
+fn is_exported(attributes: &[Attribute]) -> bool {
     attributes
         .iter()
         .any(|attribute| attribute.path().is_ident("wasm_bindgen"))
@@ -176,8 +183,8 @@ mod tests {
         }
     "#;
 
-    fn listed(source: &str) -> Offers {
-        classes(&[("cart".to_owned(), source.to_owned())], &Offers::new()).unwrap()
+    fn listed(source: &str) -> Api {
+        classes(&[("cart".to_owned(), source.to_owned())], &Api::new()).unwrap()
     }
 
     #[test]

@@ -9,16 +9,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result, anyhow};
 use rustdoc_types::{Attribute, Crate, Id, ItemEnum, StructKind};
 use serde_json::Value;
 
-use crate::bounds::{behind_where, split};
-use crate::compare::{Offers, demand};
+use crate::bounds::{normalize, split};
+use crate::compare::{Api, requirement};
 
 /// Traits that are not stable, and appear or go with the toolchain.
 const UNSTABLE: [&str; 3] = ["Freeze", "StructuralPartialEq", "UnsafeUnpin"];
 
-/// The crates for programs of others.
+/// The crates with a public API.
 const CRATES: [&str; 5] = [
     "quipu-crdt",
     "quipu-histories",
@@ -28,25 +29,27 @@ const CRATES: [&str; 5] = [
 ];
 
 /// Lists the public items and features of all these crates, by the names of the files.
-pub(crate) fn of_crates(root: &Path) -> Result<BTreeMap<String, Offers>, String> {
+pub(crate) fn of_crates(root: &Path) -> Result<BTreeMap<String, Api>> {
     let packages = CRATES.map(|name| format!("--package={name}"));
-    let words: Vec<_> = packages
+    let args: Vec<_> = packages
         .iter()
         .map(String::as_str)
         .chain(["--all-features"])
         .collect();
     // This also finds broken links in the documentation.
-    let folder = document(root, "target/compatibility", "--deny=warnings", &words)?;
+    let directory = document(root, "target/compatibility", "--deny=warnings", &args)?;
+
     let mut listed = features(root)?;
     for name in CRATES {
-        let items = offers(&folder.join(format!("{}.json", name.replace('-', "_"))))?;
+        let items = api(&directory.join(format!("{}.json", name.replace('-', "_"))))?;
         listed
             .entry(format!("{name}.txt"))
             .or_default()
             .extend(items);
     }
-    // An item that gets behind a feature is gone for programs that do not enable it.
-    let folder = document(
+
+    // An item that moves behind a feature is removed for programs that do not enable it.
+    let directory = document(
         root,
         "target/compatibility/default",
         "--cap-lints=allow",
@@ -54,15 +57,15 @@ pub(crate) fn of_crates(root: &Path) -> Result<BTreeMap<String, Offers>, String>
     )?;
     listed.insert(
         "quipu-crdt-default.txt".to_owned(),
-        offers(&folder.join("quipu_crdt.json"))?,
+        api(&directory.join("quipu_crdt.json"))?,
     );
     Ok(listed)
 }
 
-/// Writes the documentation of packages as JSON, and returns its folder.
+/// Writes the documentation of packages as JSON, and returns its directory.
 ///
-/// The target folder is their own, because cargo would otherwise build the documentation as HTML anew each time.
-fn document(root: &Path, target: &str, lints: &str, packages: &[&str]) -> Result<PathBuf, String> {
+/// The target directory is their own, because cargo would otherwise build the documentation as HTML anew each time.
+fn document(root: &Path, target: &str, lints: &str, packages: &[&str]) -> Result<PathBuf> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo
         .current_dir(root)
@@ -79,13 +82,12 @@ fn document(root: &Path, target: &str, lints: &str, packages: &[&str]) -> Result
         .env("RUSTDOC", root.join(RUSTDOC))
         .env("RUSTDOCFLAGS", format!("{} {lints}", JSON.join(" ")));
     cargo.env_remove("RUSTC_WORKSPACE_WRAPPER");
-    let output = cargo
-        .output()
-        .map_err(|error| format!("cargo doc: {error}"))?;
+
+    let output = cargo.output().context("cargo doc")?;
     if output.status.success() {
         Ok(root.join(target).join("doc"))
     } else {
-        Err(format!(
+        Err(anyhow!(
             "cargo doc: {}",
             String::from_utf8_lossy(&output.stderr)
         ))
@@ -99,17 +101,15 @@ const RUSTDOC: &str = "xtask/tests/compatibility/rustdoc.sh";
 const JSON: [&str; 3] = ["-Zunstable-options", "--output-format", "json"];
 
 /// Lists the features of the crates, by the names of the files.
-fn features(root: &Path) -> Result<BTreeMap<String, Offers>, String> {
+fn features(root: &Path) -> Result<BTreeMap<String, Api>> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo
         .current_dir(root)
         .args(["metadata", "--no-deps", "--format-version", "1"]);
-    let output = cargo
-        .output()
-        .map_err(|error| format!("cargo metadata: {error}"))?;
-    let metadata: Value = serde_json::from_slice(&output.stdout)
-        .map_err(|error| format!("cargo metadata: {error}"))?;
-    let mut listed = BTreeMap::<_, Offers>::new();
+    let output = cargo.output().context("cargo metadata")?;
+    let metadata: Value = serde_json::from_slice(&output.stdout).context("cargo metadata")?;
+
+    let mut listed = BTreeMap::<_, Api>::new();
     for package in metadata["packages"].as_array().into_iter().flatten() {
         let file = format!("{}.txt", package["name"].as_str().unwrap_or_default());
         for (feature, enabled) in package["features"].as_object().into_iter().flatten() {
@@ -126,6 +126,7 @@ fn features(root: &Path) -> Result<BTreeMap<String, Offers>, String> {
                 .extend(lines.chain([format!("feature {feature}")]));
         }
     }
+
     listed.retain(|file, _| {
         CRATES
             .iter()
@@ -135,63 +136,72 @@ fn features(root: &Path) -> Result<BTreeMap<String, Offers>, String> {
 }
 
 /// Lists the public items of a crate.
-pub(crate) fn offers(json: &Path) -> Result<Offers, String> {
-    let text = fs::read_to_string(json).map_err(|error| format!("{}: {error}", json.display()))?;
-    let read: Crate = serde_json::from_str(&text).map_err(|error| unreadable(&text, &error))?;
-    let api = public_api::Builder::from_rustdoc_json(json)
+pub(crate) fn api(json: &Path) -> Result<Api> {
+    let text = fs::read_to_string(json).with_context(|| format!("{}", json.display()))?;
+    let krate: Crate =
+        serde_json::from_str(&text).map_err(|error| anyhow!(unreadable(&text, &error)))?;
+    let public = public_api::Builder::from_rustdoc_json(json)
         .omit_blanket_impls(true)
         .build();
-    let api = api.map_err(|error| unreadable(&text, &error))?;
-    let mut offers = Offers::new();
+    let public = public.map_err(|error| anyhow!(unreadable(&text, &error)))?;
+
+    let mut api = Api::new();
     let mut names = Vec::new();
-    let implementations = api
+    let implementations = public
         .items()
         .map(|item| (item.id(), split(&item.to_string()).1));
     let implementations: BTreeMap<u32, _> =
         implementations.map(|(id, bounds)| (id.0, bounds)).collect();
     let none = BTreeSet::new();
-    for item in api.items() {
+
+    for item in public.items() {
         let line = item.to_string();
         let parent = item
             .parent_id()
-            .filter(|parent| implemented(&read, *parent).is_some());
-        let is_of_trait = parent.and_then(|parent| implemented(&read, parent)) == Some(true);
+            .filter(|parent| implemented(&krate, *parent).is_some());
+        let is_of_trait = parent.and_then(|parent| implemented(&krate, parent)) == Some(true);
         // Methods of an implementation follow from the trait. They would also hide that an inherent method is gone,
         // which programs call without the trait.
-        let is_implied = is_of_trait && is_function(&read, item.id());
-        let is_block = implemented(&read, item.id()) == Some(false);
+        let is_implied = is_of_trait && is_function(&krate, item.id());
+        let is_block = implemented(&krate, item.id()) == Some(false);
         let is_unstable = UNSTABLE
             .iter()
             .any(|name| line.starts_with("impl") && line.contains(&format!("::{name} for ")));
+
         if !is_implied && !is_block && !is_unstable {
             names.push((item.id(), path(&line).to_owned()));
             // The bounds of a block hold for each item in it.
             let bounds = parent
                 .and_then(|parent| implementations.get(&parent.0))
                 .unwrap_or(&none);
-            offers.insert(as_used(&behind_where(&line, bounds)));
+            api.insert(as_used(&normalize(&line, bounds)));
         }
     }
+
     for (id, name) in names {
-        offers.extend(of_many(&read, id, &name));
+        api.extend(derived_lines(&krate, id, &name));
     }
-    Ok(offers)
+    Ok(api)
 }
 
-/// Offers and demands that follow from several items.
-fn of_many(read: &Crate, id: Id, name: &str) -> Vec<String> {
-    let Some(item) = read.index.get(&id) else {
+/// Returns the lines that follow from the variants, fields or members of an item.
+fn derived_lines(krate: &Crate, id: Id, name: &str) -> Vec<String> {
+    let Some(item) = krate.index.get(&id) else {
         return Vec::new();
     };
     let is_closed = !item.attrs.contains(&Attribute::NonExhaustive);
     let named = |ids: &[Id]| -> Vec<&str> {
         ids.iter()
-            .filter_map(|id| read.index.get(id)?.name.as_deref())
+            .filter_map(|id| krate.index.get(id)?.name.as_deref())
             .collect()
     };
+
     match &item.inner {
         ItemEnum::Enum(inner) if is_closed => {
-            vec![demand(&format!("match {name}"), &named(&inner.variants))]
+            vec![requirement(
+                &format!("match {name}"),
+                &named(&inner.variants),
+            )]
         }
         ItemEnum::Struct(inner) if is_closed => match &inner.kind {
             StructKind::Plain {
@@ -200,20 +210,22 @@ fn of_many(read: &Crate, id: Id, name: &str) -> Vec<String> {
             } => {
                 vec![
                     format!("{name} {{ .. }} can be written"),
-                    demand(&format!("write {name}"), &named(fields)),
+                    requirement(&format!("write {name}"), &named(fields)),
                 ]
             }
             _ => Vec::new(),
         },
         ItemEnum::Trait(inner) => {
-            let needed: Vec<Id> = inner
+            let required: Vec<Id> = inner
                 .items
                 .iter()
-                .filter(|id| is_needed(read, **id))
+                .filter(|id| is_required(krate, **id))
                 .copied()
                 .collect();
-            let mut lines = vec![demand(&format!("implement {name}"), &named(&needed))];
-            lines.extend(inner.is_dyn_compatible.then(|| format!("dyn {name}")));
+            let mut lines = vec![requirement(&format!("implement {name}"), &named(&required))];
+            if inner.is_dyn_compatible {
+                lines.push(format!("dyn {name}"));
+            }
             lines
         }
         _ => Vec::new(),
@@ -221,8 +233,8 @@ fn of_many(read: &Crate, id: Id, name: &str) -> Vec<String> {
 }
 
 /// True if an implementation of a trait must have this item.
-fn is_needed(read: &Crate, item: Id) -> bool {
-    match read.index.get(&item).map(|item| &item.inner) {
+fn is_required(krate: &Crate, item: Id) -> bool {
+    match krate.index.get(&item).map(|item| &item.inner) {
         Some(ItemEnum::Function(function)) => !function.has_body,
         Some(ItemEnum::AssocConst { value, .. }) => value.is_none(),
         Some(ItemEnum::AssocType { type_, .. }) => type_.is_none(),
@@ -230,16 +242,16 @@ fn is_needed(read: &Crate, item: Id) -> bool {
     }
 }
 
-fn is_function(read: &Crate, id: Id) -> bool {
+fn is_function(krate: &Crate, id: Id) -> bool {
     matches!(
-        read.index.get(&id).map(|item| &item.inner),
+        krate.index.get(&id).map(|item| &item.inner),
         Some(ItemEnum::Function(_))
     )
 }
 
 /// For an `impl` block: whether it implements a trait.
-fn implemented(read: &Crate, id: Id) -> Option<bool> {
-    match &read.index.get(&id)?.inner {
+fn implemented(krate: &Crate, id: Id) -> Option<bool> {
+    match &krate.index.get(&id)?.inner {
         ItemEnum::Impl(block) => Some(block.trait_.is_some()),
         _ => None,
     }
@@ -262,8 +274,7 @@ fn path(line: &str) -> &str {
 fn as_used(line: &str) -> String {
     let (item, bounds) = line.split_once(" where ").unwrap_or((line, ""));
     let (head, fields) = item.rsplit_once('(').unwrap_or((item, ""));
-    let is_private =
-        item.contains("pub struct ") && fields.chars().all(|letter| "_, )".contains(letter));
+    let is_private = item.contains("pub struct ") && fields.chars().all(|ch| "_, )".contains(ch));
     let item = if is_private { head } else { item };
     let line = if bounds.is_empty() {
         item.to_owned()
@@ -301,9 +312,9 @@ mod tests {
     ";
 
     /// The public items of a crate with this source.
-    fn listed(source: &str) -> Offers {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("shop.rs");
+    fn listed(source: &str) -> Api {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("shop.rs");
         fs::write(&file, source).unwrap();
         let mut rustdoc = Command::new(Path::new("..").join(RUSTDOC));
         rustdoc
@@ -311,14 +322,15 @@ mod tests {
             .args(["--crate-type=lib", "--edition=2024", "--cap-lints=allow"])
             .args(JSON)
             .arg("-o")
-            .arg(folder.path());
+            .arg(directory.path());
+
         let output = rustdoc.output().unwrap();
         assert!(
             output.status.success(),
             "{}",
             String::from_utf8_lossy(&output.stderr)
         );
-        offers(&folder.path().join("shop.json")).unwrap()
+        api(&directory.path().join("shop.json")).unwrap()
     }
 
     #[test]
@@ -408,11 +420,11 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_format_names_cause_and_cure() {
-        let problem = unreadable(r#"{"format_version":99}"#, &"unknown field");
+    fn an_unknown_format_is_reported_with_a_fix() {
+        let error = unreadable(r#"{"format_version":99}"#, &"unknown field");
         assert!(
-            problem.contains("format 99") && problem.contains("rustup run"),
-            "{problem}"
+            error.contains("format 99") && error.contains("rustup run"),
+            "{error}"
         );
     }
 }

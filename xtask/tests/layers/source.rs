@@ -4,7 +4,7 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// A path, as it is written.
 pub(super) struct Import {
-    /// The module in which the path stands.
+    /// The module that contains the path.
     pub(super) module: Vec<String>,
     pub(super) path: Vec<String>,
     /// The name under which the item is imported.
@@ -12,7 +12,7 @@ pub(super) struct Import {
     pub(super) line: usize,
 }
 
-/// The findings in one file. Names come with their lines.
+/// The imports and definitions of one file. Each name has its line number.
 #[derive(Default)]
 pub(super) struct Source {
     /// All `use` declarations, and other paths that begin with `crate`, `super` or `self`.
@@ -99,6 +99,7 @@ impl Source {
         let [token, rest @ ..] = tokens else {
             return tokens;
         };
+
         if let TokenTree::Group(tree) = token {
             let branches: Vec<TokenTree> = tree.stream().into_iter().collect();
             for branch in branches.split(|token| text(token) == ",") {
@@ -106,6 +107,7 @@ impl Source {
             }
             return rest;
         }
+
         if text(token) != "self" || path.is_empty() {
             path.push(text(token));
         }

@@ -4,6 +4,8 @@ use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use anyhow::{Context, Result};
+
 /// Commands that are sent at a time.
 const BATCH: usize = 1000;
 
@@ -19,7 +21,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new(port: u16) -> Result<Self, String> {
+    pub(crate) fn new(port: u16) -> Result<Self> {
         let connect = || {
             let socket = TcpStream::connect(("127.0.0.1", port))?;
             socket.set_nodelay(true)?;
@@ -31,82 +33,80 @@ impl Client {
                 writer,
             })
         };
-        connect().map_err(|error| format!("cannot connect to port {port}: {error}"))
+        connect().with_context(|| format!("cannot connect to port {port}"))
     }
 
     /// Sends one command, and returns its reply.
-    pub(crate) fn call(&mut self, words: &[impl AsRef<[u8]>]) -> Result<Reply, String> {
+    pub(crate) fn call(&mut self, args: &[impl AsRef<[u8]>]) -> Result<Reply> {
         let reply = self
-            .write(words)
+            .write(args)
             .and_then(|()| self.writer.flush())
             .and_then(|()| self.read());
-        reply.map_err(|error| {
-            format!(
-                "{} failed: {error}",
-                String::from_utf8_lossy(words[0].as_ref())
-            )
-        })
+        reply.with_context(|| format!("{} failed", String::from_utf8_lossy(args[0].as_ref())))
     }
 
-    /// Sends commands in batches, and passes each reply to `take`.
+    /// Sends commands in batches, and passes each reply to `on_reply`.
     pub(crate) fn pipeline(
         &mut self,
         commands: impl IntoIterator<Item = Vec<String>>,
-        mut take: impl FnMut(Reply),
-    ) -> Result<(), String> {
+        mut on_reply: impl FnMut(Reply),
+    ) -> Result<()> {
         let mut commands = commands.into_iter().peekable();
         let mut run = || {
             while commands.peek().is_some() {
                 let mut count = 0;
-                for words in commands.by_ref().take(BATCH) {
-                    self.write(&words)?;
+                for args in commands.by_ref().take(BATCH) {
+                    self.write(&args)?;
                     count += 1;
                 }
                 self.writer.flush()?;
-                (0..count).try_for_each(|_| self.read().map(&mut take))?;
+
+                for _ in 0..count {
+                    on_reply(self.read()?);
+                }
             }
             io::Result::Ok(())
         };
-        run().map_err(|error| format!("a command failed: {error}"))
+        run().context("a command failed")
     }
 
     /// Sends commands in batches, and waits for all replies.
-    pub(crate) fn send(
-        &mut self,
-        commands: impl IntoIterator<Item = Vec<String>>,
-    ) -> Result<(), String> {
+    pub(crate) fn send(&mut self, commands: impl IntoIterator<Item = Vec<String>>) -> Result<()> {
         self.pipeline(commands, drop)
     }
 
-    fn write(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<()> {
-        write!(self.writer, "*{}\r\n", words.len())?;
-        words.iter().map(AsRef::as_ref).try_for_each(|word| {
-            write!(self.writer, "${}\r\n", word.len())?;
-            self.writer.write_all(word)?;
-            self.writer.write_all(b"\r\n")
-        })
+    fn write(&mut self, args: &[impl AsRef<[u8]>]) -> io::Result<()> {
+        write!(self.writer, "*{}\r\n", args.len())?;
+        for arg in args.iter().map(AsRef::as_ref) {
+            write!(self.writer, "${}\r\n", arg.len())?;
+            self.writer.write_all(arg)?;
+            self.writer.write_all(b"\r\n")?;
+        }
+        Ok(())
     }
 
     fn read(&mut self) -> io::Result<Reply> {
         let mut reply = Vec::new();
-        let mut missing = 1;
-        while missing > 0 {
-            missing -= 1;
+        let mut remaining = 1;
+        while remaining > 0 {
+            remaining -= 1;
             let mut line = String::new();
             self.reader.read_line(&mut line)?;
-            let (mark, text) = line
+            let (kind, text) = line
                 .trim_end()
                 .split_at_checked(1)
                 .ok_or(io::ErrorKind::UnexpectedEof)?;
-            match (mark, text.parse::<usize>()) {
+
+            match (kind, text.parse::<usize>()) {
                 ("+" | ":", _) => reply.push(text.into()),
-                ("*", Ok(length)) => missing += length,
+                ("*", Ok(length)) => remaining += length,
                 ("$", Ok(length)) => {
                     let mut bytes = vec![0; length + 2];
                     self.reader.read_exact(&mut bytes)?;
                     bytes.truncate(length);
                     reply.push(bytes);
                 }
+                // A null has the length -1.
                 ("*" | "$", Err(_)) => {}
                 _ => return Err(io::Error::other(text)),
             }

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use anyhow::{Context, Result, anyhow, bail};
+
 use super::client::Client;
 use super::home::thousands;
 use super::servers::{Load, Server};
@@ -23,8 +25,8 @@ const DEPTH: u32 = 100;
 /// The approximate duration of each measurement of decisions.
 const SPAN: Duration = Duration::from_millis(800);
 
-/// The most CPU time for a plain write at an elected home, as a multiple of that at a fixed one.
-const CPU_TIME_MAX: f64 = 1.02;
+/// The maximum CPU time for a plain write at an elected home, as a multiple of that at a fixed one.
+const MAX_CPU_RATIO: f64 = 1.02;
 
 /// Three linked sites.
 struct Sites {
@@ -35,42 +37,41 @@ impl Sites {
     /// Starts the sites, and waits until the first one is the home. `wrapper` is a program that runs the first site.
     fn start(
         options: &Options,
-        folder: &Path,
+        directory: &Path,
         is_elected: bool,
         round_trip_ms: u64,
         wrapper: &[&str],
-    ) -> Result<Self, String> {
+    ) -> Result<Self> {
         let program = options.program().display().to_string();
-        let (mut servers, mut first) = (Vec::new(), String::new());
+        let mut servers = Vec::new();
+        let mut first = String::new();
         for name in ["paris", "tokyo", "oslo"] {
-            let data = folder
+            let data = directory
                 .join(if is_elected { "elected" } else { "fixed" })
                 .join(name);
             let data = data.display().to_string();
             let is_first = servers.is_empty();
-            let mut words = [if is_first { wrapper } else { &[] }, &[&program, "serve"]].concat();
-            words.extend(["--site", name, "--data", &data]);
-            words.extend((is_first && is_elected).then_some("--failover"));
-            words.extend(
-                (!is_first)
-                    .then_some(["--peer", &first])
-                    .into_iter()
-                    .flatten(),
-            );
-            // A home that runs under the wrapper is slow, and must not be deposed for it.
-            words.extend(
-                (!wrapper.is_empty())
-                    .then_some(["--failover-after", "10000"])
-                    .into_iter()
-                    .flatten(),
-            );
+
+            let mut args = [if is_first { wrapper } else { &[] }, &[&program, "serve"]].concat();
+            args.extend(["--site", name, "--data", &data]);
+            if !is_first {
+                args.extend(["--peer", &first]);
+            } else if is_elected {
+                args.push("--failover");
+            }
+            // A home that runs under the wrapper is slow, and must not lose its leadership for that.
+            if !wrapper.is_empty() {
+                args.extend(["--failover-after", "10000"]);
+            }
+
             // The threads of a proxy end with this process.
             let proxy = (round_trip_ms > 0).then(Proxy::start);
             let announced = proxy
                 .as_ref()
                 .map(|proxy| format!("127.0.0.1:{}", proxy.port));
-            words.extend(announced.iter().flat_map(|address| ["--announce", address]));
-            let server = Server::start(if is_first { "0" } else { "1" }, &words)?;
+            args.extend(announced.iter().flat_map(|address| ["--announce", address]));
+
+            let server = Server::start(if is_first { "0" } else { "1" }, &args)?;
             if let Some(proxy) = proxy {
                 proxy.shape(round_trip_ms / 2, None);
                 proxy.lead_to(server.port);
@@ -80,16 +81,17 @@ impl Sites {
             }
             servers.push(server);
         }
+
         let sites = Self { servers };
-        sites.settle(is_elected)?;
+        sites.wait_for_sync(is_elected)?;
         Ok(sites)
     }
 
     /// Waits until all sites have all writes. Fails unless the first site is the home.
-    fn settle(&self, is_elected: bool) -> Result<(), String> {
+    fn wait_for_sync(&self, is_elected: bool) -> Result<()> {
         for site in &self.servers {
             site.wait_until("is in sync with two others and the first home", || {
-                let info = site.ask(&["INFO"])?;
+                let info = site.query(&["INFO"])?;
                 let has_home = !is_elected || info.lines().any(|line| line == "home_leader:paris");
                 Ok(has_home && info.matches(",link=up,lag_bytes=0,").count() == 2)
             })?;
@@ -102,18 +104,18 @@ impl Sites {
     }
 
     /// Returns the CPU time of the home, and of all sites.
-    fn cpu_seconds(&self) -> Result<[f64; 2], String> {
+    fn cpu_seconds(&self) -> Result<[f64; 2]> {
         let each = self
             .servers
             .iter()
             .map(Server::cpu_seconds)
-            .collect::<Result<Vec<_>, _>>()?;
+            .collect::<Result<Vec<_>>>()?;
         Ok([each[0], each.iter().sum()])
     }
 }
 
 /// Measures the latency and the throughput of `SET NX PX`.
-pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>, String> {
+pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
     let columns = [
         "home, round trip, client",
         "one decision",
@@ -123,26 +125,37 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>, String
         "50 clients, pipelines of 100",
     ];
     let mut table = Table::new("Decisions: median latency, and throughput.", &columns);
+
     let mut has_rows = false;
     for (round_trip_ms, is_elected) in [(0, false), (0, true), (80, false), (80, true)] {
         let home = if is_elected { "elected" } else { "fixed" };
         let names = ["at the home", "elsewhere"]
-            .map(|place| format!("{home}, {round_trip_ms} ms, {place}"));
+            .map(|client| format!("{home}, {round_trip_ms} ms, {client}"));
         if !names.iter().any(|name| options.has_row(name)) {
             continue;
         }
         has_rows = true;
-        let sites = Sites::start(options, &options.folder()?, is_elected, round_trip_ms, &[])?;
+
+        let sites = Sites::start(
+            options,
+            &options.clean_directory()?,
+            is_elected,
+            round_trip_ms,
+            &[],
+        )?;
         for (name, site) in names
             .iter()
             .zip(&sites.servers)
             .filter(|(name, _)| options.has_row(name))
         {
-            let round =
-                |_| decide(&sites, site).and_then(|cells| sites.settle(is_elected).map(|()| cells));
+            let round = |_| {
+                measure_round(&sites, site)
+                    .and_then(|cells| sites.wait_for_sync(is_elected).map(|()| cells))
+            };
             let rounds = (0..options.rounds(3))
                 .map(round)
-                .collect::<Result<Vec<_>, _>>()?;
+                .collect::<Result<Vec<_>>>()?;
+
             let [one, pipeline, syncs, rate, pipelined] =
                 [0, 1, 2, 3, 4].map(|column| median(rounds.iter().map(|round| round[column])));
             let cells = [
@@ -155,33 +168,38 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>, String
             table.add(name, &cells);
         }
     }
+
     if has_rows {
         Ok(table.finish())
     } else {
-        Err(NO_ROW.into())
+        Err(anyhow!(NO_ROW))
     }
 }
 
 /// Measures one round of a row of decisions, with the client at `site`.
-fn decide(sites: &Sites, site: &Server) -> Result<[f64; 5], String> {
+fn measure_round(sites: &Sites, site: &Server) -> Result<[f64; 5]> {
     let one = median(latencies(site, 1)?.into_iter());
+
     let syncs = || sites.home().info("log_fsyncs");
     let before = syncs()?;
     let pipelines = latencies(site, DEPTH)?;
     let syncs_each = (syncs()? - before) / pipelines.len() as f64;
     let pipeline = median(pipelines.into_iter());
-    let rate = |depth: u32, latency: f64, most: u32| {
-        let turns = (1..most)
+
+    // Each client sends as many pipelines as fit into `SPAN`.
+    let rate = |depth: u32, latency: f64, max_turns: u32| {
+        let turns = (1..max_turns)
             .find(|turns| f64::from(*turns) * latency > SPAN.as_secs_f64())
-            .unwrap_or(most);
+            .unwrap_or(max_turns);
         site.benchmark(
             Load {
-                names: 100_000_000,
+                keyspace: 100_000_000,
                 ..Load::new(depth, 50 * depth * turns)
             },
             &LOCK,
         )
     };
+
     Ok([
         one,
         pipeline,
@@ -192,11 +210,14 @@ fn decide(sites: &Sites, site: &Server) -> Result<[f64; 5], String> {
 }
 
 /// Sends pipelines of locks one after the other, and returns their latencies in seconds. Fails unless all are granted.
-fn latencies(site: &Server, depth: u32) -> Result<Vec<f64>, String> {
+fn latencies(site: &Server, depth: u32) -> Result<Vec<f64>> {
     // Each call has keys of its own.
     let prefix = site.number(&["INCR", "measurements"])?;
-    let (mut client, mut latencies, begin) = (Client::new(site.port)?, Vec::new(), Instant::now());
-    while latencies.len() < 5 || begin.elapsed() < SPAN {
+    let mut client = Client::new(site.port)?;
+    let mut latencies = Vec::new();
+
+    let started = Instant::now();
+    while latencies.len() < 5 || started.elapsed() < SPAN {
         let lock = |index| {
             let key = format!("lock:{}:{prefix}:{}:{index}", site.port, latencies.len());
             [LOCK[0], &key]
@@ -205,12 +226,15 @@ fn latencies(site: &Server, depth: u32) -> Result<Vec<f64>, String> {
                 .map(str::to_owned)
                 .collect()
         };
-        let (locks, mut granted): (Vec<Vec<String>>, _) = ((0..depth).map(lock).collect(), 0);
+        let locks: Vec<Vec<String>> = (0..depth).map(lock).collect();
+
+        let mut granted = 0;
         let sent = Instant::now();
         client.pipeline(locks, |reply| granted += u32::from(reply == [b"OK"]))?;
         latencies.push(sent.elapsed().as_secs_f64());
+
         if granted != depth {
-            return Err(format!("only {granted} of {depth} free locks were granted"));
+            bail!("only {granted} of {depth} free locks were granted");
         }
     }
     Ok(latencies)
@@ -218,12 +242,11 @@ fn latencies(site: &Server, depth: u32) -> Result<Vec<f64>, String> {
 
 fn duration(seconds: f64) -> String {
     let milliseconds = seconds * 1000.0;
-    format!(
-        "{milliseconds:.*} ms",
-        if milliseconds < 10.0 { 2 } else { 0 }
-    )
+    let digits = if milliseconds < 10.0 { 2 } else { 0 };
+    format!("{milliseconds:.digits$} ms")
 }
 
+/// Formats a rate, rounded to tens, hundreds or thousands.
 fn per_second(rate: f64) -> String {
     match rate {
         ..950.0 => format!("{:.0}0/s", rate / 10.0),
@@ -235,39 +258,40 @@ fn per_second(rate: f64) -> String {
 /// A row of the table of plain writes.
 struct PlainWrites {
     name: &'static str,
-    words: &'static [&'static str],
-    /// True if another client takes locks meanwhile, so that the home keeps a draft.
+    args: &'static [&'static str],
+    /// True if another client takes locks meanwhile, so that the home keeps a speculative store.
     has_decisions: bool,
 }
 
 const PLAIN_WRITES: [PlainWrites; 3] = [
     PlainWrites {
         name: "`SET`",
-        words: &["set", "k:__rand_int__", "value"],
+        args: &["set", "k:__rand_int__", "value"],
         has_decisions: false,
     },
     PlainWrites {
         name: "`INCR`",
-        words: &["incr", "n:__rand_int__"],
+        args: &["incr", "n:__rand_int__"],
         has_decisions: false,
     },
     PlainWrites {
         name: "`INCR` beside locks",
-        words: &["incr", "n:__rand_int__"],
+        args: &["incr", "n:__rand_int__"],
         has_decisions: true,
     },
 ];
 
 /// Measures plain writes at the home.
-pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>, String> {
+pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>> {
     ensure_programs(&[("valgrind", "valgrind")])?;
     let rows: Vec<_> = PLAIN_WRITES
         .iter()
         .filter(|row| options.has_row(row.name))
         .collect();
     if rows.is_empty() {
-        return Err(NO_ROW.into());
+        bail!(NO_ROW);
     }
+
     let mut table = Table::new(
         "Plain writes at pipeline 16 with an elected home, as multiples of a fixed home.",
         &[
@@ -284,16 +308,17 @@ pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>, Str
             row.name
         );
         let [home, all] = [0, 1].map(|at| median(rounds.iter().map(|round| round[at])));
-        let [fixed, elected] = [
-            row.instructions(options, false)?,
-            row.instructions(options, true)?,
-        ];
+
+        let fixed = row.instructions(options, false)?;
+        let elected = row.instructions(options, true)?;
         eprintln!(
             "  instructions per command: {fixed:.0} with a fixed home, {elected:.0} with an elected one"
         );
+
         // The CPU time of a row with locks includes theirs.
-        let is_met = home < CPU_TIME_MAX || row.has_decisions;
-        let mut cells = vec![table.judged(&format!("CPU time of {}", row.name), home, is_met)];
+        let is_met = home < MAX_CPU_RATIO || row.has_decisions;
+        let mut cells =
+            vec![table.checked_cell(&format!("CPU time of {}", row.name), home, is_met)];
         cells.extend([all, elected / fixed].map(|ratio| format!("{ratio:.2}")));
         table.add(row.name, &cells);
     }
@@ -305,7 +330,7 @@ impl PlainWrites {
     ///
     /// Both clusters work at the same time, because the machine's speed changes by more than the difference. Each
     /// round starts new ones.
-    fn cpu_ratios(&self, options: &Options) -> Result<Vec<[f64; 2]>, String> {
+    fn cpu_ratios(&self, options: &Options) -> Result<Vec<[f64; 2]>> {
         let measure = |sites: &Sites, is_elected| {
             let before = sites.cpu_seconds()?;
             self.run(
@@ -313,18 +338,21 @@ impl PlainWrites {
                 options.requests(1_000_000),
                 Duration::from_millis(10),
             )?;
-            sites.settle(is_elected)?;
+            sites.wait_for_sync(is_elected)?;
             let after = sites.cpu_seconds()?;
-            Ok::<_, String>([0, 1].map(|at| after[at] - before[at]))
+            anyhow::Ok([0, 1].map(|at| after[at] - before[at]))
         };
+
         let round = |_| {
-            let folder = options.folder()?;
-            let start = |is_elected| Sites::start(options, &folder, is_elected, 0, &[]);
+            let directory = options.clean_directory()?;
+            let start = |is_elected| Sites::start(options, &directory, is_elected, 0, &[]);
             let clusters = [start(false)?, start(true)?];
             thread::scope(|scope| {
                 let fixed = scope.spawn(|| measure(&clusters[0], false));
                 let elected = measure(&clusters[1], true)?;
-                let fixed = fixed.join().map_err(|_| "a measurement has panicked")??;
+                let fixed = fixed
+                    .join()
+                    .map_err(|_| anyhow!("a measurement has panicked"))??;
                 Ok([0, 1].map(|at| elected[at] / fixed[at]))
             })
         };
@@ -334,29 +362,33 @@ impl PlainWrites {
     /// Returns the home's instructions per command, which Valgrind counts. They include the start of the server.
     ///
     /// Valgrind slows the server down, so periodic work counts several times as much as it should.
-    fn instructions(&self, options: &Options, is_elected: bool) -> Result<f64, String> {
-        let folder = options.folder()?;
-        let file = folder.join("instructions");
+    fn instructions(&self, options: &Options, is_elected: bool) -> Result<f64> {
+        let directory = options.clean_directory()?;
+        let file = directory.join("instructions");
         let output = format!("--cachegrind-out-file={}", file.display());
         let valgrind = ["valgrind", "--tool=cachegrind", "--cache-sim=no", &output];
-        let mut sites = Sites::start(options, &folder, is_elected, 0, &valgrind)?;
+        let mut sites = Sites::start(options, &directory, is_elected, 0, &valgrind)?;
+
         let requests = options.requests(500_000);
         // The server is about ten times slower, and so are the locks.
         self.run(&sites, requests, Duration::from_millis(100))?;
-        sites.settle(is_elected)?;
+        sites.wait_for_sync(is_elected)?;
         sites.servers[0].shut_down()?;
+
         let counts = fs::read_to_string(&file).unwrap_or_default();
         let total = counts
             .lines()
             .find_map(|line| line.strip_prefix("summary: ")?.parse::<f64>().ok());
         total
             .map(|total| total / f64::from(requests))
-            .ok_or_else(|| "Valgrind has written no count".into())
+            .context("Valgrind has written no count")
     }
 
-    /// Sends the writes to the home. If the row has locks, `pause` lies between two.
-    fn run(&self, sites: &Sites, requests: u32, pause: Duration) -> Result<(), String> {
-        let (port, is_over) = (sites.home().port, AtomicBool::new(!self.has_decisions));
+    /// Sends the writes to the home. If the row has locks, another client takes one after each `pause`.
+    fn run(&self, sites: &Sites, requests: u32, pause: Duration) -> Result<()> {
+        let port = sites.home().port;
+        let is_over = AtomicBool::new(!self.has_decisions);
+
         thread::scope(|scope| {
             let locks = scope.spawn(|| {
                 let mut client = Client::new(port)?;
@@ -366,11 +398,12 @@ impl PlainWrites {
                 }
                 Ok(())
             });
-            let rate = sites.home().benchmark(Load::new(16, requests), self.words);
+
+            let rate = sites.home().benchmark(Load::new(16, requests), self.args);
             is_over.store(true, Ordering::Relaxed);
             locks
                 .join()
-                .unwrap_or_else(|_| Err("the client of the locks has panicked".to_owned()))?;
+                .unwrap_or_else(|_| Err(anyhow!("the client of the locks has panicked")))?;
             rate.map(drop)
         })
     }

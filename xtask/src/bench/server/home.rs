@@ -2,6 +2,8 @@
 //!
 //! Both sites and the client share both cores.
 
+use anyhow::{Result, anyhow, bail};
+
 use super::servers::{Load, Server, start_quipu};
 use super::{NO_ROW, Options, Table, median};
 
@@ -10,18 +12,20 @@ const DEPTHS: [(u32, u32); 2] = [(16, 40_000), (1000, 200_000)];
 
 const SCRIPT: &str = "return redis.call('incr', KEYS[1])";
 
-pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
-    let (program, folder) = (options.program(), options.folder()?);
-    let home = start_quipu(&program, &folder, "home", "0,1", &[])?;
+pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
+    let program = options.program();
+    let directory = options.clean_directory()?;
+    let home = start_quipu(&program, &directory, "home", "0,1", &[])?;
     let other = start_quipu(
         &program,
-        &folder,
+        &directory,
         "other",
         "0,1",
         &["--peer", &format!("127.0.0.1:{}", home.port)],
     )?;
-    let hash = home.ask(&["SCRIPT", "LOAD", SCRIPT])?;
-    other.ask(&["SCRIPT", "LOAD", SCRIPT])?;
+
+    let hash = home.query(&["SCRIPT", "LOAD", SCRIPT])?;
+    other.query(&["SCRIPT", "LOAD", SCRIPT])?;
     let commands: [(&str, &[&str]); 3] = [
         (
             "`SET k:__rand_int__ v NX PX 100`",
@@ -33,13 +37,15 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
         ),
         ("`LPOP`", &["lpop", "list"]),
     ];
+
     let commands: Vec<_> = commands
         .into_iter()
         .filter(|(name, _)| options.has_row(name))
         .collect();
     if commands.is_empty() {
-        return Err(NO_ROW.into());
+        bail!(NO_ROW);
     }
+
     let mut table = Table::new(
         "Pipelines to the home: the other site's rate as a share of the home's.",
         &[
@@ -49,7 +55,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
             "the home at depth 1,000",
         ],
     );
-    for (name, words) in commands {
+    for (name, args) in commands {
         eprintln!("home: {name}");
         let mut cells = Vec::new();
         let mut at_home = 0.0;
@@ -60,22 +66,25 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
                 connections: 1,
                 pipeline,
                 requests,
-                names: 1_000_000,
+                keyspace: 1_000_000,
             };
+
             let round = |_| {
                 Ok([
-                    run(&home, &home, load, words)?,
-                    run(&home, &other, load, words)?,
+                    run(&home, &home, load, args)?,
+                    run(&home, &other, load, args)?,
                 ])
             };
             let rounds = (0..options.rounds(9))
                 .map(round)
-                .collect::<Result<Vec<_>, String>>()?;
+                .collect::<Result<Vec<_>>>()?;
+
             let [direct, forwarded] =
                 [0, 1].map(|site| median(rounds.iter().map(|round| round[site])));
             cells.push(format!("{:.2}", forwarded / direct));
             at_home = direct;
         }
+
         cells.push(format!("{}/s", thousands(at_home)));
         table.add(name, &cells);
     }
@@ -83,14 +92,15 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
 }
 
 /// Sends a command to a site, and returns the requests per second. Fails unless the home has the effect of each.
-fn run(home: &Server, site: &Server, load: Load, words: &[&str]) -> Result<f64, String> {
-    let effects = || match words[0] {
+fn run(home: &Server, site: &Server, load: Load, args: &[&str]) -> Result<f64> {
+    let effects = || match args[0] {
         "lpop" => home.number(&["LLEN", "list"]).map(|length| Some(-length)),
         "evalsha" => home.number(&["INCRBY", "counter", "0"]).map(Some),
         // The locks expire too soon to be counted.
         _ => Ok(None),
     };
-    if words[0] == "lpop" {
+
+    if args[0] == "lpop" {
         home.benchmark(
             Load {
                 pipeline: 1000,
@@ -100,12 +110,14 @@ fn run(home: &Server, site: &Server, load: Load, words: &[&str]) -> Result<f64, 
         )?;
     }
     home.wait_for_replica()?;
+
     let before = effects()?;
-    let per_second = site.benchmark(load, words)?;
+    let per_second = site.benchmark(load, args)?;
     match effects()?.zip(before).map(|(after, before)| after - before) {
-        Some(count) if count < load.requests.into() => Err(format!(
+        Some(count) if count < load.requests.into() => Err(anyhow!(
             "only {count} of {} times {} had an effect",
-            load.requests, words[0]
+            load.requests,
+            args[0]
         )),
         _ => Ok(per_second),
     }

@@ -6,13 +6,15 @@
 use std::thread::sleep;
 use std::time::Duration;
 
+use anyhow::{Result, anyhow, bail};
+
 use super::client::Client;
 use super::servers::{Server, quipu_pair, valkey_pair};
 use super::{NO_ROW, Options, Table};
 
 /// The highest peak, as a multiple of the value, and the bytes that buffers may add to it.
-const TARGET: f64 = 2.0;
-const BUFFERS: f64 = 32e6;
+const MAX_PEAK_RATIO: f64 = 2.0;
+const BUFFER_BYTES: f64 = 32e6;
 
 /// The rows: a name, the commands that write and overwrite the value `#`, and the one that reads it.
 const CASES: [(&str, [&str; 3]); 4] = [
@@ -34,14 +36,15 @@ const STEPS: [&str; 6] = [
     "restart",
 ];
 
-pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
+pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let cases: Vec<_> = CASES
         .iter()
         .filter(|(name, _)| options.has_row(name))
         .collect();
     if cases.is_empty() {
-        return Err(NO_ROW.into());
+        bail!(NO_ROW);
     }
+
     let megabytes = options
         .megabytes
         .unwrap_or(if options.is_quick { 64 } else { 512 });
@@ -50,24 +53,26 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
     let mut table = Table::new(&title, &[&["command", "server"], &STEPS[..]].concat());
     for (name, commands) in cases {
         eprintln!("large: {name}");
+
         let ours = peaks(
-            quipu_pair(options, &options.folder()?, "everysec")?,
+            quipu_pair(options, &options.clean_directory()?, "everysec")?,
             commands,
             megabytes << 20,
         )?;
         let mut cells = vec!["quipu serve".to_owned()];
         for (step, peak) in STEPS.iter().zip(ours) {
-            cells.push(table.judged(
+            cells.push(table.checked_cell(
                 &format!("{name}: {step}"),
                 peak / size,
-                peak <= TARGET * size + BUFFERS,
+                peak <= MAX_PEAK_RATIO * size + BUFFER_BYTES,
             ));
         }
         table.add(name, &cells);
+
         // The default limit would disconnect the replica.
         let valkey = valkey_pair(
             options,
-            &options.folder()?,
+            &options.clean_directory()?,
             &["--client-output-buffer-limit", "replica 0 0 0"],
         )?;
         let theirs =
@@ -78,28 +83,29 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
 }
 
 /// Returns the bytes that each of the [`STEPS`] takes.
-fn peaks(
-    pair: [Server; 2],
-    [write, overwrite, read]: &[&str; 3],
-    size: usize,
-) -> Result<[f64; 6], String> {
+fn peaks(pair: [Server; 2], [write, overwrite, read]: &[&str; 3], size: usize) -> Result<[f64; 6]> {
     let [mut server, replica] = pair;
     let idle = settle(&server, &replica)?;
     let added = |[peak, replicas]: [f64; 2]| [peak - idle[0], replicas - idle[1]];
+
     let mut value = random_bytes(size);
     call(&server, write, &value)?;
     let written = added(settle(&server, &replica)?);
+
     expect(&server, read, &value)?;
     let [reading, _] = added(settle(&server, &replica)?);
+
     value.reverse();
     call(&server, overwrite, &value)?;
     let overwritten = added(settle(&server, &replica)?);
     expect(&replica, read, &value)?;
+
     drop(replica);
     server.restart()?;
     wait_until_idle(&server)?;
     let restarted = server.take_peak()? - idle[0];
     expect(&server, read, &value)?;
+
     Ok([
         written[0],
         written[1],
@@ -111,15 +117,15 @@ fn peaks(
 }
 
 /// Waits until both servers are idle, and returns their peaks since the previous call.
-fn settle(server: &Server, replica: &Server) -> Result<[f64; 2], String> {
+fn settle(server: &Server, replica: &Server) -> Result<[f64; 2]> {
     server.wait_for_replica()?;
     wait_until_idle(server)?;
     wait_until_idle(replica)?;
     Ok([server.take_peak()?, replica.take_peak()?])
 }
 
-/// Waits for a second in which a server hardly runs.
-fn wait_until_idle(server: &Server) -> Result<(), String> {
+/// Waits until a server has used almost no CPU time for a second, and is not rewriting its log.
+pub(super) fn wait_until_idle(server: &Server) -> Result<()> {
     server.wait_until("becomes idle", || {
         let before = server.cpu_seconds()?;
         sleep(Duration::from_secs(1));
@@ -127,19 +133,21 @@ fn wait_until_idle(server: &Server) -> Result<(), String> {
     })
 }
 
-fn call(server: &Server, line: &str, value: &[u8]) -> Result<Vec<Vec<u8>>, String> {
-    let words: Vec<_> = line
+/// Sends a command in which `#` stands for `value`.
+fn call(server: &Server, line: &str, value: &[u8]) -> Result<Vec<Vec<u8>>> {
+    let args: Vec<_> = line
         .split(' ')
-        .map(|word| if word == "#" { value } else { word.as_bytes() })
+        .map(|arg| if arg == "#" { value } else { arg.as_bytes() })
         .collect();
-    Client::new(server.port)?.call(&words)
+    Client::new(server.port)?.call(&args)
 }
 
-fn expect(server: &Server, line: &str, value: &[u8]) -> Result<(), String> {
+/// Fails unless a command returns `value`.
+fn expect(server: &Server, line: &str, value: &[u8]) -> Result<()> {
     if call(server, line, &[])? == [value] {
         Ok(())
     } else {
-        Err(format!("`{line}` returned another value"))
+        Err(anyhow!("`{line}` returned another value"))
     }
 }
 

@@ -4,7 +4,8 @@
 //! servers, and each number is compared with the other server's in the same round, so that a slow moment of the machine
 //! affects both. Tables go to stdout, and progress to stderr.
 //!
-//! - `redis.rs`, `valkey.rs`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the parts, each with a table of `docs/benchmarks.md`.
+//! - `redis.rs`, `valkey.rs`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the parts, each with a table of
+//!   `docs/benchmarks.md`.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them.
 
 mod client;
@@ -18,11 +19,14 @@ mod valkey;
 
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result, anyhow, bail};
+
 pub(crate) use client::Client;
-pub(crate) use servers::{Server, emptied, start_quipu, start_redis, valkey_program};
+pub(crate) use servers::{Server, start_quipu, start_redis, valkey_program};
 
 use crate::bench::machine;
 use crate::ci::build_release;
+use crate::dirs;
 use crate::tools::ensure_programs;
 
 pub(crate) const HELP: &str = "\
@@ -57,7 +61,7 @@ Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 
 ";
 
 /// Measures one part, prints its table, and returns the targets that it has missed.
-type Part = fn(&Options) -> Result<Vec<String>, String>;
+type Part = fn(&Options) -> Result<Vec<String>>;
 
 const PARTS: [(&str, Part); 7] = [
     ("redis", redis::measure),
@@ -83,26 +87,20 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    pub(crate) fn parse(root: &Path, arguments: &[&str]) -> Result<Self, String> {
+    pub(crate) fn parse(root: &Path, args: &[&str]) -> Result<Self> {
         let mut options = Self {
             root: root.to_owned(),
             ..Self::default()
         };
-        let mut arguments = arguments.iter().copied();
-        while let Some(argument) = arguments.next() {
-            let mut value = || {
-                arguments
-                    .next()
-                    .ok_or_else(|| format!("{argument} needs a value"))
+
+        let mut args = args.iter().copied();
+        while let Some(arg) = args.next() {
+            let mut value = || args.next().with_context(|| format!("{arg} needs a value"));
+            let mut count = |max: usize| match value()?.parse() {
+                Ok(count) if (1..=max).contains(&count) => Ok(count),
+                _ => Err(anyhow!("{arg} takes a number from 1 to {max}")),
             };
-            let mut count = |max: usize| {
-                let count = value()?
-                    .parse()
-                    .ok()
-                    .filter(|count| (1..=max).contains(count));
-                count.ok_or_else(|| format!("{argument} takes a number from 1 to {max}"))
-            };
-            match argument {
+            match arg {
                 "--rounds" => options.rounds = Some(count(1000)?),
                 "--megabytes" => options.megabytes = Some(count(512)?),
                 "--program" => options.program = Some(existing(value()?)?),
@@ -112,11 +110,12 @@ impl Options {
                 part if PARTS.iter().any(|(name, _)| *name == part) => {
                     options.parts.push(part.to_owned());
                 }
-                other => return Err(format!("`{other}` is no part or option")),
+                other => bail!("`{other}` is not a part or option"),
             }
         }
+
         if !options.only.is_empty() && !matches!(&options.parts[..], [part] if part != "redis") {
-            return Err("--only needs one part other than redis, as in `valkey --only GET`".into());
+            bail!("--only needs one part other than redis, as in `valkey --only GET`");
         }
         Ok(options)
     }
@@ -128,9 +127,9 @@ impl Options {
             .unwrap_or_else(|| self.root.join("target/release/quipu"))
     }
 
-    /// Returns an empty directory for data. Earlier servers must have ended.
-    fn folder(&self) -> Result<PathBuf, String> {
-        emptied(&self.root, "bench-server")
+    /// Removes the data of previous servers, which must have stopped, and returns the directory for new data.
+    fn clean_directory(&self) -> Result<PathBuf> {
+        dirs::scratch(&self.root, "bench-server")
     }
 
     fn rounds(&self, default: usize) -> usize {
@@ -138,10 +137,12 @@ impl Options {
             .unwrap_or(if self.is_quick { 1 } else { default })
     }
 
+    /// Scales a number of requests down for `--quick`.
     const fn requests(&self, default: u32) -> u32 {
         if self.is_quick { default / 20 } else { default }
     }
 
+    /// Returns true if `--only` selects the row.
     fn has_row(&self, name: &str) -> bool {
         self.only.is_empty()
             || self
@@ -152,7 +153,7 @@ impl Options {
 }
 
 /// Measures the chosen parts. Fails if a result is wrong, or a target is missed.
-pub(crate) fn run(options: &Options) -> Result<String, String> {
+pub(crate) fn run(options: &Options) -> Result<String> {
     ensure_programs(&[
         ("redis-server", "redis-server"),
         ("redis-benchmark", "redis-tools"),
@@ -161,25 +162,27 @@ pub(crate) fn run(options: &Options) -> Result<String, String> {
     if options.program.is_none() {
         build_release(&options.root)?;
     }
+
     println!("{}", machine());
     let mut missed = Vec::new();
     for (name, measure) in PARTS {
         if options.parts.is_empty() || options.parts.iter().any(|part| part == name) {
             missed.extend(measure(options)?);
-            options.folder()?;
+            options.clean_directory()?;
         }
     }
+
     match &missed[..] {
         _ if options.is_quick => {
             Ok("\nall results are correct; the numbers of --quick mean little".into())
         }
         [] => Ok("\nall targets met".into()),
-        _ => Err(format!("\nmissed: {}", missed.join("; "))),
+        _ => Err(anyhow!("\nmissed: {}", missed.join("; "))),
     }
 }
 
-fn existing(file: &str) -> Result<PathBuf, String> {
-    std::fs::canonicalize(file).map_err(|error| format!("cannot use {file}: {error}"))
+fn existing(file: &str) -> Result<PathBuf> {
+    std::fs::canonicalize(file).with_context(|| format!("cannot use {file}"))
 }
 
 /// A Markdown table, and the targets that its numbers have missed.
@@ -208,12 +211,12 @@ impl Table {
         self.text.push_str(&row);
     }
 
-    /// Returns the cell for a number with a target. One that misses it is bold.
-    fn judged(&mut self, what: &str, number: f64, is_met: bool) -> String {
+    /// Formats a number that has a target. A number that misses it is bold, and is recorded as missed.
+    fn checked_cell(&mut self, name: &str, number: f64, is_met: bool) -> String {
         if is_met {
             return format!("{number:.2}");
         }
-        self.missed.push(format!("{what} ({number:.2})"));
+        self.missed.push(format!("{name} ({number:.2})"));
         format!("**{number:.2}**")
     }
 
@@ -242,16 +245,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn invalid_command_lines_are_refused_with_the_cause() {
-        let error =
-            |line: &str| Options::parse(Path::new(""), &line.split(' ').collect::<Vec<_>>()).err();
+    fn invalid_command_lines_are_rejected_with_the_cause() {
+        let error = |line: &str| {
+            let args: Vec<_> = line.split(' ').collect();
+            let error = Options::parse(Path::new(""), &args).err()?;
+            Some(error.to_string())
+        };
+
         assert_eq!(error("valkey --only GET --rounds 3 --quick"), None);
         assert_eq!(
             error("--rounds 0").unwrap(),
             "--rounds takes a number from 1 to 1000"
         );
         assert_eq!(error("--only").unwrap(), "--only needs a value");
-        assert_eq!(error("valky").unwrap(), "`valky` is no part or option");
+        assert_eq!(error("valky").unwrap(), "`valky` is not a part or option");
     }
 
     #[test]

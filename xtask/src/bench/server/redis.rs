@@ -3,6 +3,8 @@
 use std::thread;
 use std::time::Duration;
 
+use anyhow::Result;
+
 use super::Options;
 use super::servers::{Load, Server, quipu_pair, start_redis};
 use crate::bench::{Row, Target, table};
@@ -16,24 +18,24 @@ const ALWAYS: [f64; 3] = [0.5, 0.9, 1.3];
 
 const INCR: [&str; 2] = ["incr", "key:__rand_int__"];
 
-pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
+pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let mut rows = throughput(options)?;
     rows.extend(sizes(options)?);
     print!("\nBeside Redis without persistence:\n\n{}", table(&rows));
     Ok(rows
         .into_iter()
         .filter(|row| !row.is_met())
-        .map(|row| row.what)
+        .map(|row| row.name)
         .collect())
 }
 
-/// Increments of 100,000 random keys per second, as multiples of what Redis without persistence does.
-fn throughput(options: &Options) -> Result<Vec<Row>, String> {
-    let folder = options.folder()?;
-    let redis = start_redis(&folder, "redis", "no")?;
-    let durable = start_redis(&folder, "redis-always", "yes")?;
-    let everysec = quipu_pair(options, &folder.join("everysec"), "everysec")?;
-    let always = quipu_pair(options, &folder.join("always"), "always")?;
+/// Increments of 100,000 random keys per second, as multiples of label Redis without persistence does.
+fn throughput(options: &Options) -> Result<Vec<Row>> {
+    let directory = options.clean_directory()?;
+    let redis = start_redis(&directory, "redis", "no")?;
+    let durable = start_redis(&directory, "redis-always", "yes")?;
+    let everysec = quipu_pair(options, &directory.join("everysec"), "everysec")?;
+    let always = quipu_pair(options, &directory.join("always"), "always")?;
     let measured: [(&str, &Server, Option<[f64; 3]>); 3] = [
         (
             "quipu serve with a peer, everysec",
@@ -43,6 +45,7 @@ fn throughput(options: &Options) -> Result<Vec<Row>, String> {
         ("quipu serve with a peer, always", &always[0], Some(ALWAYS)),
         ("Redis with appendfsync always", &durable, None),
     ];
+
     let rounds = options.rounds(5);
     let mut rows = Vec::new();
     for (column, (pipeline, requests)) in PIPELINES.into_iter().enumerate() {
@@ -57,8 +60,9 @@ fn throughput(options: &Options) -> Result<Vec<Row>, String> {
                 ratios.push(server.benchmark(load, &INCR)? / per_second);
             }
         }
-        let what = format!("INCR, pipeline {pipeline}: Redis without persistence");
-        rows.push(Row::new(what, &base, "a second", Target::None));
+
+        let label = format!("INCR, pipeline {pipeline}: Redis without persistence");
+        rows.push(Row::new(label, &base, "a second", Target::None));
         for ((name, _, targets), ratios) in measured.iter().zip(&samples) {
             let target = targets.map_or(Target::None, |targets| Target::AtLeast(targets[column]));
             rows.push(Row::new(
@@ -69,11 +73,12 @@ fn throughput(options: &Options) -> Result<Vec<Row>, String> {
             ));
         }
     }
+
     for (name, server) in [("Redis", &redis), ("quipu serve", &everysec[0])] {
         eprintln!("redis: CPU time of {name}");
         let (all, kernel): (Vec<_>, Vec<_>) = (0..rounds)
             .map(|_| cpu_time(server, options.requests(2_000_000)))
-            .collect::<Result<_, _>>()?;
+            .collect::<Result<_>>()?;
         rows.push(Row::new(
             format!("CPU time per INCR, pipeline 16: {name}"),
             &all,
@@ -91,17 +96,17 @@ fn throughput(options: &Options) -> Result<Vec<Row>, String> {
 }
 
 /// The microseconds of CPU time that a server needs for an increment, and how many of them in the kernel.
-fn cpu_time(server: &Server, requests: u32) -> Result<(f64, f64), String> {
-    let before = server.processor_seconds()?;
+fn cpu_time(server: &Server, requests: u32) -> Result<(f64, f64)> {
+    let before = server.cpu_times()?;
     server.benchmark(Load::new(16, requests), &INCR)?;
-    let after = server.processor_seconds()?;
+    let after = server.cpu_times()?;
     let [program, kernel] =
         [0, 1].map(|part| (after[part] - before[part]) * 1e6 / f64::from(requests));
     Ok((program + kernel, kernel))
 }
 
-/// Small keys with names and values of 8 bytes, the command that makes one, and the most bytes that it may take.
-const SMALL: [(&str, &str, f64); 2] = [
+/// Small keys with names and values of 8 bytes, the command that makes one, and its maximum size in bytes.
+const SMALL_KEYS: [(&str, &str, f64); 2] = [
     (
         "a hash of 4 fields",
         "hset hash:__rand_int__ field--1 value--1 field--2 value--2 field--3 value--3 field--4 value--4",
@@ -115,21 +120,23 @@ const SMALL: [(&str, &str, f64); 2] = [
 ];
 
 /// Memory for each counter, small hash, small set and set member, and bytes between sites for each increment.
-fn sizes(options: &Options) -> Result<Vec<Row>, String> {
+fn sizes(options: &Options) -> Result<Vec<Row>> {
     const COUNTERS: [&str; 2] = ["incr", "counter:__rand_int__"];
     const MEMBERS: [&str; 3] = ["sadd", "members", "member:__rand_int__"];
-    let folder = options.folder()?;
-    let redis = start_redis(&folder, "redis", "no")?;
-    let [one, other] = quipu_pair(options, &folder, "everysec")?;
+    let directory = options.clean_directory()?;
+    let redis = start_redis(&directory, "redis", "no")?;
+    let [one, other] = quipu_pair(options, &directory, "everysec")?;
     let fill = Load {
-        names: options.requests(1_000_000),
+        keyspace: options.requests(1_000_000),
         ..Load::new(64, options.requests(3_000_000))
     };
+
     let mut rows = Vec::new();
-    let mut row = |what: &str, value: f64, target| {
-        eprintln!("redis: {what}");
-        rows.push(Row::new(what.into(), &[value], "bytes", target));
+    let mut row = |label: &str, value: f64, target| {
+        eprintln!("redis: {label}");
+        rows.push(Row::new(label.into(), &[value], "bytes", target));
     };
+
     row(
         "memory of a counter key: Redis",
         growth(&redis, fill, &COUNTERS)?,
@@ -140,7 +147,9 @@ fn sizes(options: &Options) -> Result<Vec<Row>, String> {
         growth(&one, fill, &COUNTERS)?,
         Target::AtMost(48.0),
     );
-    let (first, keys) = (memory(&one)?, one.number(&["DBSIZE"])?);
+
+    let first = memory(&one)?;
+    let keys = one.number(&["DBSIZE"])?;
     other.benchmark(fill, &COUNTERS)?;
     other.wait_for_replica()?;
     row(
@@ -148,19 +157,21 @@ fn sizes(options: &Options) -> Result<Vec<Row>, String> {
         (memory(&one)? - first) / keys,
         Target::AtMost(16.0),
     );
-    for (what, line, most) in SMALL {
-        let words: Vec<_> = line.split(' ').collect();
+
+    for (label, line, max_bytes) in SMALL_KEYS {
+        let args: Vec<_> = line.split(' ').collect();
         row(
-            &format!("memory of {what}: Redis"),
-            growth(&redis, fill, &words)?,
+            &format!("memory of {label}: Redis"),
+            growth(&redis, fill, &args)?,
             Target::None,
         );
         row(
-            &format!("memory of {what}: quipu serve"),
-            growth(&one, fill, &words)?,
-            Target::AtMost(most),
+            &format!("memory of {label}: quipu serve"),
+            growth(&one, fill, &args)?,
+            Target::AtMost(max_bytes),
         );
     }
+
     row(
         "memory of a set member: Redis",
         growth(&redis, fill, &MEMBERS)?,
@@ -171,6 +182,7 @@ fn sizes(options: &Options) -> Result<Vec<Row>, String> {
         growth(&one, fill, &MEMBERS)?,
         Target::AtMost(40.0),
     );
+
     let load = Load::new(16, options.requests(1_000_000));
     row(
         "sent to a peer per INCR of random keys",
@@ -185,33 +197,36 @@ fn sizes(options: &Options) -> Result<Vec<Row>, String> {
     Ok(rows)
 }
 
-/// The memory in use. The log keeps the buffer of a large sync until a small one.
-fn memory(server: &Server) -> Result<f64, String> {
+/// Returns the memory in use. Two small writes come first, because the log keeps the buffer of a large sync until
+/// the next small one.
+fn memory(server: &Server) -> Result<f64> {
     for _ in 0..2 {
-        server.ask(&["INCR", "small"])?;
+        server.query(&["INCR", "small"])?;
         thread::sleep(Duration::from_millis(1200));
     }
     server.info("used_memory")
 }
 
 /// The memory for each new key or set member that a command adds.
-fn growth(server: &Server, load: Load, words: &[&str]) -> Result<f64, String> {
-    let size = || match words {
+fn growth(server: &Server, load: Load, args: &[&str]) -> Result<f64> {
+    let size = || match args {
         ["sadd", set, _] => server.number(&["SCARD", set]),
         _ => server.number(&["DBSIZE"]),
     };
-    let (used, before) = (memory(server)?, size()?);
-    server.benchmark(load, words)?;
+
+    let used = memory(server)?;
+    let before = size()?;
+    server.benchmark(load, args)?;
     Ok((memory(server)? - used) / (size()? - before))
 }
 
 /// The bytes that a site sends to its peer for each request.
-fn sent(site: &Server, load: Load, words: &[&str]) -> Result<f64, String> {
+fn sent(site: &Server, load: Load, args: &[&str]) -> Result<f64> {
     let total = || {
         site.wait_for_replica()
             .and_then(|()| site.info("total_net_repl_output_bytes"))
     };
     let before = total()?;
-    site.benchmark(load, words)?;
+    site.benchmark(load, args)?;
     Ok((total()? - before) / f64::from(load.requests))
 }

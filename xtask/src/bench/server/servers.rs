@@ -7,10 +7,13 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use anyhow::{Context, Result, anyhow, bail};
+
 use super::Options;
 use super::client::Client;
-use crate::bench::processor_seconds;
-use crate::command::{answers_version, run_quietly};
+use crate::bench::cpu_times;
+use crate::command::{is_installed, run_quietly};
+use crate::dirs;
 
 /// A server that is killed when this value is dropped.
 pub(crate) struct Server {
@@ -27,7 +30,7 @@ pub(super) struct Load {
     pub(super) pipeline: u32,
     pub(super) requests: u32,
     /// The number of different values of `__rand_int__`.
-    pub(super) names: u32,
+    pub(super) keyspace: u32,
 }
 
 impl Load {
@@ -37,27 +40,28 @@ impl Load {
             connections: 50,
             pipeline,
             requests,
-            names: 100_000,
+            keyspace: 100_000,
         }
     }
 }
 
 impl Server {
     /// Starts a program on some cores, and waits until it answers.
-    pub(super) fn start(cores: &str, words: &[&str]) -> Result<Self, String> {
+    pub(super) fn start(cores: &str, args: &[&str]) -> Result<Self> {
         let port = free_port()?;
         let mut command = Command::new("taskset");
         command
             .args(["--cpu-list", cores])
-            .args(words)
+            .args(args)
             .args(["--port", &port.to_string()]);
         command
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
+
         let process = command
             .spawn()
-            .map_err(|error| format!("cannot start {}: {error}", words[0]))?;
+            .with_context(|| format!("cannot start {}", args[0]))?;
         let server = Self {
             command,
             process,
@@ -68,25 +72,23 @@ impl Server {
     }
 
     /// Kills the server, starts it again, and waits until it has loaded its data.
-    pub(super) fn restart(&mut self) -> Result<(), String> {
+    pub(super) fn restart(&mut self) -> Result<()> {
         self.kill();
-        self.process = self
-            .command
-            .spawn()
-            .map_err(|error| format!("cannot restart a server: {error}"))?;
+        self.process = self.command.spawn().context("cannot restart a server")?;
         self.wait_until("answers again", || Ok(self.number(&["DBSIZE"]).is_ok()))
     }
 
     /// Shuts the server down, and waits until it has ended.
-    pub(super) fn shut_down(&mut self) -> Result<(), String> {
-        self.ask(&["SHUTDOWN", "NOSAVE", "NOW"])?;
+    pub(super) fn shut_down(&mut self) -> Result<()> {
+        self.query(&["SHUTDOWN", "NOSAVE", "NOW"])?;
+
         for _ in 0..900 {
             if matches!(self.process.try_wait(), Ok(Some(_))) {
                 return Ok(());
             }
             thread::sleep(Duration::from_millis(100));
         }
-        Err(format!(
+        Err(anyhow!(
             "the server on port {} does not shut down",
             self.port
         ))
@@ -99,69 +101,65 @@ impl Server {
     }
 
     /// Returns the reply to a command, which may be an error, as `redis-cli` prints it.
-    pub(crate) fn ask(&self, words: &[&str]) -> Result<String, String> {
+    pub(crate) fn query(&self, args: &[&str]) -> Result<String> {
         let mut command = Command::new("redis-cli");
         run_quietly(
-            command.args(["-p", &self.port.to_string()]).args(words),
+            command.args(["-p", &self.port.to_string()]).args(args),
             &[0],
         )
-        .map(|ended| ended.printed)
+        .map(|finished| finished.printed)
     }
 
-    pub(crate) fn number(&self, words: &[&str]) -> Result<f64, String> {
-        let reply = self.ask(words)?;
-        number(&reply).ok_or_else(|| format!("`{}` was answered with {reply}", words.join(" ")))
+    /// Sends a command, and parses its reply as a number.
+    pub(crate) fn number(&self, args: &[&str]) -> Result<f64> {
+        let reply = self.query(args)?;
+        number(&reply).with_context(|| format!("`{}` was answered with {reply}", args.join(" ")))
     }
 
     /// Returns the value of a line of `INFO`.
-    pub(super) fn info(&self, name: &str) -> Result<f64, String> {
-        let all = self.ask(&["INFO"])?;
+    pub(super) fn info(&self, name: &str) -> Result<f64> {
+        let all = self.query(&["INFO"])?;
         let value = all
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
             .and_then(number);
-        value.ok_or_else(|| format!("INFO has no number {name}"))
+        value.with_context(|| format!("INFO has no number {name}"))
     }
 
-    /// Returns the CPU time of the server so far: in the program, and in the kernel.
-    pub(super) fn processor_seconds(&self) -> Result<[f64; 2], String> {
-        processor_seconds(self.process.id()).ok_or_else(|| "the server has ended".to_owned())
+    /// Returns the server's user and system CPU time so far, in seconds.
+    pub(super) fn cpu_times(&self) -> Result<[f64; 2]> {
+        cpu_times(self.process.id()).context("the server has ended")
     }
 
-    pub(super) fn cpu_seconds(&self) -> Result<f64, String> {
-        self.processor_seconds()
-            .map(|[program, kernel]| program + kernel)
+    pub(super) fn cpu_seconds(&self) -> Result<f64> {
+        self.cpu_times().map(|[user, system]| user + system)
     }
 
     /// Returns the peak resident size since the start or the previous call, in bytes.
-    pub(super) fn take_peak(&self) -> Result<f64, String> {
-        let folder = PathBuf::from(format!("/proc/{}", self.process.id()));
-        let status = fs::read_to_string(folder.join("status")).unwrap_or_default();
+    pub(super) fn take_peak(&self) -> Result<f64> {
+        let directory = PathBuf::from(format!("/proc/{}", self.process.id()));
+        let status = fs::read_to_string(directory.join("status")).unwrap_or_default();
         let peak = status
             .lines()
             .find_map(|line| number(line.strip_prefix("VmHWM:")?.strip_suffix("kB")?));
-        fs::write(folder.join("clear_refs"), "5")
-            .map_err(|error| format!("cannot reset the peak: {error}"))?;
+
+        fs::write(directory.join("clear_refs"), "5").context("cannot reset the peak")?;
         peak.map(|kilobytes| kilobytes * 1024.0)
-            .ok_or_else(|| "the server has ended".to_owned())
+            .context("the server has ended")
     }
 
     /// Repeats a command, and returns the requests per second. Fails unless the server has run all without an error.
-    pub(super) fn benchmark(&self, load: Load, words: &[&str]) -> Result<f64, String> {
-        let counts = || {
-            Ok::<_, String>((
-                self.info("total_commands_processed")?,
-                self.info("total_error_replies")?,
-            ))
-        };
-        let before = counts()?;
+    pub(super) fn benchmark(&self, load: Load, args: &[&str]) -> Result<f64> {
+        let commands_before = self.info("total_commands_processed")?;
+        let errors_before = self.info("total_error_replies")?;
+
         let mut command = Command::new("taskset");
         command.args(["--cpu-list", load.cores, "redis-benchmark", "--csv"]);
         let Load {
             connections,
             pipeline,
             requests,
-            names,
+            keyspace,
             ..
         } = load;
         let port = self.port.into();
@@ -170,30 +168,32 @@ impl Server {
             ("-c", connections),
             ("-P", pipeline),
             ("-n", requests),
-            ("-r", names),
+            ("-r", keyspace),
         ] {
             command.args([flag, &value.to_string()]);
         }
-        let printed = run_quietly(command.args(words), &[0])?.printed;
-        let after = counts()?;
-        let (commands, errors) = (after.0 - before.0, after.1 - before.1);
+        let printed = run_quietly(command.args(args), &[0])?.printed;
+
+        let commands = self.info("total_commands_processed")? - commands_before;
+        let errors = self.info("total_error_replies")? - errors_before;
         if commands < requests.into() || errors > 0.0 {
-            return Err(format!(
+            bail!(
                 "{requests} times {}: {commands} commands ran, with {errors} errors",
-                words[0]
-            ));
+                args[0]
+            );
         }
+
         // The rate is followed by six latencies. The command before it can contain anything.
         let rate = printed
             .lines()
             .filter_map(|row| number(row.rsplit("\",\"").nth(6)?))
             .next_back();
         let rate = rate.filter(|rate| rate.is_finite());
-        rate.ok_or_else(|| format!("redis-benchmark printed no result: {printed}"))
+        rate.with_context(|| format!("redis-benchmark printed no result: {printed}"))
     }
 
     /// Waits until a replica has all writes so far.
-    pub(super) fn wait_for_replica(&self) -> Result<(), String> {
+    pub(super) fn wait_for_replica(&self) -> Result<()> {
         // `WAIT` covers only what precedes the last write of its own connection.
         let mut client = Client::new(self.port)?;
         client.call(&["SET", "replicated", "1"])?;
@@ -202,15 +202,16 @@ impl Server {
         })
     }
 
+    /// Polls `holds` for up to 90 seconds. `what` completes the error "the server never ...".
     pub(crate) fn wait_until(
         &self,
         what: &str,
-        mut holds: impl FnMut() -> Result<bool, String>,
-    ) -> Result<(), String> {
-        let begin = Instant::now();
+        mut holds: impl FnMut() -> Result<bool>,
+    ) -> Result<()> {
+        let started = Instant::now();
         while !holds()? {
-            if begin.elapsed() > Duration::from_secs(90) {
-                return Err(format!("the server on port {} never {what}", self.port));
+            if started.elapsed() > Duration::from_secs(90) {
+                bail!("the server on port {} never {what}", self.port);
             }
             thread::sleep(Duration::from_millis(20));
         }
@@ -225,17 +226,13 @@ impl Drop for Server {
 }
 
 /// Starts two sites that replicate to each other. The second one shares its core with the benchmark.
-pub(super) fn quipu_pair(
-    options: &Options,
-    folder: &Path,
-    fsync: &str,
-) -> Result<[Server; 2], String> {
+pub(super) fn quipu_pair(options: &Options, directory: &Path, fsync: &str) -> Result<[Server; 2]> {
     let program = options.program();
-    let one = start_quipu(&program, folder, "one", "0", &["--fsync", fsync])?;
+    let one = start_quipu(&program, directory, "one", "0", &["--fsync", fsync])?;
     let peer = format!("127.0.0.1:{}", one.port);
     let other = start_quipu(
         &program,
-        folder,
+        directory,
         "other",
         "1",
         &["--fsync", fsync, "--peer", &peer],
@@ -246,13 +243,13 @@ pub(super) fn quipu_pair(
 /// Starts a site on some cores.
 pub(crate) fn start_quipu(
     program: &Path,
-    folder: &Path,
+    directory: &Path,
     site: &str,
     cores: &str,
-    more: &[&str],
-) -> Result<Server, String> {
-    let data = folder.join(site);
-    let words = [
+    extra_args: &[&str],
+) -> Result<Server> {
+    let data = directory.join(site);
+    let args = [
         &*program.to_string_lossy(),
         "serve",
         "--site",
@@ -260,12 +257,12 @@ pub(crate) fn start_quipu(
         "--data",
         &*data.to_string_lossy(),
     ];
-    Server::start(cores, &[&words[..], more].concat())
+    Server::start(cores, &[&args[..], extra_args].concat())
 }
 
 /// Starts Redis without snapshots. `append` is `no`, or `yes` for a log that is synced before each reply.
-pub(crate) fn start_redis(folder: &Path, name: &str, append: &str) -> Result<Server, String> {
-    let data = created(folder, name)?;
+pub(crate) fn start_redis(directory: &Path, name: &str, append: &str) -> Result<Server> {
+    let data = create_data_dir(directory, name)?;
     Server::start(
         "0",
         &[
@@ -282,26 +279,44 @@ pub(crate) fn start_redis(folder: &Path, name: &str, append: &str) -> Result<Ser
     )
 }
 
+/// Starts Valkey on some cores, with a log that is synced every second.
+pub(super) fn start_valkey(
+    options: &Options,
+    directory: &Path,
+    name: &str,
+    cores: &str,
+    extra_args: &[&str],
+) -> Result<Server> {
+    let program = valkey_program(&options.root, options.valkey.clone())?;
+    let data = create_data_dir(directory, name)?;
+    let args = [
+        &*program.to_string_lossy(),
+        "--save",
+        "",
+        "--appendonly",
+        "yes",
+        "--appendfsync",
+        "everysec",
+        "--dir",
+        &data,
+    ];
+    Server::start(cores, &[&args[..], extra_args].concat())
+}
+
 /// Starts Valkey and a replica, which shares its core with the benchmark. Both sync their log every second.
 pub(super) fn valkey_pair(
     options: &Options,
-    folder: &Path,
-    more: &[&str],
-) -> Result<[Server; 2], String> {
-    let program = valkey_program(&options.root, options.valkey.clone())?;
-    let start = |name: &str, core: &str, role: &[&str]| {
-        let (program, data) = (program.to_string_lossy(), created(folder, name)?);
-        let log = [
-            "--save",
-            "",
-            "--appendonly",
-            "yes",
-            "--appendfsync",
-            "everysec",
-            "--dir",
-            &data,
-        ];
-        Server::start(core, &[&[&*program], &log[..], more, role].concat())
+    directory: &Path,
+    extra_args: &[&str],
+) -> Result<[Server; 2]> {
+    let start = |name, cores, role: &[&str]| {
+        start_valkey(
+            options,
+            directory,
+            name,
+            cores,
+            &[extra_args, role].concat(),
+        )
     };
     let valkey = start("valkey", "0", &["--repl-diskless-sync-delay", "0"])?;
     let replica = start(
@@ -309,54 +324,51 @@ pub(super) fn valkey_pair(
         "1",
         &["--replicaof", &format!("127.0.0.1 {}", valkey.port)],
     )?;
+
     replica.wait_until("follows Valkey", || {
         Ok(replica
-            .ask(&["INFO", "replication"])?
+            .query(&["INFO", "replication"])?
             .contains("master_link_status:up"))
     })?;
     Ok([valkey, replica])
 }
 
-/// Returns the path of `valkey-server`. If it is neither `given` nor installed, installs it from conda-forge into the folder
+/// Returns the path of `valkey-server`. If it is neither `given` nor installed, installs it from conda-forge into the directory
 /// `target`.
-pub(crate) fn valkey_program(root: &Path, given: Option<PathBuf>) -> Result<PathBuf, String> {
+pub(crate) fn valkey_program(root: &Path, given: Option<PathBuf>) -> Result<PathBuf> {
     const NAME: &str = "valkey-server";
-    if let Some(program) = given.or_else(|| answers_version(NAME, &[]).then(|| NAME.into())) {
+    if let Some(program) = given {
         return Ok(program);
     }
-    let folder = root.join("target/xtask/valkey");
-    let program = folder.join("bin").join(NAME);
+    if is_installed(NAME, &[]) {
+        return Ok(NAME.into());
+    }
+
+    let directory = root.join("target/xtask/valkey");
+    let program = directory.join("bin").join(NAME);
     if !program.exists() {
         let installers = ["micromamba", "mamba", "conda"];
         let installer = installers
             .into_iter()
-            .find(|installer| answers_version(installer, &[]));
-        let installer = installer.ok_or("install valkey-server 9, or micromamba, and try again")?;
+            .find(|installer| is_installed(installer, &[]));
+        let installer =
+            installer.context("install valkey-server 9, or micromamba, and try again")?;
+
         eprintln!("{NAME}: missing; installing it from conda-forge with {installer}");
         let mut command = Command::new(installer);
         command
             .args(["create", "--yes", "--channel", "conda-forge", "--prefix"])
-            .arg(&folder)
+            .arg(&directory)
             .arg(NAME);
         run_quietly(&mut command, &[0])?;
     }
     Ok(program)
 }
 
-/// Returns an empty folder for data.
-pub(crate) fn emptied(root: &Path, name: &str) -> Result<PathBuf, String> {
-    let folder = root.join("target/xtask").join(name);
-    if folder.exists() {
-        fs::remove_dir_all(&folder)
-            .map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
-    }
-    Ok(folder)
-}
-
-fn created(folder: &Path, name: &str) -> Result<String, String> {
-    let data = folder.join(name);
-    fs::create_dir_all(&data)
-        .map_err(|error| format!("cannot make {}: {error}", data.display()))?;
+/// Creates a server's data directory, and returns its path as an argument.
+fn create_data_dir(directory: &Path, name: &str) -> Result<String> {
+    let data = directory.join(name);
+    dirs::create(&data)?;
     Ok(data.to_string_lossy().into_owned())
 }
 
@@ -364,9 +376,9 @@ fn number(text: &str) -> Option<f64> {
     text.trim().trim_start_matches("(integer) ").parse().ok()
 }
 
-fn free_port() -> Result<u16, String> {
+fn free_port() -> Result<u16> {
     let listener = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     listener
         .map(|address| address.port())
-        .map_err(|error| format!("no free port: {error}"))
+        .context("no free port")
 }

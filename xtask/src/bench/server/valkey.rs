@@ -1,4 +1,4 @@
-//! The part `valkey`: common commands beside Valkey with the same promises. Both sync their log every second and have
+//! The part `valkey`: common commands beside Valkey with the same durability. Both sync their log every second and have
 //! one replica.
 //!
 //! After each workload, its data is read from all four servers. Each replica must have exactly the data of its server,
@@ -8,16 +8,18 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::thread::sleep;
 use std::time::Duration;
 
+use anyhow::{Result, anyhow, bail};
+
 use super::client::Client;
 use super::servers::{Load, Server, quipu_pair, valkey_pair};
 use super::{NO_ROW, Options, Table, geometric_mean, median};
 use crate::bench::children_cpu_seconds;
 
 /// The speeds to reach: at pipeline 1, at pipeline 16, and as the mean at pipeline 16.
-const SPEEDS: [f64; 2] = [1.0, 1.1];
-const MEAN_SPEED: f64 = 1.5;
+const MIN_SPEEDS: [f64; 2] = [1.0, 1.1];
+const MIN_MEAN_SPEED: f64 = 1.5;
 
-/// The most requests of a run at pipeline 1.
+/// The maximum number of requests of a run at pipeline 1.
 const SINGLE_REQUESTS: u32 = 40_000;
 
 /// The share by which the amounts of data in Quipu and Valkey may differ.
@@ -31,7 +33,7 @@ const JOB: &str = "local t=cjson.decode(ARGV[1]) local id=redis.call('incr',KEYS
     local j=redis.call('rpop',KEYS[2]) redis.call('xadd',KEYS[3],'maxlen','~',1000,'*','id',j) \
     redis.call('del','job:'..j) return id";
 
-/// A workload. In its commands, `#` is a random number, and [`words`] replaces the words in capitals.
+/// A workload. In its commands, `#` is a random number, and [`expand`] replaces the names in capitals.
 struct Workload {
     name: &'static str,
     /// The commands that fill the server before each run. Each is sent as often as the measured one.
@@ -119,19 +121,21 @@ struct Run {
     cpu: [f64; 3],
 }
 
-pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
+pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let workloads: Vec<_> = WORKLOADS
         .iter()
-        .filter(|it| options.has_row(&it.name.replace('`', "")))
+        .filter(|workload| options.has_row(&workload.name.replace('`', "")))
         .collect();
     if workloads.is_empty() {
-        return Err(NO_ROW.into());
+        bail!(NO_ROW);
     }
-    let folder = options.folder()?;
+
+    let directory = options.clean_directory()?;
     let pairs = [
-        quipu_pair(options, &folder, "everysec")?,
-        valkey_pair(options, &folder, &[])?,
+        quipu_pair(options, &directory, "everysec")?,
+        valkey_pair(options, &directory, &[])?,
     ];
+
     let mut table = Table::new(
         "As multiples of Valkey, both with a replica and a sync each second. CPU time is at pipeline 16.",
         &[
@@ -154,6 +158,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
             "benchmark's",
         ],
     );
+
     let mut rows = Vec::new();
     for (index, workload) in workloads.iter().enumerate() {
         eprintln!(
@@ -166,16 +171,17 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
         let [single, ..] = ratios(Load::new(1, workload.requests.min(SINGLE_REQUESTS)))?;
         let [speed, own, both] = ratios(Load::new(16, workload.requests))?;
         verify(&pairs, workload)?;
+
         let cells = [
-            table.judged(
+            table.checked_cell(
                 &format!("{}, pipeline 1", workload.name),
                 single,
-                single >= SPEEDS[0],
+                single >= MIN_SPEEDS[0],
             ),
-            table.judged(
+            table.checked_cell(
                 &format!("{}, pipeline 16", workload.name),
                 speed,
-                speed >= SPEEDS[1],
+                speed >= MIN_SPEEDS[1],
             ),
             format!("{own:.2}"),
             format!("{both:.2}"),
@@ -183,12 +189,18 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
         table.add(workload.name, &cells);
         rows.push([single, speed, own, both]);
     }
+
     let means = [0, 1, 2, 3].map(|column| geometric_mean(rows.iter().map(|row| row[column])));
     let mut cells = means.map(|mean| format!("{mean:.2}"));
     if rows.len() == WORKLOADS.len() {
-        cells[1] = table.judged("the mean at pipeline 16", means[1], means[1] >= MEAN_SPEED);
+        cells[1] = table.checked_cell(
+            "the mean at pipeline 16",
+            means[1],
+            means[1] >= MIN_MEAN_SPEED,
+        );
     }
     table.add("geometric mean", &cells);
+
     let missed = table.finish();
     if !options.only.is_empty() {
         times.finish();
@@ -204,7 +216,7 @@ fn ratios(
     workload: &Workload,
     load: Load,
     times: &mut Table,
-) -> Result<[f64; 3], String> {
+) -> Result<[f64; 3]> {
     let load = Load {
         requests: options.requests(load.requests),
         ..load
@@ -216,6 +228,7 @@ fn ratios(
             run(&pairs[1], workload, load)?,
         ]);
     }
+
     for (index, server) in ["Quipu", "Valkey"].into_iter().enumerate() {
         let micros = |seconds: &dyn Fn(&Run) -> f64| {
             format!(
@@ -233,6 +246,7 @@ fn ratios(
         );
         times.add(workload.name, &cells);
     }
+
     let ratio =
         |of: fn(&Run) -> f64| median(rounds.iter().map(|[ours, theirs]| of(ours) / of(theirs)));
     Ok([
@@ -242,10 +256,11 @@ fn ratios(
     ])
 }
 
-fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Result<Run, String> {
+/// Prepares a server's data, and measures one run of a workload.
+fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Result<Run> {
     let benchmark = |load, line| {
-        let words = words(line, "__rand_int__");
-        server.benchmark(load, &words.iter().map(String::as_str).collect::<Vec<_>>())
+        let args = expand(line, "__rand_int__");
+        server.benchmark(load, &args.iter().map(String::as_str).collect::<Vec<_>>())
     };
     for line in workload.prepare {
         benchmark(
@@ -257,6 +272,7 @@ fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Resu
         )?;
     }
     server.wait_for_replica()?;
+
     let before = [
         server.cpu_seconds()?,
         replica.cpu_seconds()?,
@@ -264,6 +280,7 @@ fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Resu
     ];
     let per_second = benchmark(load, workload.command)?;
     let client = children_cpu_seconds()? - before[2];
+
     // Work that a server leaves for later counts as well.
     server.wait_for_replica()?;
     sleep(Duration::from_millis(300));
@@ -276,40 +293,42 @@ fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Resu
 }
 
 /// Fails unless the replicas have the data of their servers, and Quipu about as much as Valkey.
-fn verify([quipu, valkey]: &[[Server; 2]; 2], workload: &Workload) -> Result<(), String> {
+fn verify([quipu, valkey]: &[[Server; 2]; 2], workload: &Workload) -> Result<()> {
     let mut amounts = [0.0; 2];
     // Keys can expire between two readings, so a difference must last.
     let verified = quipu[0].wait_until("has the data of its replica and of Valkey", || {
         for (amount, [server, replica]) in amounts.iter_mut().zip([quipu, valkey]) {
-            let (data, copy) = (
-                read(server, workload.check)?,
-                read(replica, workload.check)?,
-            );
-            *amount = data.1;
-            if data.0 != copy.0 {
+            let (hash, server_amount) = read(server, workload.check)?;
+            let (replica_hash, _) = read(replica, workload.check)?;
+            *amount = server_amount;
+            if hash != replica_hash {
                 return Ok(false);
             }
         }
         Ok((amounts[0] - amounts[1]).abs() <= TOLERANCE * amounts[1])
     });
+
     let [ours, theirs] = amounts;
     verified.map_err(|error| {
-        format!(
-            "{}: {error} (`{}`: {ours} in Quipu, {theirs} in Valkey)",
-            workload.name, workload.check
+        anyhow!(
+            "{}: {error:#} (`{}`: {ours} in Quipu, {theirs} in Valkey)",
+            workload.name,
+            workload.check
         )
     })
 }
 
 /// Returns a hash of the replies to a command, and their amount: the sum of all numbers and of the lengths of all texts.
-fn read(server: &Server, line: &str) -> Result<(u64, f64), String> {
+fn read(server: &Server, line: &str) -> Result<(u64, f64)> {
     let names = if line.contains('#') {
-        Load::new(1, 1).names
+        Load::new(1, 1).keyspace
     } else {
         1
     };
-    let (mut hasher, mut amount) = (DefaultHasher::new(), 0.0);
-    let commands = (0..names).map(|name| words(line, &format!("{name:012}")));
+
+    let mut hasher = DefaultHasher::new();
+    let mut amount = 0.0;
+    let commands = (0..names).map(|name| expand(line, &format!("{name:012}")));
     Client::new(server.port)?.pipeline(commands, |reply| {
         reply.hash(&mut hasher);
         let number = |part: &Vec<u8>| {
@@ -322,12 +341,13 @@ fn read(server: &Server, line: &str) -> Result<(u64, f64), String> {
     Ok((hasher.finish(), amount))
 }
 
-fn words(line: &str, number: &str) -> Vec<String> {
-    let word = |word: &str| match word {
+/// Splits a workload's command into arguments, and replaces its placeholders.
+fn expand(line: &str, number: &str) -> Vec<String> {
+    let arg = |arg: &str| match arg {
         "KILOBYTE" => "v".repeat(1000),
         "RATE_LIMIT" => RATE_LIMIT.into(),
         "JOB" => JOB.into(),
-        _ => word.replace('#', number),
+        _ => arg.replace('#', number),
     };
-    line.split(' ').map(word).collect()
+    line.split(' ').map(arg).collect()
 }

@@ -8,6 +8,8 @@
 use std::fs;
 use std::path::Path;
 
+use anyhow::{Context, Result, bail};
+
 use crate::tools::{CC, GIT, NATS, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
 use crate::tree;
 
@@ -58,19 +60,19 @@ impl Ignored {
 }
 
 /// Returns the ignored tests of the workspace. An unknown reason is an error, so no test is left out unnoticed.
-pub(crate) fn scan(root: &Path) -> Result<Vec<Ignored>, String> {
+pub(crate) fn scan(root: &Path) -> Result<Vec<Ignored>> {
     let mut tests = Vec::new();
     for path in [tree::files(root, "crates")?, tree::files(root, "xtask")?].concat() {
-        if path.extension().is_some_and(|ending| ending == "rs") {
-            let source = fs::read_to_string(&path).map_err(|error| error.to_string());
-            let found = source.and_then(|source| parse(&source));
-            tests.extend(found.map_err(|error| format!("{}: {error}", path.display()))?);
+        if path.extension().is_some_and(|extension| extension == "rs") {
+            let context = || path.display().to_string();
+            let source = fs::read_to_string(&path).with_context(context)?;
+            tests.extend(parse(&source).with_context(context)?);
         }
     }
     Ok(tests)
 }
 
-fn parse(source: &str) -> Result<Vec<Ignored>, String> {
+fn parse(source: &str) -> Result<Vec<Ignored>> {
     let mut tests = Vec::new();
     let mut lines = source.lines().map(str::trim);
     while let Some(attribute) = lines.find_map(|line| line.strip_prefix("#[ignore")) {
@@ -93,22 +95,17 @@ fn parse(source: &str) -> Result<Vec<Ignored>, String> {
                 step: None,
             });
         } else {
-            return Err(format!(
-                "`{name}` must be ignored with \"needs TOOL\" or \"run by the step NAME\""
-            ));
+            bail!("`{name}` must be ignored with \"needs TOOL\" or \"run by the step NAME\"");
         }
     }
     Ok(tests)
 }
 
-fn tools_of(needs: &str) -> Result<Vec<Tool>, String> {
+fn tools_of(needs: &str) -> Result<Vec<Tool>> {
     let mut tools = Vec::new();
     for need in needs.split(", ").flat_map(|part| part.split(" and ")) {
         let Some((_, known)) = NEEDS.iter().find(|(name, _)| *name == need) else {
-            return Err(format!(
-                "a test needs `{need}`, which {} does not list",
-                file!()
-            ));
+            bail!("a test needs `{need}`, which {} does not list", file!());
         };
         if cfg!(target_os = "linux") || !LINUX_ONLY.contains(&need) {
             tools.extend_from_slice(known);

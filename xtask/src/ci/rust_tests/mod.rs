@@ -7,6 +7,8 @@ pub(crate) mod ignored;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result, anyhow};
+
 use crate::command::{cargo, compiled_files, cores, run};
 use crate::tools::{NEXTEST, path_with_tools};
 
@@ -24,26 +26,29 @@ const SAMPLES: [(&str, &str); 3] = [
 ];
 
 /// Compiles all tests, and with them the programs that the later steps run.
-pub(crate) fn build(root: &Path) -> Result<(), String> {
+pub(crate) fn build(root: &Path) -> Result<()> {
     run(cargo_test(root).args(["--no-run", "--locked"]))
 }
 
 /// The path of a library that the step `build` has compiled.
-pub(crate) fn library(root: &Path, name: &str) -> Result<PathBuf, String> {
+pub(crate) fn library(root: &Path, name: &str) -> Result<PathBuf> {
     let is_library = |path: &PathBuf| {
         let file = path.file_name().unwrap_or_default().to_string_lossy();
         file.starts_with(&format!("lib{name}-"))
-            && path.extension().is_some_and(|ending| ending == "rlib")
+            && path
+                .extension()
+                .is_some_and(|extension| extension == "rlib")
     };
+
     let files = compiled_files(cargo_test(root).args(["--no-run", "--quiet"]))?;
     files
         .into_iter()
         .find(is_library)
-        .ok_or_else(|| format!("cargo has not built {name}"))
+        .with_context(|| format!("cargo has not built {name}"))
 }
 
 /// Runs all tests, except those that lack a tool or belong to another step.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     let mut tests = runner(root)?;
     for test in ignored::scan(root)? {
         if !test.can_run(root) {
@@ -56,16 +61,17 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
             std::env::var_os(variable).unwrap_or_else(|| value.into()),
         );
     }
-    run(&mut tests).map_err(|_| "tests have failed; their names and output are above".to_owned())
+
+    run(&mut tests).map_err(|_| anyhow!("tests have failed; their names and output are above"))
 }
 
 /// Runs the examples in the documentation, which nextest leaves out.
-pub(crate) fn check_doctests(root: &Path) -> Result<(), String> {
+pub(crate) fn check_doctests(root: &Path) -> Result<()> {
     run(cargo_test(root).args(["--doc", "--quiet"]))
 }
 
 /// Returns a command that runs the tests, also the ignored ones. Further arguments are filters.
-pub(crate) fn runner(root: &Path) -> Result<Command, String> {
+pub(crate) fn runner(root: &Path) -> Result<Command> {
     let mut command;
     if NEXTEST.is_present(root) {
         command = cargo(root);
@@ -78,6 +84,7 @@ pub(crate) fn runner(root: &Path) -> Result<Command, String> {
         command = cargo_test(root);
         command.args(["--tests", "--quiet", "--no-fail-fast"]);
     }
+
     command
         .args(["--", "--include-ignored"])
         .env("PATH", path_with_tools(root)?);
@@ -85,7 +92,7 @@ pub(crate) fn runner(root: &Path) -> Result<Command, String> {
 }
 
 /// Returns a command that runs the ignored tests of one test program, however long they take. Further arguments are filters.
-pub(crate) fn runner_without_timeout(root: &Path, program: &str) -> Result<Command, String> {
+pub(crate) fn runner_without_timeout(root: &Path, program: &str) -> Result<Command> {
     let mut command = cargo_test(root);
     command
         .args(["--test", program, "--", "--ignored", "--nocapture"])

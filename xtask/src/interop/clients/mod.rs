@@ -13,6 +13,8 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
+use anyhow::{Context, Result, anyhow, bail, ensure};
+
 use options::{Options, Run};
 use scripts::{Need, Script};
 use sites::{Cluster, Site};
@@ -26,57 +28,58 @@ const LOST_RACE: i32 = 3;
 /// The results of one package.
 struct Row {
     /// The result of each of the runs, or `None` if the run does not apply to the package.
-    results: Vec<Option<Result<(), String>>>,
+    results: Vec<Option<Result<()>>>,
     /// The latency that the distance adds to the package's operations.
     latency: String,
 }
 
 /// Runs the selected scripts, and returns the tables. Fails, with the tables, unless every run had the expected result.
-pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
-    let (failover, words): (Vec<&str>, Vec<&str>) =
-        words.iter().partition(|word| **word == "--failover");
-    let mut options = Options::parse(root, &words)?;
-    options.has_failover = !failover.is_empty();
+pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
+    let mut options = Options::parse_with_failover(root, args)?;
+
     // One site cannot elect a home.
     options
         .runs
         .retain(|run| !options.has_failover || *run != Run::OneSite);
     if options.runs.is_empty() {
-        return Err(
-            "--failover needs three sites; use `--runs loopback,distant,control`".to_owned(),
-        );
+        bail!("--failover needs three sites; use `--runs loopback,distant,control`");
     }
+
     let scripts = options.select(scripts::packages(root)?)?;
     options.prepare(root, &scripts)?;
     let rows = options.run_each(&scripts, |script| row(root, &options, script));
+    let table = format_tables(&options, &scripts, &rows);
+
+    let mut failures = Vec::new();
+    for result in rows.iter().flat_map(|row| &row.results) {
+        if let Some(Err(error)) = result {
+            failures.push(format!("{error:#}"));
+        }
+    }
+    ensure!(failures.is_empty(), "{table}\n{}", failures.join("\n"));
+    Ok(table)
+}
+
+/// Formats one table for each language. The scripts are sorted by language.
+fn format_tables(options: &Options, scripts: &[Script], rows: &[Row]) -> String {
     let mut table = String::new();
     let mut language = None;
-    for (script, row) in scripts.iter().zip(&rows) {
-        if language.replace(script.language) != Some(script.language) {
-            table += &heading(script.language.name(), &options);
+    for (script, row) in scripts.iter().zip(rows) {
+        if language != Some(script.language) {
+            language = Some(script.language);
+            table += &heading(script.language.name(), options);
         }
+
         let _ = write!(table, "| {} | {} |", script.package, script.purpose);
         for (run, result) in options.runs.iter().zip(&row.results) {
             if *run != Run::Control {
-                table += if matches!(result, Some(Ok(()))) {
-                    " works |"
-                } else {
-                    " fails |"
-                };
+                let works = matches!(result, Some(Ok(())));
+                table += if works { " works |" } else { " fails |" };
             }
         }
         let _ = writeln!(table, " {} | {} |", script.need.setting(), row.latency);
     }
-    let failures: Vec<_> = rows
-        .into_iter()
-        .flat_map(|row| row.results)
-        .filter_map(|it| it?.err())
-        .collect();
-    if failures.is_empty() {
-        Ok(table)
-    } else {
-        Err(format!("{table}\n{}", failures.join("\n")))
-    }
+    table
 }
 
 fn heading(language: &str, options: &Options) -> String {
@@ -95,6 +98,7 @@ fn heading(language: &str, options: &Options) -> String {
     )
 }
 
+/// Runs a script in each selected kind of cluster.
 fn row(root: &Path, options: &Options, script: &Script) -> Row {
     let mut row = Row {
         results: Vec::new(),
@@ -105,18 +109,20 @@ fn row(root: &Path, options: &Options, script: &Script) -> Row {
             row.results.push(None);
             continue;
         }
+
         let name = format!("{} ({})", script.package, run.name());
-        let attempt =
-            || try_script(root, options, script, run).map_err(|error| format!("{name}: {error}"));
+        let attempt = || try_script(root, options, script, run).with_context(|| name.clone());
         // One lost race shows that the script can detect the fault. All other runs must pass at once.
         let retries = if run == Run::Control { 2 } else { 0 };
-        let result = (0..retries).fold(attempt(), |result, _| result.or_else(|_| attempt()));
-        println!(
-            "{}",
-            result
-                .as_ref()
-                .map_or_else(String::clone, |_| format!("{name}: as expected"))
-        );
+        let mut result = attempt();
+        for _ in 0..retries {
+            result = result.or_else(|_| attempt());
+        }
+
+        match &result {
+            Ok(_) => println!("{name}: as expected"),
+            Err(error) => println!("{error:#}"),
+        }
         if let (Run::Distant, Ok(output)) = (run, &result) {
             row.latency = round_trips(output, options.round_trip_ms);
         }
@@ -126,19 +132,22 @@ fn row(root: &Path, options: &Options, script: &Script) -> Row {
 }
 
 /// Runs a script in a new cluster, and returns its output.
-fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Result<String, String> {
+fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Result<String> {
     let data = script.new_directory(root, run.name())?;
     let configure = |home: &Site| match (&script.need, run) {
         _ if options.consistency.is_some() => Ok(()),
         (Need::Home, Run::Control) => home.set_mode("*", "LOCAL"),
         (Need::DefaultEntry(prefix), Run::Control) => home.set_mode(prefix, "DECISIONS"),
         (Need::Setting(_), Run::Control) => Ok(()),
-        (Need::Setting(words), _) => home.configure(&words.split(' ').collect::<Vec<_>>()),
+        (Need::Setting(args), _) => home.configure(&args.split(' ').collect::<Vec<_>>()),
         _ => Ok(()),
     };
-    let (site, pair);
+
+    // The servers run until these variables are dropped.
+    let site;
+    let cluster;
     let ports = if run == Run::OneSite {
-        site = Site::start(&options.program, &data, "paris", &options.of_first_site())?;
+        site = Site::start(&options.program, &data, "paris", &options.first_site_args())?;
         [site.port; 2]
     } else {
         let round_trip_ms = if run == Run::Loopback {
@@ -146,32 +155,34 @@ fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Resu
         } else {
             options.round_trip_ms
         };
-        pair = Cluster::start(options, &data, round_trip_ms, configure)?;
+        cluster = Cluster::start(options, &data, round_trip_ms, configure)?;
         if options.has_failover {
-            pair.sites[0].wait_to_lead()?;
+            cluster.sites[0].wait_until_leader()?;
         }
-        pair.ports()
+        cluster.ports()
     };
+
     let log = data.join("output.log");
     let status = script
         .start(root, &[], ports, &log, TIMEOUT)?
         .wait()
-        .map_err(|error| error.to_string())?;
+        .context("cannot wait for the script")?;
     match (run, status.code()) {
-        (Run::Control, Some(0)) => {
-            Err("passes without what it needs, so its race proves nothing".to_owned())
-        }
+        (Run::Control, Some(0)) => Err(anyhow!(
+            "passes without what it needs, so its race proves nothing"
+        )),
         (Run::Control, Some(LOST_RACE)) | (_, Some(0)) => {
             Ok(fs::read_to_string(log).unwrap_or_default())
         }
-        _ => Err(format!("{status}; see {}", log.display())),
+        _ => Err(anyhow!("{status}; see {}", log.display())),
     }
 }
 
 /// Joins the measurements in a script's output, in whole round trips. A busy machine only adds time, so they are rounded
 /// down, unless they are just short of the next number.
 fn round_trips(output: &str, round_trip_ms: u64) -> String {
-    let mut measurements: Vec<_> = (output.lines())
+    let mut measurements: Vec<_> = output
+        .lines()
         .filter_map(|line| {
             let (operation, ms) = line.strip_prefix("added latency of ")?.split_once(": ")?;
             let count = ms.parse::<f64>().ok()? / round_trip_ms.max(1) as f64;

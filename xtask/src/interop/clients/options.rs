@@ -2,6 +2,8 @@
 
 use std::path::{self, Path, PathBuf};
 
+use anyhow::{Context, Result, bail};
+
 use super::scripts::{self, Script};
 use crate::ci::{QUIPU, build_quipu};
 use crate::command::{cores, in_parallel};
@@ -28,9 +30,9 @@ impl Run {
         }
     }
 
-    fn parse(name: &str) -> Result<Self, String> {
+    fn parse(name: &str) -> Result<Self> {
         let run = Self::ALL.into_iter().find(|run| run.name() == name);
-        run.ok_or_else(|| {
+        run.with_context(|| {
             format!(
                 "unknown run `{name}`; use {}",
                 Self::ALL.map(Self::name).join(",")
@@ -56,7 +58,7 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    pub(crate) fn parse(root: &Path, words: &[&str]) -> Result<Self, String> {
+    pub(crate) fn parse(root: &Path, args: &[&str]) -> Result<Self> {
         let mut options = Self {
             program: root.join(QUIPU),
             round_trip_ms: 80,
@@ -68,29 +70,27 @@ impl Options {
             parallel: 2 * cores(),
             names: Vec::new(),
         };
-        let mut words = words.iter().copied();
-        while let Some(word) = words.next() {
-            let mut value = || words.next().ok_or(format!("{word} needs a value"));
-            let no_number = |error| format!("{word} needs a whole number: {error}");
-            match word {
+
+        let mut args = args.iter().copied();
+        while let Some(arg) = args.next() {
+            let mut value = || args.next().with_context(|| format!("{arg} needs a value"));
+            let not_a_number = || format!("{arg} needs a whole number");
+            match arg {
                 "--program" => {
-                    options.program =
-                        path::absolute(value()?).map_err(|error| format!("{word}: {error}"))?;
+                    options.program = path::absolute(value()?)
+                        .with_context(|| format!("invalid path for {arg}"))?;
                     options.must_build = false;
                 }
-                "--round-trip" => options.round_trip_ms = value()?.parse().map_err(no_number)?,
-                "--parallel" => options.parallel = value()?.parse().map_err(no_number)?,
+                "--round-trip" => {
+                    options.round_trip_ms = value()?.parse().with_context(not_a_number)?;
+                }
+                "--parallel" => options.parallel = value()?.parse().with_context(not_a_number)?,
                 "--consistency" => options.consistency = Some(value()?.to_owned()),
                 "--runs" => {
-                    options.runs = value()?
-                        .split(',')
-                        .map(Run::parse)
-                        .collect::<Result<_, _>>()?;
+                    options.runs = value()?.split(',').map(Run::parse).collect::<Result<_>>()?;
                 }
-                _ if word.starts_with('-') => {
-                    return Err(format!(
-                        "unknown option `{word}`; `cargo xtask --help` lists the options"
-                    ));
+                _ if arg.starts_with('-') => {
+                    bail!("unknown option `{arg}`; `cargo xtask --help` lists the options");
                 }
                 name => options.names.push(name.to_owned()),
             }
@@ -98,15 +98,22 @@ impl Options {
         Ok(options)
     }
 
+    /// Like [`Self::parse`], for the tasks that also accept `--failover`.
+    pub(crate) fn parse_with_failover(root: &Path, args: &[&str]) -> Result<Self> {
+        let (failover, others): (Vec<&str>, Vec<&str>) =
+            args.iter().partition(|arg| **arg == "--failover");
+        let mut options = Self::parse(root, &others)?;
+        options.has_failover = !failover.is_empty();
+        Ok(options)
+    }
+
     /// Keeps the scripts that the user named. Fails if a name matches none.
-    pub(crate) fn select(&self, mut scripts: Vec<Script>) -> Result<Vec<Script>, String> {
+    pub(crate) fn select(&self, mut scripts: Vec<Script>) -> Result<Vec<Script>> {
         let is_unknown = |name: &&String| !scripts.iter().any(|script| script.path.contains(*name));
         if let Some(name) = self.names.iter().find(is_unknown) {
-            return Err(format!(
-                "no script in {} has `{name}` in its path",
-                scripts::SOURCES
-            ));
+            bail!("no script in {} has `{name}` in its path", scripts::SOURCES);
         }
+
         if !self.names.is_empty() {
             scripts.retain(|script| self.names.iter().any(|name| script.path.contains(name)));
         }
@@ -114,30 +121,26 @@ impl Options {
     }
 
     /// Installs what the scripts need, and builds the server unless the user named a program.
-    pub(crate) fn prepare(&self, root: &Path, scripts: &[Script]) -> Result<(), String> {
-        scripts::install(
-            root,
-            &scripts
-                .iter()
-                .map(|script| script.language)
-                .collect::<Vec<_>>(),
-        )?;
+    pub(crate) fn prepare(&self, root: &Path, scripts: &[Script]) -> Result<()> {
+        let languages: Vec<_> = scripts.iter().map(|script| script.language).collect();
+        scripts::install(root, &languages)?;
+
         if self.must_build {
-            build_quipu(root)
-        } else {
-            Ok(())
+            build_quipu(root)?;
         }
+        Ok(())
     }
 
     /// Returns the options of the site that creates a cluster.
-    pub(crate) fn of_first_site(&self) -> Vec<String> {
-        let modes = self
-            .consistency
-            .iter()
-            .flat_map(|modes| ["--consistency".to_owned(), modes.clone()]);
-        modes
-            .chain(self.has_failover.then(|| "--failover".to_owned()))
-            .collect()
+    pub(crate) fn first_site_args(&self) -> Vec<String> {
+        let mut args = Vec::new();
+        if let Some(modes) = &self.consistency {
+            args.extend(["--consistency".to_owned(), modes.clone()]);
+        }
+        if self.has_failover {
+            args.push("--failover".to_owned());
+        }
+        args
     }
 
     /// Calls `run` for several scripts at a time, and returns the results in the order of the scripts.
@@ -154,9 +157,9 @@ impl Options {
 mod tests {
     use super::*;
 
-    fn selected(words: &[&str]) -> Result<Vec<String>, String> {
+    fn selected(args: &[&str]) -> Result<Vec<String>> {
         let scripts =
-            Options::parse(&crate::root(), words)?.select(scripts::packages(&crate::root())?)?;
+            Options::parse(&crate::root(), args)?.select(scripts::packages(&crate::root())?)?;
         Ok(scripts.into_iter().map(|script| script.package).collect())
     }
 
@@ -170,13 +173,13 @@ mod tests {
 
     #[test]
     fn a_mistake_never_passes_as_an_empty_run() {
-        for words in [
+        for args in [
             &["no-such-package"][..],
             &["--runs", "far"],
             &["--round-trip"],
             &["--delay", "1"],
         ] {
-            assert!(selected(words).is_err(), "{words:?}");
+            assert!(selected(args).is_err(), "{args:?}");
         }
     }
 }

@@ -8,8 +8,11 @@ use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use anyhow::{Context, Result};
+
 use crate::command::run;
 use crate::tools::{self, NODE, NPM, PYTHON, Tool};
+use crate::{dirs, tree};
 
 /// The directory of the scripts, from the root of the repository.
 pub(crate) const SOURCES: &str = "crates/quipu/tests/packages";
@@ -81,11 +84,15 @@ pub(crate) enum Need {
 
 impl Need {
     fn parse(text: &str) -> Option<Self> {
-        let after = |start| text.strip_prefix(start).map(str::to_owned);
-        let entry = after("the default entry ").map(Self::DefaultEntry);
-        entry
-            .or(after("quipu home ").map(Self::Setting))
-            .or((text == "the home").then_some(Self::Home))
+        if let Some(prefix) = text.strip_prefix("the default entry ") {
+            Some(Self::DefaultEntry(prefix.to_owned()))
+        } else if let Some(args) = text.strip_prefix("quipu home ") {
+            Some(Self::Setting(args.to_owned()))
+        } else if text == "the home" {
+            Some(Self::Home)
+        } else {
+            None
+        }
     }
 
     /// Returns the entry in the manual's column of settings.
@@ -93,12 +100,12 @@ impl Need {
         match self {
             Self::Nothing | Self::Home => "none".to_owned(),
             Self::DefaultEntry(prefix) => format!("default entry `{prefix}`"),
-            Self::Setting(arguments) => format!("`quipu home {arguments}`"),
+            Self::Setting(args) => format!("`quipu home {args}`"),
         }
     }
 }
 
-/// The use of one package.
+/// A script that exercises one package.
 pub(crate) struct Script {
     pub(crate) language: Language,
     /// The path below the directory of all scripts.
@@ -110,12 +117,11 @@ pub(crate) struct Script {
 
 impl Script {
     /// Creates an empty directory for the data and the logs of one run.
-    pub(crate) fn new_directory(&self, root: &Path, run: &str) -> Result<PathBuf, String> {
+    pub(crate) fn new_directory(&self, root: &Path, run: &str) -> Result<PathBuf> {
         let directory = root.join(TARGET).join("runs").join(&self.path).join(run);
         // It exists only after an earlier run.
         let _ = fs::remove_dir_all(&directory);
-        let created = fs::create_dir_all(&directory);
-        created.map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
+        dirs::create(&directory)?;
         Ok(directory)
     }
 
@@ -124,15 +130,15 @@ impl Script {
     pub(crate) fn start(
         &self,
         root: &Path,
-        arguments: &[&str],
+        args: &[&str],
         ports: [u16; 2],
         log: &Path,
         seconds: u32,
-    ) -> Result<Child, String> {
+    ) -> Result<Child> {
         let output = OpenOptions::new().create(true).append(true).open(log);
         let output = output.and_then(|file| Ok((file.try_clone()?, file)));
-        let (out, err) =
-            output.map_err(|error| format!("cannot write {}: {error}", log.display()))?;
+        let (out, err) = output.with_context(|| format!("cannot write {}", log.display()))?;
+
         let [first, second] = ports.map(|port| format!("redis://127.0.0.1:{port}"));
         let mut command = self.language.command(root, &self.path, seconds);
         command
@@ -140,22 +146,23 @@ impl Script {
             .env("REDIS_URL2", second)
             .env("DONE", log.with_file_name("done"));
         command
-            .args(arguments)
+            .args(args)
             .stdin(Stdio::null())
             .stdout(out)
             .stderr(err);
         command
             .spawn()
-            .map_err(|error| format!("cannot start {}: {error}", self.path))
+            .with_context(|| format!("cannot start {}", self.path))
     }
 }
 
 /// Returns the scripts of `cargo xtask clients`, by language and package.
-pub(crate) fn packages(root: &Path) -> Result<Vec<Script>, String> {
+pub(crate) fn packages(root: &Path) -> Result<Vec<Script>> {
     let mut scripts = Vec::new();
     for (language, path) in files(root)? {
         let text = fs::read_to_string(root.join(SOURCES).join(&path));
-        let text = text.map_err(|error| format!("cannot read {path}: {error}"))?;
+        let text = text.with_context(|| format!("cannot read {path}"))?;
+
         let comments = text
             .lines()
             .take_while(|line| line.starts_with(['#', '/', '"', '<']));
@@ -165,9 +172,12 @@ pub(crate) fn packages(root: &Path) -> Result<Vec<Script>, String> {
             continue;
         };
         let need = match fields.find(|(name, _)| *name == "Needs") {
-            Some((_, need)) => Need::parse(need).ok_or(format!("{path}: unknown need `{need}`"))?,
+            Some((_, need)) => {
+                Need::parse(need).with_context(|| format!("{path}: unknown need `{need}`"))?
+            }
             None => Need::Nothing,
         };
+
         scripts.push(Script {
             language,
             path,
@@ -176,19 +186,17 @@ pub(crate) fn packages(root: &Path) -> Result<Vec<Script>, String> {
             need,
         });
     }
+
     scripts.sort_by_key(|script| (script.language as u8, script.package.to_lowercase()));
     Ok(scripts)
 }
 
 /// Returns the scripts of `cargo xtask jobs` or `cargo xtask sentinel`, by package. `task` begins their names.
-pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>, String> {
+pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>> {
     let scripts = files(root)?.into_iter().filter_map(|(language, path)| {
-        let package = path
-            .split_once(&format!("/{task}_"))?
-            .1
-            .split_once('.')?
-            .0
-            .to_owned();
+        let (_, file) = path.split_once(&format!("/{task}_"))?;
+        let (package, _) = file.split_once('.')?;
+        let package = package.to_owned();
         Some(Script {
             language,
             path,
@@ -197,25 +205,22 @@ pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>, String
             need: Need::Home,
         })
     });
+
     let mut scripts: Vec<_> = scripts.collect();
     scripts.sort_by(|one, other| one.package.cmp(&other.package));
     Ok(scripts)
 }
 
 /// Returns the paths of all files, below the directory of all scripts.
-fn files(root: &Path) -> Result<Vec<(Language, String)>, String> {
+fn files(root: &Path) -> Result<Vec<(Language, String)>> {
     let mut files = Vec::new();
     for language in Language::ALL {
         let directory = language.directory();
-        let failed = |error| format!("cannot list {SOURCES}/{directory}: {error}");
-        for entry in fs::read_dir(root.join(SOURCES).join(&directory)).map_err(failed)? {
-            let entry = entry.map_err(failed)?;
-            // Linters leave directories.
-            if entry.path().is_file() {
-                files.push((
-                    language,
-                    format!("{directory}/{}", entry.file_name().display()),
-                ));
+        for path in tree::entries(&root.join(SOURCES).join(&directory))? {
+            // Linters leave cache directories here.
+            if path.is_file() {
+                let name = path.file_name().unwrap_or_default().display();
+                files.push((language, format!("{directory}/{name}")));
             }
         }
     }
@@ -223,13 +228,14 @@ fn files(root: &Path) -> Result<Vec<(Language, String)>, String> {
 }
 
 /// Copies the scripts, because Node looks for packages beside them, and installs what these languages need.
-pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<(), String> {
+pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<()> {
     let target = root.join(TARGET);
     for (language, path) in files(root)? {
         fs::create_dir_all(target.join(language.directory()))
             .and_then(|()| fs::copy(root.join(SOURCES).join(&path), target.join(&path)))
-            .map_err(|error| format!("cannot copy {path}: {error}"))?;
+            .with_context(|| format!("cannot copy {path}"))?;
     }
+
     let needed = languages.iter().flat_map(|language| match language {
         Language::Python => vec![PYTHON, Tool::DebianLibrary("python3-venv")],
         Language::JavaScript => vec![NODE, NPM],
@@ -237,6 +243,7 @@ pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<(), String>
         Language::Php => PHP_PACKAGES.split(' ').map(Tool::DebianLibrary).collect(),
     });
     tools::ensure(root, &needed.collect::<Vec<_>>())?;
+
     if languages.contains(&Language::JavaScript) {
         let npm = [
             "install",
@@ -249,6 +256,7 @@ pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<(), String>
             .current_dir(target.join("javascript"))
             .args(npm))?;
     }
+
     if languages.contains(&Language::Python) && !uv(root).exists() {
         run(Command::new("python3")
             .current_dir(&target)

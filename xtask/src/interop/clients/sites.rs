@@ -9,6 +9,8 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use anyhow::{Context, Result, anyhow};
+
 use super::options::Options;
 use crate::bench::server::Client;
 use crate::command::run_quietly;
@@ -37,26 +39,30 @@ impl Cluster {
         options: &Options,
         data: &Path,
         round_trip_ms: u64,
-        configure: impl Fn(&Site) -> Result<(), String>,
-    ) -> Result<Self, String> {
+        configure: impl Fn(&Site) -> Result<()>,
+    ) -> Result<Self> {
         let mut cluster = Self {
             sites: Vec::new(),
             proxies: Vec::new(),
         };
         let address = |proxy: &Proxy| format!("127.0.0.1:{}", proxy.port);
-        for name in &NAMES[..if options.has_failover { 3 } else { 2 }] {
+        let site_count = if options.has_failover { 3 } else { 2 };
+
+        for name in &NAMES[..site_count] {
             let proxy = {
                 let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
                 Proxy::start()
             };
             proxy.shape(round_trip_ms / 2, None);
-            let mut arguments = match cluster.proxies.first() {
+
+            let mut args = match cluster.proxies.first() {
                 Some(home) => vec!["--peer".to_owned(), address(home)],
-                None => options.of_first_site(),
+                None => options.first_site_args(),
             };
-            arguments.extend(["--announce".to_owned(), address(&proxy)]);
-            let site = Site::start(&options.program, data, name, &arguments)?;
+            args.extend(["--announce".to_owned(), address(&proxy)]);
+            let site = Site::start(&options.program, data, name, &args)?;
             proxy.lead_to(site.port);
+
             match cluster.sites.first() {
                 Some(home) => home.wait_for_link(&site)?,
                 None => configure(&site)?,
@@ -101,7 +107,7 @@ impl Site {
         data: &Path,
         name: &str,
         options: &[String],
-    ) -> Result<Self, String> {
+    ) -> Result<Self> {
         let log = std::fs::create_dir_all(data)
             .and_then(|()| {
                 OpenOptions::new()
@@ -109,12 +115,12 @@ impl Site {
                     .append(true)
                     .open(data.join(format!("{name}.log")))
             })
-            .map_err(|error| format!("cannot write into {}: {error}", data.display()))?;
+            .with_context(|| format!("cannot write into {}", data.display()))?;
+
         let ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
         let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-        let port = free
-            .map_err(|error| format!("no free port: {error}"))?
-            .port();
+        let port = free.context("no free port")?.port();
+
         let mut command = Command::new(program);
         command
             .args([
@@ -133,15 +139,18 @@ impl Site {
             .stderr(log);
         let child = command
             .spawn()
-            .map_err(|error| format!("cannot start {}: {error}", program.display()))?;
+            .with_context(|| format!("cannot start {}", program.display()))?;
         let site = Self {
             name: name.to_owned(),
             command,
             child,
             port,
         };
-        let failed = |error| format!("{error}; see {name}.log in {}", data.display());
+
+        let failed = |error| anyhow!("{error:#}; see {name}.log in {}", data.display());
+        // Any reply shows that the server has bound its port.
         site.wait_for("PING", "").map_err(failed)?;
+
         drop(ports);
         site.wait_for("PING", "+PONG").map_err(failed)?;
         Ok(site)
@@ -154,30 +163,27 @@ impl Site {
     }
 
     /// Starts the server again after it was killed.
-    pub(crate) fn restart(&mut self) -> Result<(), String> {
-        self.child = self
-            .command
-            .spawn()
-            .map_err(|error| format!("cannot restart a site: {error}"))?;
+    pub(crate) fn restart(&mut self) -> Result<()> {
+        self.child = self.command.spawn().context("cannot restart a site")?;
         self.wait_for("PING", "+PONG")
     }
 
-    /// Runs `quipu home` with these arguments.
-    pub(crate) fn configure(&self, arguments: &[&str]) -> Result<(), String> {
+    /// Runs `quipu home` with these args.
+    pub(crate) fn configure(&self, args: &[&str]) -> Result<()> {
         let mut home = Command::new(self.command.get_program());
         home.args(["home", "--server", &format!("127.0.0.1:{}", self.port)])
-            .args(arguments);
+            .args(args);
         run_quietly(&mut home, &[0]).map(drop)
     }
 
     /// Fails unless this site is the elected home.
-    pub(crate) fn expect_to_lead(&self) -> Result<(), String> {
+    pub(crate) fn ensure_leader(&self) -> Result<()> {
         let info = Client::new(self.port)?.call(&["INFO"])?.concat();
         let info = String::from_utf8_lossy(&info);
         let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
         match field("home_leader:") {
             Some(leader) if leader == self.name => Ok(()),
-            leader => Err(format!(
+            leader => Err(anyhow!(
                 "the elected home is {}, not {}",
                 leader.unwrap_or("missing"),
                 self.name
@@ -186,22 +192,22 @@ impl Site {
     }
 
     /// Waits for at most 30 seconds until this site is the elected home.
-    pub(crate) fn wait_to_lead(&self) -> Result<(), String> {
+    pub(crate) fn wait_until_leader(&self) -> Result<()> {
         for _ in 0..600 {
-            if self.expect_to_lead().is_ok() {
+            if self.ensure_leader().is_ok() {
                 break;
             }
             thread::sleep(Duration::from_millis(50));
         }
-        self.expect_to_lead()
+        self.ensure_leader()
     }
 
-    pub(crate) fn set_mode(&self, prefix: &str, mode: &str) -> Result<(), String> {
+    pub(crate) fn set_mode(&self, prefix: &str, mode: &str) -> Result<()> {
         self.wait_for(&format!("QUIPU.CONSISTENCY {prefix} {mode}"), "+OK")
     }
 
     /// Waits until a write has gone to another site, and one has come back.
-    fn wait_for_link(&self, other: &Self) -> Result<(), String> {
+    fn wait_for_link(&self, other: &Self) -> Result<()> {
         self.wait_for("SET linked 1", "+OK")?;
         other.wait_for("EXISTS linked", ":1")?;
         other.wait_for("DEL linked", ":")?;
@@ -209,25 +215,25 @@ impl Site {
     }
 
     /// Repeats a command for 30 seconds, until its reply starts with `expected`.
-    pub(crate) fn wait_for(&self, command: &str, expected: &str) -> Result<(), String> {
+    pub(crate) fn wait_for(&self, command: &str, expected: &str) -> Result<()> {
         for _ in 0..600 {
             if self
-                .ask(command)
+                .query(command)
                 .is_some_and(|reply| reply.starts_with(expected))
             {
                 return Ok(());
             }
             thread::sleep(Duration::from_millis(50));
         }
-        Err(format!(
+        Err(anyhow!(
             "the server at port {} answers `{command}` with {:?}",
             self.port,
-            self.ask(command)
+            self.query(command)
         ))
     }
 
     /// Returns the first line of a command's reply.
-    fn ask(&self, command: &str) -> Option<String> {
+    fn query(&self, command: &str) -> Option<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
         stream
             .set_read_timeout(Some(Duration::from_secs(30)))

@@ -9,6 +9,8 @@ mod trial;
 use std::fmt::Write as _;
 use std::path::Path;
 
+use anyhow::{Result, ensure};
+
 use crate::interop::clients::options::Options;
 use crate::interop::clients::scripts::{self, Script};
 use trial::{Count, Trial};
@@ -16,8 +18,8 @@ use trial::{Count, Trial};
 /// The number of sites that are killed and restarted.
 const KILLS: usize = 2;
 
-/// The most jobs that run twice. The partition and each kill can keep both workers from acknowledging their current job.
-const AGAIN: usize = 2 * (1 + KILLS);
+/// The maximum number of jobs that may run twice. The partition and each kill can keep both workers from acknowledging their current job.
+const MAX_REPEATED: usize = 2 * (1 + KILLS);
 
 /// Queues that remove a job with `BRPOP`. They lose it if the reply never arrives, which can happen once for each killed site.
 const POPPING: [&str; 2] = ["celery", "sidekiq"];
@@ -26,13 +28,11 @@ const POPPING: [&str; 2] = ["celery", "sidekiq"];
 const RECOVERING: [&str; 4] = ["bull", "bullmq", "laravel", "rq"];
 
 /// Runs the selected queues, and returns a table.
-pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
-    let (failover, words): (Vec<&str>, Vec<&str>) =
-        words.iter().partition(|word| **word == "--failover");
-    let mut options = Options::parse(root, &words)?;
-    options.has_failover = !failover.is_empty();
+pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
+    let options = Options::parse_with_failover(root, args)?;
     let scripts = options.select(scripts::with_prefix(root, "jobs")?)?;
     options.prepare(root, &scripts)?;
+
     let counts = options.run_each(&scripts, |script| {
         let trial = Trial::new(root, &options, script)?;
         if options.has_failover {
@@ -41,40 +41,46 @@ pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
             trial.run_with_restarts()
         }
     });
-    let (column, rule) = if options.has_failover {
-        (" outage |", "---|")
+
+    let header = if options.has_failover {
+        "| queue | jobs | lost | run twice | outage |\n|---|---|---|---|---|\n"
     } else {
-        ("", "")
+        "| queue | jobs | lost | run twice |\n|---|---|---|---|\n"
     };
-    let mut table =
-        format!("| queue | jobs | lost | run twice |{column}\n|---|---|---|---|{rule}\n");
-    let (mut notes, mut is_good) = (String::new(), true);
+    let mut table = header.to_owned();
+    let mut notes = String::new();
+    let mut has_passed = true;
     for (Script { package, .. }, count) in scripts.iter().zip(counts) {
         match count {
             Ok(Count {
                 all,
                 missing,
-                again,
+                repeated,
                 outage,
             }) => {
                 let (may_lose, may_repeat) = tolerance(package, options.has_failover);
-                is_good &= missing.len() <= may_lose && again.len() <= may_repeat;
-                let outage = outage.map(|outage| format!(" {:.1} s |", outage.as_secs_f64()));
-                let (lost, twice, outage) =
-                    (missing.len(), again.len(), outage.unwrap_or_default());
+                has_passed &= missing.len() <= may_lose && repeated.len() <= may_repeat;
+
+                let lost = missing.len();
+                let twice = repeated.len();
+                let outage = outage.map_or_else(String::new, |outage| {
+                    format!(" {:.1} s |", outage.as_secs_f64())
+                });
                 let _ = writeln!(table, "| {package} | {all} | {lost} | {twice} |{outage}");
                 if lost + twice > 0 {
-                    let _ = writeln!(notes, "{package}: lost {missing:?}, run twice {again:?}");
+                    let _ = writeln!(notes, "{package}: lost {missing:?}, run twice {repeated:?}");
                 }
             }
             Err(error) => {
-                is_good = false;
-                let _ = writeln!(notes, "{package}: {error}");
+                has_passed = false;
+                let _ = writeln!(notes, "{package}: {error:#}");
             }
         }
     }
+
     table += &notes;
-    if is_good { Ok(table) } else { Err(table) }
+    ensure!(has_passed, table);
+    Ok(table)
 }
 
 /// Returns the numbers of jobs that a queue may lose and repeat.
@@ -83,6 +89,7 @@ fn tolerance(package: &str, has_failover: bool) -> (usize, usize) {
         // The worker at the killed home cannot acknowledge its job.
         (0, usize::from(RECOVERING.contains(&package)))
     } else {
-        (if POPPING.contains(&package) { KILLS } else { 0 }, AGAIN)
+        let may_lose = if POPPING.contains(&package) { KILLS } else { 0 };
+        (may_lose, MAX_REPEATED)
     }
 }

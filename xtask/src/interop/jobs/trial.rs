@@ -7,6 +7,8 @@ use std::process::{Child, Command};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail};
+
 use crate::command::run_quietly;
 use crate::interop::clients::options::Options;
 use crate::interop::clients::scripts::Script;
@@ -15,11 +17,11 @@ use crate::interop::clients::sites::Cluster;
 /// Jobs that a producer adds.
 const JOBS: usize = 40;
 
-/// Longest time of one script, in seconds.
-const PATIENCE: u32 = 600;
+/// The timeout of one script, in seconds.
+const SCRIPT_TIMEOUT: u32 = 600;
 
-/// Longest time without another finished job. `rq` looks after a minute for jobs whose worker has gone.
-const PAUSE: Duration = Duration::from_mins(3);
+/// The maximum wait for the next finished job. `rq` takes a minute to recover the jobs of a lost worker.
+const STALL_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// The number of finished jobs that prove that the workers run again. It is more than they can have prefetched.
 const JOBS_AFTER_OUTAGE: usize = 12;
@@ -28,7 +30,7 @@ const JOBS_AFTER_OUTAGE: usize = 12;
 pub(super) struct Count {
     pub(super) all: usize,
     pub(super) missing: Vec<usize>,
-    pub(super) again: Vec<usize>,
+    pub(super) repeated: Vec<usize>,
     /// The longest time without a finished job after the home was killed for good.
     pub(super) outage: Option<Duration>,
 }
@@ -56,19 +58,13 @@ impl Drop for Trial<'_> {
 }
 
 impl<'a> Trial<'a> {
-    pub(super) fn new(
-        root: &'a Path,
-        options: &Options,
-        script: &'a Script,
-    ) -> Result<Self, String> {
-        let data = script.new_directory(
-            root,
-            if options.has_failover {
-                "failover"
-            } else {
-                "faults"
-            },
-        )?;
+    pub(super) fn new(root: &'a Path, options: &Options, script: &'a Script) -> Result<Self> {
+        let run = if options.has_failover {
+            "failover"
+        } else {
+            "faults"
+        };
+        let data = script.new_directory(root, run)?;
         let cluster = Cluster::start(options, &data, options.round_trip_ms, |_| Ok(()))?;
         Ok(Self {
             root,
@@ -82,15 +78,17 @@ impl<'a> Trial<'a> {
     }
 
     /// Partitions two sites, and kills and restarts each.
-    pub(super) fn run_with_restarts(mut self) -> Result<Count, String> {
+    pub(super) fn run_with_restarts(mut self) -> Result<Count> {
         self.restarts_workers = true;
         self.start_workers(&[0, 1])?;
         self.add(&[0, 1])?;
         self.wait(0.2)?;
+
         // Queues that add jobs with a script wait for the home.
-        let adding = self.begin_to_add(&[0, 1])?;
+        let adding = self.start_producers(&[0, 1])?;
         self.cluster.partition(Duration::from_secs(3));
-        self.finish(adding)?;
+        self.join_producers(adding)?;
+
         for site in [1, 0] {
             self.add(&[1 - site])?;
             self.wait(0.7)?;
@@ -98,11 +96,12 @@ impl<'a> Trial<'a> {
             thread::sleep(Duration::from_secs(1));
             self.cluster.sites[site].restart()?;
         }
+
         self.count(None)
     }
 
     /// Kills the elected home of three sites while jobs are added and run. Neither it nor any worker is restarted.
-    pub(super) fn run_with_failover(mut self, has_worker_at_home: bool) -> Result<Count, String> {
+    pub(super) fn run_with_failover(mut self, has_worker_at_home: bool) -> Result<Count> {
         self.start_workers(if has_worker_at_home {
             &[1, 2, 0]
         } else {
@@ -110,22 +109,25 @@ impl<'a> Trial<'a> {
         })?;
         self.add(&[1, 2])?;
         self.add(&[0, 0])?;
+
         let first = self.added;
-        let adding = self.begin_to_add(&[1, 2])?;
+        let adding = self.start_producers(&[1, 2])?;
         // A producer takes seconds to start. Until then the queue can be empty, and the kill would hit an idle home.
         self.wait_until(|done| done.keys().any(|job| *job >= first))?;
         if self.done().len() + JOBS_AFTER_OUTAGE > self.added {
-            return Err("too few jobs are left to kill the home under load".into());
+            bail!("too few jobs are left to kill the home under load");
         }
+
         let home = &mut self.cluster.sites[0];
-        home.expect_to_lead()?;
+        home.ensure_leader()?;
         home.kill();
         let outage = self.measure_outage();
-        self.finish(adding)?;
+
+        self.join_producers(adding)?;
         self.count(Some(outage))
     }
 
-    fn start_workers(&mut self, sites: &[usize]) -> Result<(), String> {
+    fn start_workers(&mut self, sites: &[usize]) -> Result<()> {
         for site in sites {
             let worker = self.start_worker(*site, self.workers.len())?;
             self.workers.push(worker);
@@ -134,23 +136,23 @@ impl<'a> Trial<'a> {
     }
 
     /// Starts the script at a site.
-    fn start(&self, site: usize, words: &[&str]) -> Result<Child, String> {
-        let log = self.data.join(format!("{}{site}.log", words[0]));
+    fn start(&self, site: usize, args: &[&str]) -> Result<Child> {
+        let log = self.data.join(format!("{}{site}.log", args[0]));
         self.script.start(
             self.root,
-            words,
+            args,
             [self.cluster.sites[site].port; 2],
             &log,
-            PATIENCE,
+            SCRIPT_TIMEOUT,
         )
     }
 
-    fn start_worker(&self, site: usize, number: usize) -> Result<Child, String> {
+    fn start_worker(&self, site: usize, number: usize) -> Result<Child> {
         self.start(site, &["work", &number.to_string()])
     }
 
     /// Starts a producer at each of the sites.
-    fn begin_to_add(&mut self, sites: &[usize]) -> Result<Vec<Child>, String> {
+    fn start_producers(&mut self, sites: &[usize]) -> Result<Vec<Child>> {
         let start = |site: &usize| {
             let first = self.added.to_string();
             self.added += JOBS;
@@ -160,7 +162,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Waits until the producers have added their jobs.
-    fn finish(&self, producers: Vec<Child>) -> Result<(), String> {
+    fn join_producers(&self, producers: Vec<Child>) -> Result<()> {
         let statuses: Vec<_> = producers
             .into_iter()
             .map(|mut producer| producer.wait())
@@ -171,7 +173,7 @@ impl<'a> Trial<'a> {
         {
             Ok(())
         } else {
-            Err(format!(
+            Err(anyhow!(
                 "cannot add jobs: see the logs in {}",
                 self.data.display()
             ))
@@ -179,9 +181,9 @@ impl<'a> Trial<'a> {
     }
 
     /// Adds jobs at each of the sites.
-    fn add(&mut self, sites: &[usize]) -> Result<(), String> {
-        let producers = self.begin_to_add(sites)?;
-        self.finish(producers)
+    fn add(&mut self, sites: &[usize]) -> Result<()> {
+        let producers = self.start_producers(sites)?;
+        self.join_producers(producers)
     }
 
     /// Counts how often each job has run.
@@ -194,8 +196,8 @@ impl<'a> Trial<'a> {
         times
     }
 
-    /// Starts the workers again that have ended without their server.
-    fn tend(&mut self) -> Result<(), String> {
+    /// Restarts the workers that have exited, as some do when their server is killed.
+    fn restart_exited_workers(&mut self) -> Result<()> {
         for site in 0..self.workers.len() {
             if !matches!(self.workers[site].try_wait(), Ok(None)) {
                 self.workers[site] = self.start_worker(site, site)?;
@@ -204,28 +206,28 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Waits until a share of all jobs has run, or no other one does.
-    fn wait(&mut self, share: f64) -> Result<(), String> {
+    /// Waits until a share of all jobs has run, or until progress stalls.
+    fn wait(&mut self, share: f64) -> Result<()> {
         let enough = share * self.added as f64;
         self.wait_until(|done| done.len() as f64 >= enough)
     }
 
-    /// Waits until the finished jobs meet a condition, or no other one runs.
-    fn wait_until(
-        &mut self,
-        is_enough: impl Fn(&BTreeMap<usize, usize>) -> bool,
-    ) -> Result<(), String> {
-        let (mut last, mut since) = (0, Instant::now());
+    /// Waits until the finished jobs meet a condition, or until progress stalls.
+    fn wait_until(&mut self, is_enough: impl Fn(&BTreeMap<usize, usize>) -> bool) -> Result<()> {
+        let mut last = 0;
+        let mut last_progress = Instant::now();
         loop {
             if self.restarts_workers {
-                self.tend()?;
+                self.restart_exited_workers()?;
             }
+
             let done = self.done();
-            if is_enough(&done) || since.elapsed() > PAUSE {
+            if is_enough(&done) || last_progress.elapsed() > STALL_TIMEOUT {
                 return Ok(());
             }
             if done.len() > last {
-                (last, since) = (done.len(), Instant::now());
+                last = done.len();
+                last_progress = Instant::now();
             }
             thread::sleep(Duration::from_millis(50));
         }
@@ -233,30 +235,34 @@ impl<'a> Trial<'a> {
 
     /// Returns the longest time between the next finished jobs.
     fn measure_outage(&self) -> Duration {
-        let (mut last, mut since, mut longest) =
-            (self.done().len(), Instant::now(), Duration::ZERO);
+        let mut last = self.done().len();
+        let mut last_progress = Instant::now();
+        let mut longest = Duration::ZERO;
         let enough = self.added.min(last + JOBS_AFTER_OUTAGE);
-        while last < enough && longest < PAUSE {
+
+        while last < enough && longest < STALL_TIMEOUT {
             thread::sleep(Duration::from_millis(20));
-            longest = longest.max(since.elapsed());
+            longest = longest.max(last_progress.elapsed());
             let done = self.done().len();
             if done > last {
-                (last, since) = (done, Instant::now());
+                last = done;
+                last_progress = Instant::now();
             }
         }
         longest
     }
 
     /// Waits for the remaining jobs, and counts all.
-    fn count(mut self, outage: Option<Duration>) -> Result<Count, String> {
+    fn count(mut self, outage: Option<Duration>) -> Result<Count> {
         self.wait(1.0)?;
-        // A job that runs again does so soon.
+        // Give duplicate runs time to appear.
         thread::sleep(Duration::from_secs(5));
+
         let times = self.done();
         let missing = (0..self.added)
             .filter(|job| !times.contains_key(job))
             .collect();
-        let again = times
+        let repeated = times
             .into_iter()
             .filter(|(_, times)| *times > 1)
             .map(|(job, _)| job)
@@ -264,7 +270,7 @@ impl<'a> Trial<'a> {
         Ok(Count {
             all: self.added,
             missing,
-            again,
+            repeated,
             outage,
         })
     }

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::{Context, Result, bail};
+
 /// A linter or type checker.
 #[derive(Clone, Copy)]
 pub(super) enum Check {
@@ -62,6 +64,7 @@ impl Check {
         let listed: BTreeSet<&str> = lines
             .filter(|line| !line.is_empty() && !line.starts_with('#'))
             .collect();
+
         Selection {
             checked: covered.difference(&listed).copied().collect(),
             exempt: covered.intersection(&listed).count(),
@@ -86,7 +89,7 @@ impl Check {
 }
 
 /// Returns the files that Git tracks or does not ignore, relative to `root`.
-pub(super) fn list(root: &Path) -> Result<BTreeSet<String>, String> {
+pub(super) fn list(root: &Path) -> Result<BTreeSet<String>> {
     let mut git = Command::new("git");
     git.current_dir(root).args([
         "ls-files",
@@ -95,15 +98,14 @@ pub(super) fn list(root: &Path) -> Result<BTreeSet<String>, String> {
         "--others",
         "--exclude-standard",
     ]);
-    let output = git
-        .output()
-        .map_err(|error| format!("cannot run git: {error}"))?;
+    let output = git.output().context("cannot run git")?;
     if !output.status.success() {
-        return Err(format!(
+        bail!(
             "`git ls-files` failed: {}",
             String::from_utf8_lossy(&output.stderr).trim()
-        ));
+        );
     }
+
     // Git lists a deleted file until the deletion is staged.
     let names = String::from_utf8_lossy(&output.stdout);
     Ok(names
@@ -194,8 +196,8 @@ mod tests {
             fs::write(root.join(name), "").unwrap();
         }
         fs::write(root.join(".gitignore"), "ignored.js\n").unwrap();
-        for arguments in [&["init"][..], &["add", "tracked.js", "deleted.js"]] {
-            run_quietly(Command::new("git").current_dir(root).args(arguments), &[0]).unwrap();
+        for args in [&["init"][..], &["add", "tracked.js", "deleted.js"]] {
+            run_quietly(Command::new("git").current_dir(root).args(args), &[0]).unwrap();
         }
         fs::remove_file(root.join("deleted.js")).unwrap();
         assert_eq!(

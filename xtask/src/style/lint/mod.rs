@@ -14,6 +14,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::{Context, Result, anyhow};
+
 use crate::command::run_quietly;
 use crate::tools::{self, GIT, NODE, NPM, PYTHON, Tool, python_program};
 use files::Check;
@@ -31,15 +33,17 @@ pub(crate) const TOOLS: &[Tool] = &[
 const PYPROJECT: &str = "examples/views/pyproject.toml";
 
 /// Installs the tools if necessary, and runs all checks. The error has the findings of every check that failed.
-pub(crate) fn check(root: &Path) -> Result<(), String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
     tools::ensure(root, TOOLS)?;
     let all = files::list(root)?;
+
     let mut failures = Vec::new();
     for check in Check::ALL {
         let list = check.exempt_list();
         let exempt =
-            fs::read_to_string(root.join(&list)).map_err(|error| format!("{list}: {error}"))?;
+            fs::read_to_string(root.join(&list)).with_context(|| format!("cannot read {list}"))?;
         let selection = check.select(&all, &exempt);
+
         let stale = selection
             .stale
             .iter()
@@ -50,6 +54,7 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
                 .into_iter()
                 .filter_map(findings_of),
         );
+
         let verdict = if findings.is_empty() {
             "passed"
         } else {
@@ -65,29 +70,29 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
             failures.push(format!("{} failed:\n{}", check.name(), findings.join("\n")));
         }
     }
+
     if failures.is_empty() {
         Ok(())
     } else {
-        Err(failures.join("\n\n"))
+        Err(anyhow!(failures.join("\n\n")))
     }
 }
 
 /// Returns the commands that run a check on `files`.
 fn commands(root: &Path, check: Check, files: &[&str]) -> Vec<Command> {
-    let node = |arguments: &[&str]| {
+    let node = |args: &[&str]| {
+        if files.is_empty() {
+            return Vec::new();
+        }
         let mut node = Command::new("node");
         node.current_dir(root)
-            .args(arguments)
+            .args(args)
             .args(files.iter().map(|file| format!("./{file}")));
-        if files.is_empty() {
-            Vec::new()
-        } else {
-            vec![node]
-        }
+        vec![node]
     };
-    let ruff = |arguments: &[&str]| {
+    let ruff = |args: &[&str]| {
         let mut ruff = Command::new(python_program(root, "lint", "ruff"));
-        ruff.args(arguments)
+        ruff.args(args)
             .args(["--no-cache", "--config"])
             .arg(root.join(PYPROJECT));
         ruff
@@ -104,6 +109,7 @@ fn commands(root: &Path, check: Check, files: &[&str]) -> Vec<Command> {
         mypy.arg("--config-file").arg(root.join(PYPROJECT));
         mypy
     };
+
     match check {
         Check::Eslint => node(&[
             "web/node_modules/eslint/bin/eslint.js",
@@ -134,9 +140,9 @@ fn per_directory(root: &Path, files: &[&str], tool: impl Fn() -> Command) -> Vec
 /// Runs a command, and returns its output if it fails.
 fn findings_of(mut command: Command) -> Option<String> {
     let printed = match run_quietly(&mut command, &[0, 1, 2]) {
-        Ok(ended) if ended.code == 0 => return None,
-        Ok(ended) => ended.printed,
-        Err(error) => error,
+        Ok(finished) if finished.code == 0 => return None,
+        Ok(finished) => finished.printed,
+        Err(error) => format!("{error:#}"),
     };
     Some(format!(
         "in {}:\n{}",

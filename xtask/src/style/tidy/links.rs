@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::Path;
 
-use super::rules::Breach;
+use super::rules::Violation;
 
 /// The broken links of a page in `directory`.
-pub(super) fn of_page(directory: &Path, text: &str) -> Vec<Breach> {
-    let mut breaches = Vec::new();
+pub(super) fn of_page(directory: &Path, text: &str) -> Vec<Violation> {
+    let mut violations = Vec::new();
     for (number, line) in prose(text) {
         for target in targets(line)
             .into_iter()
@@ -20,17 +20,18 @@ pub(super) fn of_page(directory: &Path, text: &str) -> Vec<Breach> {
             } else {
                 fs::read_to_string(&path)
             };
+
             let lacks_anchor = !anchor.is_empty()
                 && !other.is_ok_and(|page| anchors(&page).any(|one| one == anchor));
             if !path.exists() || lacks_anchor {
-                breaches.push(Breach::new(
+                violations.push(Violation::new(
                     number,
                     format!("the link to `{target}` is broken"),
                 ));
             }
         }
     }
-    breaches
+    violations
 }
 
 /// The numbered lines outside fenced code.
@@ -72,10 +73,7 @@ fn anchors(text: &str) -> impl Iterator<Item = String> {
             .trim()
             .to_lowercase()
             .replace(' ', "-");
-        heading.replace(
-            |letter: char| !letter.is_alphanumeric() && !"-_".contains(letter),
-            "",
-        )
+        heading.replace(|ch: char| !ch.is_alphanumeric() && !"-_".contains(ch), "")
     })
 }
 

@@ -9,6 +9,8 @@ mod rules;
 use std::fs;
 use std::path::Path;
 
+use anyhow::{Context, Result, anyhow};
+
 use crate::tree::{self, entries};
 
 /// Extensions of the files that are checked. Others, such as pictures and data, are skipped.
@@ -17,82 +19,88 @@ const TEXT: [&str; 13] = [
 ];
 
 /// The pages that people read first stay short.
-const PAGE_BYTES_MAX: [(&str, usize); 2] = [("README.md", 8_000), ("ARCHITECTURE.md", 12_000)];
+const MAX_PAGE_BYTES: [(&str, usize); 2] = [("README.md", 8_000), ("ARCHITECTURE.md", 12_000)];
 
 /// Checks the whole tree under `root`. The error lists every violation.
-pub(crate) fn check(root: &Path) -> Result<String, String> {
+pub(crate) fn check(root: &Path) -> Result<String> {
     let mut files = tree::files(root, "")?;
     files.retain(|path| is_text(path));
-    let mut breaches = Vec::new();
+
+    let mut violations = Vec::new();
     for path in &files {
-        let text = fs::read_to_string(path)
-            .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        let name = path
-            .strip_prefix(root)
-            .unwrap_or(path)
-            .display()
-            .to_string();
-        breaches.extend(
-            rules::of_text(&text)
-                .into_iter()
-                .map(|breach| breach.at(&name)),
-        );
-        if path.extension().is_some_and(|ending| ending == "rs") {
-            breaches.extend(rules::of_rust(&text).map(|breach| breach.at(&name)));
-        }
-        // The pages of third-party data link into the repositories from which they come.
-        if path.extension().is_some_and(|ending| ending == "md") && !name.ends_with(".upstream.md")
-        {
-            let broken = links::of_page(path.parent().unwrap_or(root), &text);
-            breaches.extend(broken.into_iter().map(|breach| breach.at(&name)));
-        }
-        if let Some((_, limit)) = PAGE_BYTES_MAX
-            .iter()
-            .find(|(page, limit)| *page == name && text.len() > *limit)
-        {
-            breaches.push(format!("{name}: {} bytes, at most {limit}", text.len()));
-        }
+        violations.extend(check_file(root, path)?);
     }
-    breaches.extend(front_pages(root)?);
-    breaches.extend(lock_files(root)?);
-    if breaches.is_empty() {
+    violations.extend(front_pages(root)?);
+    violations.extend(lock_files(root)?);
+
+    if violations.is_empty() {
         Ok(format!("{} files are tidy", files.len()))
     } else {
-        breaches.push(format!("violations: {}", breaches.len()));
-        Err(breaches.join("\n"))
+        violations.push(format!("violations: {}", violations.len()));
+        Err(anyhow!(violations.join("\n")))
     }
+}
+
+/// Returns the violations in one text file.
+fn check_file(root: &Path, path: &Path) -> Result<Vec<String>> {
+    let text =
+        fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let name = path
+        .strip_prefix(root)
+        .unwrap_or(path)
+        .display()
+        .to_string();
+    let extension = path.extension().unwrap_or_default();
+
+    let mut found = rules::of_text(&text);
+    if extension == "rs" {
+        found.extend(rules::of_rust(&text));
+    }
+    // The pages of third-party data link into the repositories from which they come.
+    if extension == "md" && !name.ends_with(".upstream.md") {
+        found.extend(links::of_page(path.parent().unwrap_or(root), &text));
+    }
+
+    let mut violations: Vec<String> = found.iter().map(|violation| violation.at(&name)).collect();
+    for (page, limit) in MAX_PAGE_BYTES {
+        if page == name && text.len() > limit {
+            violations.push(format!("{name}: {} bytes, at most {limit}", text.len()));
+        }
+    }
+    Ok(violations)
 }
 
 fn is_text(path: &Path) -> bool {
-    let ending = path.extension().unwrap_or_default().to_string_lossy();
-    TEXT.contains(&&*ending) || path.ends_with(".ci/run")
+    let extension = path.extension().unwrap_or_default().to_string_lossy();
+    TEXT.contains(&&*extension) || path.ends_with(".ci/run")
 }
 
 /// Checks that the front page of every crate contains an example.
-fn front_pages(root: &Path) -> Result<Vec<String>, String> {
-    let mut breaches = Vec::new();
+fn front_pages(root: &Path) -> Result<Vec<String>> {
+    let mut violations = Vec::new();
     let others = ["xtask", "bench", "npm"].map(|name| root.join(name));
-    for folder in entries(&root.join("crates"))?.into_iter().chain(others) {
-        let library = folder.join("src/lib.rs");
+    for directory in entries(&root.join("crates"))?.into_iter().chain(others) {
+        let library = directory.join("src/lib.rs");
         let page = if library.exists() {
             library
         } else {
-            folder.join("src/main.rs")
+            directory.join("src/main.rs")
         };
+
         let text = fs::read_to_string(&page).unwrap_or_default();
         if !rules::is_front_page(&text) {
             let name = page.strip_prefix(root).unwrap_or(&page).display();
-            breaches.push(format!(
+            violations.push(format!(
                 "{name}: the crate's front page needs an introduction with an example"
             ));
         }
     }
-    Ok(breaches)
+    Ok(violations)
 }
 
 /// Checks that every dependency in each lock file comes from the public index under its usual name.
-fn lock_files(root: &Path) -> Result<Vec<String>, String> {
-    let mut breaches = Vec::new();
+fn lock_files(root: &Path) -> Result<Vec<String>> {
+    let mut violations = Vec::new();
     for name in [
         "Cargo.lock",
         "bench/Cargo.lock",
@@ -100,23 +108,23 @@ fn lock_files(root: &Path) -> Result<Vec<String>, String> {
         "npm/Cargo.lock",
         "web/bindgen/Cargo.lock",
     ] {
-        let text = fs::read_to_string(root.join(name))
-            .map_err(|error| format!("cannot read {name}: {error}"))?;
-        breaches.extend(
+        let text =
+            fs::read_to_string(root.join(name)).with_context(|| format!("cannot read {name}"))?;
+        violations.extend(
             rules::of_lock_file(&text)
                 .into_iter()
-                .map(|breach| breach.at(name)),
+                .map(|violation| violation.at(name)),
         );
     }
-    Ok(breaches)
+    Ok(violations)
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn the_tree_is_tidy() {
-        if let Err(breaches) = super::check(&crate::root()) {
-            panic!("{breaches}");
+        if let Err(violations) = super::check(&crate::root()) {
+            panic!("{violations:#}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The rules, as functions from a text to its violations.
 
-const FILE_LINES_MAX: usize = 1500;
+const MAX_FILE_LINES: usize = 1500;
 
 /// Words that mark unfinished work. They are written in two halves, so that this file does not violate its own rule.
 const UNFINISHED: [&str; 3] = [
@@ -34,34 +34,35 @@ const PUBLIC_INDEX: &str = concat!(
 
 /// A violation of a rule.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Breach {
+pub(crate) struct Violation {
     line: usize,
     text: String,
 }
 
-impl Breach {
+impl Violation {
     pub(crate) fn new(line: usize, text: String) -> Self {
         Self { line, text }
     }
 
-    /// The violation with its place: `src/lib.rs:12: ...`.
+    /// Formats the violation with its location: `src/lib.rs:12: ...`.
     pub(crate) fn at(&self, file: &str) -> String {
         format!("{file}:{}: {}", self.line, self.text)
     }
 }
 
 /// Rules for every text file.
-pub(crate) fn of_text(text: &str) -> Vec<Breach> {
-    let mut breaches = Vec::new();
+pub(crate) fn of_text(text: &str) -> Vec<Violation> {
+    let mut violations = Vec::new();
     for (index, line) in text.lines().enumerate() {
-        let mut breach = |text: String| {
-            breaches.push(Breach {
+        let mut report = |text: String| {
+            violations.push(Violation {
                 line: index + 1,
                 text,
             });
         };
+
         for word in UNFINISHED.into_iter().filter(|word| has_word(line, word)) {
-            breach(format!(
+            report(format!(
                 "`{word}`: finish the work, or describe what is missing and why"
             ));
         }
@@ -69,25 +70,30 @@ pub(crate) fn of_text(text: &str) -> Vec<Breach> {
             .into_iter()
             .filter(|path| has_path(line, path))
         {
-            breach(format!("`{path}` exists on one machine only"));
+            report(format!("`{path}` exists on one machine only"));
         }
         for host in REGISTRY_HOSTS
             .into_iter()
             .filter(|host| line.contains(host))
         {
-            breach(format!(
+            report(format!(
                 "`{host}`: the source of packages is a setting of the machine"
             ));
         }
     }
-    breaches
+    violations
 }
 
 /// Rules for Rust sources.
-pub(crate) fn of_rust(text: &str) -> Option<Breach> {
+pub(crate) fn of_rust(text: &str) -> Option<Violation> {
     let lines = text.lines().count();
-    (lines > FILE_LINES_MAX)
-        .then(|| Breach::new(lines, format!("{lines} lines, at most {FILE_LINES_MAX}")))
+    if lines <= MAX_FILE_LINES {
+        return None;
+    }
+    Some(Violation::new(
+        lines,
+        format!("{lines} lines, at most {MAX_FILE_LINES}"),
+    ))
 }
 
 /// True if a file begins with module documentation that contains an example.
@@ -97,25 +103,25 @@ pub(crate) fn is_front_page(text: &str) -> bool {
 }
 
 /// Rules for lock files.
-pub(crate) fn of_lock_file(text: &str) -> Vec<Breach> {
-    let mut breaches = Vec::new();
+pub(crate) fn of_lock_file(text: &str) -> Vec<Violation> {
+    let mut violations = Vec::new();
     for (index, line) in text.lines().enumerate() {
         if line
             .strip_prefix("source = ")
             .is_some_and(|source| source != PUBLIC_INDEX)
         {
-            breaches.push(Breach {
+            violations.push(Violation {
                 line: index + 1,
                 text: format!("`{line}`: not the public index"),
             });
         }
     }
-    breaches
+    violations
 }
 
 /// True if `word` occurs in `line` as a whole word.
 fn has_word(line: &str, word: &str) -> bool {
-    let part_of_word = |letter: char| letter.is_alphanumeric() || letter == '_';
+    let part_of_word = |ch: char| ch.is_alphanumeric() || ch == '_';
     line.match_indices(word).any(|(at, _)| {
         !line[..at].ends_with(part_of_word) && !line[at + word.len()..].starts_with(part_of_word)
     })
@@ -123,7 +129,7 @@ fn has_word(line: &str, word: &str) -> bool {
 
 /// True if `path` occurs in `line` as an absolute path, not in the middle of a longer one.
 fn has_path(line: &str, path: &str) -> bool {
-    let part_of_path = |letter: char| letter.is_alphanumeric() || "_-.".contains(letter);
+    let part_of_path = |ch: char| ch.is_alphanumeric() || "_-.".contains(ch);
     line.match_indices(path)
         .any(|(at, _)| !line[..at].ends_with(part_of_path))
 }

@@ -6,19 +6,25 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Instant;
 
+use anyhow::{Context, Result, anyhow};
+
+use super::coq;
 use super::source::Source;
-use super::{coq, failed};
 use crate::command::run_quietly;
 
 /// Compiles all files. The first error stops the compilation.
-pub(super) fn all(folder: &Path, sources: &[Source], workers: usize) -> Result<(), String> {
-    let mut coqdep = coq("coqdep", folder);
+pub(super) fn all(directory: &Path, sources: &[Source], workers: usize) -> Result<()> {
+    let mut coqdep = coq("coqdep", directory);
     coqdep.args(sources.iter().map(Source::file));
-    let needs = needs(&run_quietly(&mut coqdep, &[0])?.printed);
-    let queue = Queue::new(sources.iter().map(|source| source.name().to_owned()), needs);
+    let dependencies = dependencies(&run_quietly(&mut coqdep, &[0])?.printed);
+
+    let queue = Queue::new(
+        sources.iter().map(|source| source.name().to_owned()),
+        dependencies,
+    );
     thread::scope(|scope| {
         for _ in 0..workers {
-            scope.spawn(|| while queue.work(|name| one(folder, name)) {});
+            scope.spawn(|| while queue.work(|name| compile_file(directory, name)) {});
         }
     });
     queue.outcome()
@@ -26,21 +32,23 @@ pub(super) fn all(folder: &Path, sources: &[Source], workers: usize) -> Result<(
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "chores run in real time, and say how long they took"
+    reason = "the progress line reports wall time"
 )]
-fn one(folder: &Path, name: &str) -> Result<(), String> {
-    let begin = Instant::now();
-    let mut coqc = coq("coqc", folder);
+fn compile_file(directory: &Path, name: &str) -> Result<()> {
+    let started = Instant::now();
+    let mut coqc = coq("coqc", directory);
     coqc.arg(format!("{name}.v"));
-    let outcome = run_quietly(&mut coqc, &[0]);
-    outcome.map_err(|message| failed(&coqc, &message))?;
-    println!("{name}.v checked in {:.1} s", begin.elapsed().as_secs_f64());
+    run_quietly(&mut coqc, &[0]).with_context(|| format!("`coqc` rejects {name}.v"))?;
+    println!(
+        "{name}.v checked in {:.1} s",
+        started.elapsed().as_secs_f64()
+    );
     Ok(())
 }
 
 /// The dependencies of each file, parsed from the output of `coqdep`: `A.vo A.glob A.v.beautified: A.v B.vo`.
-fn needs(printed: &str) -> BTreeMap<String, BTreeSet<String>> {
-    let mut needs: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+fn dependencies(printed: &str) -> BTreeMap<String, BTreeSet<String>> {
+    let mut dependencies: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (targets, sources) in printed.lines().filter_map(|line| line.split_once(':')) {
         let Some(name) = targets
             .split(' ')
@@ -51,12 +59,15 @@ fn needs(printed: &str) -> BTreeMap<String, BTreeSet<String>> {
         let found = sources
             .split(' ')
             .filter_map(|source| source.strip_suffix(".vo"));
-        let ours = found
+        let local = found
             .filter(|source| !source.contains('/'))
             .map(str::to_owned);
-        needs.entry(name.to_owned()).or_default().extend(ours);
+        dependencies
+            .entry(name.to_owned())
+            .or_default()
+            .extend(local);
     }
-    needs
+    dependencies
 }
 
 /// The remaining files, shared by the workers.
@@ -69,18 +80,20 @@ struct State {
     waiting: BTreeSet<String>,
     running: usize,
     done: BTreeSet<String>,
-    needs: BTreeMap<String, BTreeSet<String>>,
-    error: Option<String>,
+    dependencies: BTreeMap<String, BTreeSet<String>>,
+    error: Option<anyhow::Error>,
 }
 
 impl Queue {
-    fn new(names: impl Iterator<Item = String>, needs: BTreeMap<String, BTreeSet<String>>) -> Self {
-        let (waiting, done) = (names.collect(), BTreeSet::new());
+    fn new(
+        names: impl Iterator<Item = String>,
+        dependencies: BTreeMap<String, BTreeSet<String>>,
+    ) -> Self {
         let state = State {
-            waiting,
+            waiting: names.collect(),
             running: 0,
-            done,
-            needs,
+            done: BTreeSet::new(),
+            dependencies,
             error: None,
         };
         Self {
@@ -90,7 +103,7 @@ impl Queue {
     }
 
     /// Compiles the next file, waiting for its dependencies if necessary. Returns false if none is left.
-    fn work(&self, compile: impl FnOnce(&str) -> Result<(), String>) -> bool {
+    fn work(&self, compile: impl FnOnce(&str) -> Result<()>) -> bool {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let name = loop {
             if state.error.is_some() || state.waiting.is_empty() {
@@ -100,7 +113,7 @@ impl Queue {
                 break name;
             }
             if state.running == 0 {
-                state.error = Some(format!(
+                state.error = Some(anyhow!(
                     "these files depend on each other: {:?}",
                     state.waiting
                 ));
@@ -111,21 +124,24 @@ impl Queue {
                 .wait(state)
                 .unwrap_or_else(PoisonError::into_inner);
         };
+
         state.waiting.remove(&name);
         state.running += 1;
+        // Other workers run while this one compiles.
         drop(state);
         let outcome = compile(&name);
+
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.running -= 1;
         match outcome {
             Ok(()) => _ = state.done.insert(name),
-            Err(message) => _ = state.error.get_or_insert(message),
+            Err(error) => _ = state.error.get_or_insert(error),
         }
         self.changed.notify_all();
         true
     }
 
-    fn outcome(self) -> Result<(), String> {
+    fn outcome(self) -> Result<()> {
         self.state
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner)
@@ -138,9 +154,9 @@ impl State {
     /// A waiting file whose dependencies are all compiled.
     fn ready(&self) -> Option<String> {
         let is_ready = |name: &&String| {
-            self.needs
+            self.dependencies
                 .get(*name)
-                .is_none_or(|needs| needs.is_subset(&self.done))
+                .is_none_or(|dependencies| dependencies.is_subset(&self.done))
         };
         self.waiting.iter().find(is_ready).cloned()
     }
@@ -151,38 +167,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn needs_are_the_files_of_ours_alone() {
+    fn dependencies_are_only_local_files() {
         let printed = "A.vo A.glob A.v.beautified A.required_vo: A.v \n\
                        B.vo B.glob B.v.beautified B.required_vo: B.v A.vo /usr/lib/coq/List.vo\nB.vio: B.v A.vio\n";
-        let needs = needs(printed);
-        assert_eq!(needs["A"], BTreeSet::new());
-        assert_eq!(needs["B"], BTreeSet::from(["A".to_owned()]));
+        let dependencies = dependencies(printed);
+        assert_eq!(dependencies["A"], BTreeSet::new());
+        assert_eq!(dependencies["B"], BTreeSet::from(["A".to_owned()]));
     }
 
     #[test]
     fn a_file_is_compiled_after_what_it_needs_and_nothing_after_an_error() {
-        let needs = BTreeMap::from([("A".to_owned(), BTreeSet::from(["B".to_owned()]))]);
+        let dependencies = BTreeMap::from([("A".to_owned(), BTreeSet::from(["B".to_owned()]))]);
         let names = || ["A", "B", "C"].map(str::to_owned).into_iter();
-        let queue = Queue::new(names(), needs.clone());
+        let queue = Queue::new(names(), dependencies.clone());
         let mut order = Vec::new();
         while queue.work(|name| {
             order.push(name.to_owned());
             Ok(())
         }) {}
-        assert_eq!(
-            (order, queue.outcome()),
-            (["B", "A", "C"].map(str::to_owned).to_vec(), Ok(()))
-        );
+        assert_eq!(order, ["B", "A", "C"]);
+        queue.outcome().unwrap();
 
-        let queue = Queue::new(names(), needs);
-        while queue.work(|name| Err(format!("no {name}"))) {}
-        assert_eq!(queue.outcome(), Err("no B".to_owned()));
+        let queue = Queue::new(names(), dependencies);
+        while queue.work(|name| Err(anyhow!("no {name}"))) {}
+        assert_eq!(queue.outcome().unwrap_err().to_string(), "no B");
     }
 
     #[test]
-    fn a_circle_is_an_error_and_not_a_wait_without_end() {
-        let needs = BTreeMap::from([("A".to_owned(), BTreeSet::from(["A".to_owned()]))]);
-        let queue = Queue::new(["A".to_owned()].into_iter(), needs);
+    fn a_cycle_is_an_error_and_not_a_deadlock() {
+        let dependencies = BTreeMap::from([("A".to_owned(), BTreeSet::from(["A".to_owned()]))]);
+        let queue = Queue::new(["A".to_owned()].into_iter(), dependencies);
         assert!(!queue.work(|_| Ok(())));
         assert!(queue.outcome().is_err());
     }

@@ -1,6 +1,8 @@
-//! The assumptions of every theorem: the questions to Coq, its answers, and their output.
+//! Queries Coq for the assumptions of every theorem, parses its output, and formats the result.
 
 use std::fmt::Write;
+
+use anyhow::{Context, Result, bail};
 
 use super::source::Declared;
 
@@ -10,64 +12,68 @@ const ALLOWED: &str = "functional_extensionality_dep";
 /// Coq's answer for a theorem without assumptions.
 const CLOSED: &str = "Closed under the global context";
 
-/// A mark before each answer, which identifies its theorem.
-const MARK: &str = "theorem:";
+/// The marker before the output for each theorem.
+const MARKER: &str = "theorem:";
 
 /// A theorem and its axioms.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Listed {
     file: String,
     name: String,
-    says: String,
+    comment: String,
     axioms: Vec<String>,
 }
 
 /// A file that asks Coq for the assumptions of each theorem in turn.
-pub(super) fn questions(declared: &[Declared<'_>]) -> String {
-    let mut questions = String::new();
+pub(super) fn queries(declared: &[Declared<'_>]) -> String {
+    let mut queries = String::new();
     let mut files: Vec<&str> = declared.iter().map(|theorem| theorem.file).collect();
     files.dedup();
     for file in files {
-        let _ = writeln!(questions, "Require Quipu.{file}.");
+        let _ = writeln!(queries, "Require Quipu.{file}.");
     }
+
     for Declared { file, name, .. } in declared {
         let _ = writeln!(
-            questions,
-            "Goal True. idtac \"{MARK}{file}.{name}\". Abort."
+            queries,
+            "Goal True. idtac \"{MARKER}{file}.{name}\". Abort."
         );
-        let _ = writeln!(questions, "Print Assumptions Quipu.{file}.{name}.");
+        let _ = writeln!(queries, "Print Assumptions Quipu.{file}.{name}.");
     }
-    questions
+    queries
 }
 
-/// Parses the answers. Fails if one is missing.
-pub(super) fn answers(declared: &[Declared<'_>], printed: &str) -> Result<Vec<Listed>, String> {
-    let mut parts = printed.split(MARK).skip(1);
-    let listed = declared.iter().map(|&Declared { file, name, says }| {
-        let part = parts
-            .next()
-            .and_then(|part| part.strip_prefix(&format!("{file}.{name}")));
-        let part = part
-            .ok_or_else(|| format!("Coq did not report on {file}.{name}"))?
-            .trim();
-        let axioms = if part.starts_with(CLOSED) {
-            Vec::new()
-        } else {
-            axioms(part)
-        };
-        if axioms.is_empty() && !part.starts_with(CLOSED) {
-            return Err(format!(
-                "unexpected answer of Coq for {file}.{name}: {part}"
-            ));
-        }
-        let says = says.split_whitespace().collect::<Vec<_>>().join(" ");
-        Ok(Listed {
-            file: file.to_owned(),
-            name: name.to_owned(),
-            says,
-            axioms,
-        })
-    });
+/// Parses Coq's output for the file of [`queries`]. Fails if a theorem is missing.
+pub(super) fn parse_output(declared: &[Declared<'_>], printed: &str) -> Result<Vec<Listed>> {
+    let mut parts = printed.split(MARKER).skip(1);
+    let listed = declared.iter().map(
+        |&Declared {
+             file,
+             name,
+             comment,
+         }| {
+            let part = parts
+                .next()
+                .and_then(|part| part.strip_prefix(&format!("{file}.{name}")));
+            let part = part
+                .with_context(|| format!("Coq did not report on {file}.{name}"))?
+                .trim();
+
+            let is_closed = part.starts_with(CLOSED);
+            let axioms = if is_closed { Vec::new() } else { axioms(part) };
+            if axioms.is_empty() && !is_closed {
+                bail!("unexpected answer of Coq for {file}.{name}: {part}");
+            }
+
+            let comment = comment.split_whitespace().collect::<Vec<_>>().join(" ");
+            Ok(Listed {
+                file: file.to_owned(),
+                name: name.to_owned(),
+                comment,
+                axioms,
+            })
+        },
+    );
     listed.collect()
 }
 
@@ -81,7 +87,7 @@ fn axioms(part: &str) -> Vec<String> {
 }
 
 /// Formats the theorems, grouped by file.
-pub(super) fn shown(listed: &[Listed]) -> String {
+pub(super) fn format(listed: &[Listed]) -> String {
     let mut text = String::new();
     let mut file = "";
     for theorem in listed {
@@ -89,40 +95,44 @@ pub(super) fn shown(listed: &[Listed]) -> String {
             file = &theorem.file;
             let _ = writeln!(text, "\n{file}.v");
         }
-        let rests_on = if theorem.axioms.is_empty() {
+
+        let axioms = if theorem.axioms.is_empty() {
             "no axioms".to_owned()
         } else {
             theorem.axioms.join(", ")
         };
         let _ = writeln!(
             text,
-            "  {} [{rests_on}]\n      {}",
-            theorem.name, theorem.says
+            "  {} [{axioms}]\n      {}",
+            theorem.name, theorem.comment
         );
     }
     text.push('\n');
     text
 }
 
-/// The theorems that use an axiom other than the permitted one.
-pub(super) fn refusals(listed: &[Listed]) -> Vec<String> {
+/// Returns a message for each theorem that uses an axiom other than the permitted one.
+pub(super) fn forbidden_axioms(listed: &[Listed]) -> Vec<String> {
     let is_foreign = |axiom: &&String| axiom.rsplit('.').next() != Some(ALLOWED);
-    let refusal = |theorem: &Listed| {
+
+    let mut messages = Vec::new();
+    for theorem in listed {
         let foreign: Vec<&str> = theorem
             .axioms
             .iter()
             .filter(is_foreign)
             .map(String::as_str)
             .collect();
-        let text = format!(
-            "proofs/{}.v: {} depends on {}",
-            theorem.file,
-            theorem.name,
-            foreign.join(", ")
-        );
-        (!foreign.is_empty()).then_some(text)
-    };
-    listed.iter().filter_map(refusal).collect()
+        if !foreign.is_empty() {
+            messages.push(format!(
+                "proofs/{}.v: {} depends on {}",
+                theorem.file,
+                theorem.name,
+                foreign.join(", ")
+            ));
+        }
+    }
+    messages
 }
 
 /// The number of theorems, with and without axioms.
@@ -146,41 +156,44 @@ mod tests {
         Declared {
             file: "A",
             name: "one",
-            says: "It\n   holds.",
+            comment: "It\n   holds.",
         },
         Declared {
             file: "B",
             name: "two",
-            says: "It too.",
+            comment: "It too.",
         },
     ];
 
     #[test]
-    fn each_theorem_is_asked_about_by_its_full_name() {
-        let questions = questions(&DECLARED);
+    fn each_theorem_is_queried_by_its_full_name() {
+        let queries = queries(&DECLARED);
         assert!(
-            questions.starts_with("Require Quipu.A.\nRequire Quipu.B.\n"),
-            "{questions}"
+            queries.starts_with("Require Quipu.A.\nRequire Quipu.B.\n"),
+            "{queries}"
         );
         assert!(
-            questions.contains("Print Assumptions Quipu.B.two."),
-            "{questions}"
+            queries.contains("Print Assumptions Quipu.B.two."),
+            "{queries}"
         );
     }
 
     #[test]
-    fn answers_are_read_and_foreign_axioms_refused() {
+    fn output_is_parsed_and_other_axioms_are_reported() {
         let printed = format!(
-            "{MARK}A.one\n{CLOSED}\n{MARK}B.two\nAxioms:\nfunctional_extensionality_dep\n  : forall x,\n    x = x\nclassic : P\n"
+            "{MARKER}A.one\n{CLOSED}\n{MARKER}B.two\nAxioms:\nfunctional_extensionality_dep\n  : forall x,\n    x = x\nclassic : P\n"
         );
-        let listed = answers(&DECLARED, &printed).unwrap();
+        let listed = parse_output(&DECLARED, &printed).unwrap();
         assert_eq!(listed[0].axioms, [""; 0]);
-        assert_eq!(listed[0].says, "It holds.");
+        assert_eq!(listed[0].comment, "It holds.");
         assert_eq!(
             listed[1].axioms,
             ["functional_extensionality_dep", "classic"]
         );
-        assert_eq!(refusals(&listed), ["proofs/B.v: two depends on classic"]);
+        assert_eq!(
+            forbidden_axioms(&listed),
+            ["proofs/B.v: two depends on classic"]
+        );
         assert_eq!(
             summary(&listed),
             "2 theorems: 1 without any axiom, 1 with functional extensionality"
@@ -189,10 +202,10 @@ mod tests {
 
     #[test]
     fn a_missing_answer_is_an_error() {
-        assert!(answers(&DECLARED, &format!("{MARK}A.one\n{CLOSED}\n")).is_err());
+        assert!(parse_output(&DECLARED, &format!("{MARKER}A.one\n{CLOSED}\n")).is_err());
         assert!(
-            answers(&DECLARED[..1], &format!("{MARK}A.one\nsomething else"))
-                .is_ok_and(|listed| { !refusals(&listed).is_empty() })
+            parse_output(&DECLARED[..1], &format!("{MARKER}A.one\nsomething else"))
+                .is_ok_and(|listed| { !forbidden_axioms(&listed).is_empty() })
         );
     }
 }

@@ -15,9 +15,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::ci::passed::Passed;
-use crate::command::{cores, run_quietly, shown};
+use anyhow::{Context, Result, anyhow, bail};
+
+use crate::ci::passed::PassRecord;
+use crate::command::{cores, run_quietly};
 use crate::tools::{self, Tool};
+use crate::{dirs, tree};
 use listing::Listed;
 use source::{Declared, Source};
 
@@ -31,24 +34,27 @@ const LIBRARY: [&str; 3] = ["-Q", ".", "Quipu"];
 const SPECIFICATION: &str = "specification.json";
 
 /// Checks all proofs. Returns the last line to print.
-pub(crate) fn check(root: &Path) -> Result<String, String> {
+pub(crate) fn check(root: &Path) -> Result<String> {
     tools::ensure(root, &[COQ])?;
     let sources = read_all(&root.join("proofs"))?;
-    let flaws: Vec<String> = sources.iter().flat_map(Source::flaws).collect();
-    if !flaws.is_empty() {
-        return Err(flaws.join("\n"));
+    let violations: Vec<String> = sources.iter().flat_map(Source::violations).collect();
+    if !violations.is_empty() {
+        bail!(violations.join("\n"));
     }
-    let folder = copy_to(&root.join("target/proofs"), &sources)?;
+
+    let directory = copy_to(&root.join("target/proofs"), &sources)?;
     let workers = cores();
-    compile::all(&folder, &sources, workers)?;
-    let listed = list(&folder, &sources)?;
-    print!("{}", listing::shown(&listed));
-    let refused = listing::refusals(&listed);
-    if !refused.is_empty() {
-        return Err(refused.join("\n"));
+    compile::all(&directory, &sources, workers)?;
+
+    let listed = list(&directory, &sources)?;
+    print!("{}", listing::format(&listed));
+    let forbidden = listing::forbidden_axioms(&listed);
+    if !forbidden.is_empty() {
+        bail!(forbidden.join("\n"));
     }
-    recheck(&folder, &sources)?;
-    compare(&root.join("proofs"), &folder)?;
+
+    recheck(&directory, &sources)?;
+    compare(&root.join("proofs"), &directory)?;
     Ok(format!(
         "{} files checked by coqc and coqchk, the extracted specification equals the committed one; {}",
         sources.len(),
@@ -57,9 +63,9 @@ pub(crate) fn check(root: &Path) -> Result<String, String> {
 }
 
 /// Checks all proofs, unless the same files have passed on this machine with the same Coq.
-pub(crate) fn check_if_changed(root: &Path) -> Result<(), String> {
+pub(crate) fn check_if_changed(root: &Path) -> Result<()> {
     let version = run_quietly(Command::new("coqc").arg("--version"), &[0])?.printed;
-    let passed = Passed::new(root, &["proofs"], &version)?;
+    let passed = PassRecord::new(root, &["proofs"], &version)?;
     if passed.is_recorded() {
         println!(
             "these proofs have passed on this machine; `cargo xtask proofs` checks them again"
@@ -72,32 +78,30 @@ pub(crate) fn check_if_changed(root: &Path) -> Result<(), String> {
 }
 
 /// Compiles the proofs and replaces the committed specification by the extracted one.
-pub(crate) fn bless(root: &Path) -> Result<String, String> {
+pub(crate) fn bless(root: &Path) -> Result<String> {
     tools::ensure(root, &[COQ])?;
     let sources = read_all(&root.join("proofs"))?;
-    let folder = copy_to(&root.join("target/proofs"), &sources)?;
+
+    let directory = copy_to(&root.join("target/proofs"), &sources)?;
     let workers = cores();
-    compile::all(&folder, &sources, workers)?;
-    let (from, to) = (
-        folder.join(SPECIFICATION),
-        root.join("proofs").join(SPECIFICATION),
-    );
-    fs::copy(&from, &to).map_err(|error| cannot("copy", &from, &error))?;
+    compile::all(&directory, &sources, workers)?;
+
+    let extracted = directory.join(SPECIFICATION);
+    let committed = root.join("proofs").join(SPECIFICATION);
+    fs::copy(&extracted, committed).with_context(|| cannot("copy", &extracted))?;
     Ok(format!(
         "proofs/{SPECIFICATION} now equals the specification in the proofs"
     ))
 }
 
 /// Reads every `.v` file, sorted by name.
-fn read_all(folder: &Path) -> Result<Vec<Source>, String> {
-    let entries = fs::read_dir(folder).map_err(|error| cannot("list", folder, &error))?;
-    let mut paths: Vec<PathBuf> = entries
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .collect();
-    paths.retain(|path| path.extension().is_some_and(|ending| ending == "v"));
+fn read_all(directory: &Path) -> Result<Vec<Source>> {
+    let mut paths = tree::entries(directory)?;
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "v"));
     paths.sort();
+
     let read = |path: &PathBuf| {
-        let text = fs::read_to_string(path).map_err(|error| cannot("read", path, &error))?;
+        let text = fs::read_to_string(path).with_context(|| cannot("read", path))?;
         let name = path
             .file_stem()
             .unwrap_or_default()
@@ -108,32 +112,31 @@ fn read_all(folder: &Path) -> Result<Vec<Source>, String> {
     paths.iter().map(read).collect()
 }
 
-/// Creates an empty folder with a copy of the sources.
-fn copy_to(folder: &Path, sources: &[Source]) -> Result<PathBuf, String> {
-    if folder.exists() {
-        fs::remove_dir_all(folder).map_err(|error| cannot("empty", folder, &error))?;
-    }
-    fs::create_dir_all(folder).map_err(|error| cannot("make", folder, &error))?;
+/// Creates an empty directory with a copy of the sources.
+fn copy_to(directory: &Path, sources: &[Source]) -> Result<PathBuf> {
+    dirs::remove(directory)?;
+    dirs::create(directory)?;
     for source in sources {
-        let path = folder.join(source.file());
-        fs::write(&path, source.text()).map_err(|error| cannot("write", &path, &error))?;
+        let path = directory.join(source.file());
+        fs::write(&path, source.text()).with_context(|| cannot("write", &path))?;
     }
-    Ok(folder.to_path_buf())
+    Ok(directory.to_path_buf())
 }
 
 /// Asks Coq for the assumptions of each theorem.
-fn list(folder: &Path, sources: &[Source]) -> Result<Vec<Listed>, String> {
+fn list(directory: &Path, sources: &[Source]) -> Result<Vec<Listed>> {
     let declared: Vec<Declared<'_>> = sources.iter().flat_map(Source::theorems).collect();
-    let questions = listing::questions(&declared);
-    let path = folder.join("Assumptions.v");
-    fs::write(&path, questions).map_err(|error| cannot("write", &path, &error))?;
-    let ended = run_quietly(coq("coqc", folder).arg("Assumptions.v"), &[0])?;
-    listing::answers(&declared, &ended.printed)
+    let queries = listing::queries(&declared);
+    let path = directory.join("Assumptions.v");
+    fs::write(&path, queries).with_context(|| cannot("write", &path))?;
+
+    let finished = run_quietly(coq("coqc", directory).arg("Assumptions.v"), &[0])?;
+    listing::parse_output(&declared, &finished.printed)
 }
 
 /// Verifies all compiled files with the independent checker.
-fn recheck(folder: &Path, sources: &[Source]) -> Result<(), String> {
-    let mut coqchk = coq("coqchk", folder);
+fn recheck(directory: &Path, sources: &[Source]) -> Result<()> {
+    let mut coqchk = coq("coqchk", directory);
     coqchk.arg("-silent").args(
         sources
             .iter()
@@ -143,38 +146,35 @@ fn recheck(folder: &Path, sources: &[Source]) -> Result<(), String> {
 }
 
 /// Checks that the extracted specification equals the committed one, byte for byte.
-fn compare(committed: &Path, folder: &Path) -> Result<(), String> {
-    let read = |folder: &Path| {
-        let path = folder.join(SPECIFICATION);
-        fs::read_to_string(&path).map_err(|error| cannot("read", &path, &error))
+fn compare(committed: &Path, directory: &Path) -> Result<()> {
+    let read = |directory: &Path| {
+        let path = directory.join(SPECIFICATION);
+        fs::read_to_string(&path).with_context(|| cannot("read", &path))
     };
-    let (ours, new) = (read(committed)?, read(folder)?);
-    if ours == new {
+    let old = read(committed)?;
+    let new = read(directory)?;
+    if old == new {
         return Ok(());
     }
-    let line = ours
+
+    let line = old
         .lines()
         .zip(new.lines())
-        .take_while(|(ours, new)| ours == new)
+        .take_while(|(old, new)| old == new)
         .count()
         + 1;
-    Err(format!(
+    Err(anyhow!(
         "proofs/{SPECIFICATION} differs from the specification in the proofs, from line {line} on; \
          `cargo xtask proofs --bless` updates it"
     ))
 }
 
-fn coq(program: &str, folder: &Path) -> Command {
+fn coq(program: &str, directory: &Path) -> Command {
     let mut command = Command::new(program);
-    command.current_dir(folder).args(LIBRARY);
+    command.current_dir(directory).args(LIBRARY);
     command
 }
 
-fn cannot(what: &str, path: &Path, error: &std::io::Error) -> String {
-    format!("cannot {what} {}: {error}", path.display())
-}
-
-/// The error of one of Coq's programs, preceded by the command.
-fn failed(command: &Command, message: &str) -> String {
-    format!("`{}`: {}", shown(command), message.trim_end())
+fn cannot(verb: &str, path: &Path) -> String {
+    format!("cannot {verb} {}", path.display())
 }

@@ -33,7 +33,7 @@ pub(super) struct Declared<'a> {
     pub(super) file: &'a str,
     pub(super) name: &'a str,
     /// The comment above it, which states the theorem in plain words.
-    pub(super) says: &'a str,
+    pub(super) comment: &'a str,
 }
 
 impl Source {
@@ -54,32 +54,34 @@ impl Source {
         &self.text
     }
 
-    /// The flaws of the file: an assumption, an unproved statement, a theorem without a sentence, or a missing
+    /// Returns the file's violations: an assumption, an unproved statement, a theorem without a comment, or a missing
     /// introduction.
-    pub(super) fn flaws(&self) -> Vec<String> {
-        let mut flaws = Vec::new();
+    pub(super) fn violations(&self) -> Vec<String> {
+        let mut violations = Vec::new();
         if !self.text.starts_with("(**") {
-            flaws.push(format!(
+            violations.push(format!(
                 "proofs/{}:1: must begin with an introduction, `(** ... *)`",
                 self.file()
             ));
         }
+
         for (index, line) in self.code.lines().enumerate() {
             for word in words(line).filter(|word| FORBIDDEN.contains(word)) {
-                let place = format!("proofs/{}:{}", self.file(), index + 1);
-                flaws.push(format!(
-                    "{place}: `{word}` is not allowed: all statements must be proved without assumptions"
+                let location = format!("proofs/{}:{}", self.file(), index + 1);
+                violations.push(format!(
+                    "{location}: `{word}` is not allowed: all statements must be proved without assumptions"
                 ));
             }
         }
-        for theorem in self.theorems().filter(|theorem| theorem.says.is_empty()) {
-            flaws.push(format!(
+
+        for theorem in self.theorems().filter(|theorem| theorem.comment.is_empty()) {
+            violations.push(format!(
                 "proofs/{}: theorem {} has no comment above it",
                 self.file(),
                 theorem.name
             ));
         }
-        flaws
+        violations
     }
 
     /// The theorems in the order of the file.
@@ -89,23 +91,23 @@ impl Source {
             starts.filter(|(at, _)| self.code[..*at].ends_with(['\n', ' ', '}']) || *at == 0);
         declared.filter_map(|(at, keyword)| {
             let from = at + keyword.len();
-            let length = self.text[from..].find(|letter: char| !is_part_of_name(letter))?;
+            let length = self.text[from..].find(|ch: char| !is_part_of_name(ch))?;
             let name = &self.text[from..from + length];
             Some(Declared {
                 file: &self.name,
                 name,
-                says: comment_before(&self.text[..at]),
+                comment: comment_before(&self.text[..at]),
             })
         })
     }
 }
 
-fn is_part_of_name(letter: char) -> bool {
-    letter.is_alphanumeric() || letter == '_' || letter == '\''
+fn is_part_of_name(ch: char) -> bool {
+    ch.is_alphanumeric() || ch == '_' || ch == '\''
 }
 
 fn words(line: &str) -> impl Iterator<Item = &str> {
-    line.split(|letter: char| !is_part_of_name(letter))
+    line.split(|ch: char| !is_part_of_name(ch))
 }
 
 /// The comment that ends right before a declaration, without its delimiters; empty if there is none.
@@ -120,25 +122,27 @@ fn comment_before(text: &str) -> &str {
 /// Replaces comments, which may be nested, by spaces. Line breaks and strings are kept.
 fn without_comments(text: &str) -> String {
     let mut code = String::with_capacity(text.len());
-    let (mut depth, mut quoted) = (0_usize, false);
-    let mut letters = text.chars().peekable();
-    while let Some(letter) = letters.next() {
-        let pair = (letter, letters.peek().copied());
+    let mut depth = 0_usize;
+    let mut quoted = false;
+    let mut chars = text.chars().peekable();
+
+    while let Some(ch) = chars.next() {
+        let pair = (ch, chars.peek().copied());
         match pair {
             ('(', Some('*')) if !quoted => {
-                letters.next();
+                chars.next();
                 depth += 1;
                 code.push_str("  ");
             }
             ('*', Some(')')) if !quoted && depth > 0 => {
-                letters.next();
+                chars.next();
                 depth -= 1;
                 code.push_str("  ");
             }
-            _ if depth > 0 && letter != '\n' => code.extend((0..letter.len_utf8()).map(|_| ' ')),
+            _ if depth > 0 && ch != '\n' => code.extend((0..ch.len_utf8()).map(|_| ' ')),
             _ => {
-                quoted ^= letter == '"' && depth == 0;
-                code.push(letter);
+                quoted ^= ch == '"' && depth == 0;
+                code.push(ch);
             }
         }
     }
@@ -154,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn theorems_are_found_with_their_sentences_and_lemmas_are_not() {
+    fn theorems_are_found_with_their_comments_and_lemmas_are_not() {
         let text = "(** Page. *)\n(** Adds (* always *) commute. *)\nTheorem add_comm' : forall a, a = a.\nProof. Qed.\n\
                     Lemma helper : True.\n(* Theorem not_one : False. *)\n";
         let text = source(text);
@@ -162,36 +166,36 @@ mod tests {
         let expected = Declared {
             file: "File",
             name: "add_comm'",
-            says: "Adds (* always *) commute.",
+            comment: "Adds (* always *) commute.",
         };
         assert_eq!(theorems, [expected]);
-        assert_eq!(text.flaws(), [""; 0]);
+        assert_eq!(text.violations(), [""; 0]);
     }
 
     #[test]
-    fn what_is_assumed_or_left_open_is_named_with_its_line() {
-        let flaws =
+    fn assumptions_and_unproved_statements_are_reported_with_their_lines() {
+        let violations =
             source("(** Page. *)\n\nAxiom a : False.\n(* Axiom in a comment *)\nAdmitted.\n")
-                .flaws();
-        assert_eq!(flaws.len(), 2);
+                .violations();
+        assert_eq!(violations.len(), 2);
         assert!(
-            flaws[0].starts_with("proofs/File.v:3: `Axiom`"),
-            "{flaws:?}"
+            violations[0].starts_with("proofs/File.v:3: `Axiom`"),
+            "{violations:?}"
         );
         assert!(
-            flaws[1].starts_with("proofs/File.v:5: `Admitted`"),
-            "{flaws:?}"
+            violations[1].starts_with("proofs/File.v:5: `Admitted`"),
+            "{violations:?}"
         );
     }
 
     #[test]
-    fn a_theorem_without_a_sentence_and_a_file_without_a_page_are_flaws() {
-        let flaws = source("Theorem t : True.\n").flaws();
-        assert_eq!(flaws.len(), 2, "{flaws:?}");
+    fn a_theorem_needs_a_comment_and_a_file_an_introduction() {
+        let violations = source("Theorem t : True.\n").violations();
+        assert_eq!(violations.len(), 2, "{violations:?}");
     }
 
     #[test]
-    fn places_stay_the_same_without_comments() {
+    fn positions_stay_the_same_without_comments() {
         // A character of two bytes becomes two spaces, because positions are counted in bytes.
         assert_eq!(
             without_comments("a (* ü (* b *)\n c *) d"),

@@ -27,7 +27,7 @@ impl Macros {
         Self(rules.collect())
     }
 
-    /// The items, with those that macros make of them.
+    /// Returns the items, with each macro call substitute by its expansion.
     pub(super) fn expanded(&self, items: &[Item]) -> Vec<Item> {
         let expand = |item: &Item| {
             let Item::Macro(call) = item else {
@@ -49,7 +49,7 @@ impl Macros {
 
 impl Rule {
     fn parse(input: ParseStream<'_>) -> syn::Result<Self> {
-        let (matched, result);
+        let matched;
         parenthesized!(matched in input);
         let mut arguments = Vec::new();
         while !matched.is_empty() {
@@ -59,7 +59,9 @@ impl Rule {
             arguments.push((name, matched.parse()?));
             matched.parse::<Option<Token![,]>>()?;
         }
+
         input.parse::<Token![=>]>()?;
+        let result;
         braced!(result in input);
         input.parse::<Option<Token![;]>>()?;
         Ok(Self {
@@ -85,12 +87,12 @@ impl Rule {
             Ok(values)
         };
         let values = parse.parse2(tokens.clone()).ok()?;
-        Some(replaced(self.result.clone(), &values))
+        Some(substitute(self.result.clone(), &values))
     }
 }
 
 /// The tokens with the values in place of `$name`.
-fn replaced(tokens: TokenStream, values: &BTreeMap<String, TokenStream>) -> TokenStream {
+fn substitute(tokens: TokenStream, values: &BTreeMap<String, TokenStream>) -> TokenStream {
     let mut result = TokenStream::new();
     let mut tokens = tokens.into_iter().peekable();
     while let Some(token) = tokens.next() {
@@ -100,7 +102,7 @@ fn replaced(tokens: TokenStream, values: &BTreeMap<String, TokenStream>) -> Toke
                 tokens.next();
             }
             (TokenTree::Group(group), _) => {
-                let inner = replaced(group.stream(), values);
+                let inner = substitute(group.stream(), values);
                 result.extend([TokenTree::Group(Group::new(group.delimiter(), inner))]);
             }
             _ => result.extend([token]),

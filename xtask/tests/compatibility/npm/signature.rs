@@ -8,7 +8,7 @@ use syn::{
     Attribute, FnArg, GenericArgument, ImplItemFn, Item, PathArguments, ReturnType, Signature, Type,
 };
 
-use crate::compare::demand;
+use crate::compare::requirement;
 
 /// The options in the attributes `wasm_bindgen` of one item, such as `js_name = addAll`.
 pub(super) struct Options(BTreeMap<String, String>);
@@ -59,17 +59,18 @@ impl Aliases {
     }
 
     /// The type in TypeScript, and whether it can be missing.
-    fn shown(&self, kind: &Type) -> (String, bool) {
+    fn typescript(&self, kind: &Type) -> (String, bool) {
         let name = text(kind);
-        if let Some(meant) = self.0.get(&name) {
-            return self.shown(meant);
+        if let Some(target) = self.0.get(&name) {
+            return self.typescript(target);
         }
         match (name.split('<').next(), parameter(kind)) {
-            (Some("Result"), Some(inner)) => return self.shown(inner),
-            (Some("Option"), Some(inner)) => return (self.shown(inner).0, true),
+            (Some("Result"), Some(inner)) => return self.typescript(inner),
+            (Some("Option"), Some(inner)) => return (self.typescript(inner).0, true),
             _ => {}
         }
-        let shown = match &*name {
+
+        let typescript = match &*name {
             "String" | "&str" => "string",
             "f64" | "f32" | "usize" | "u32" | "i32" | "u16" | "i16" | "u8" | "i8" => "number",
             "u64" | "i64" | "u128" | "i128" => "bigint",
@@ -81,7 +82,7 @@ impl Aliases {
             "()" => "void",
             other => other,
         };
-        (shown.to_owned(), false)
+        (typescript.to_owned(), false)
     }
 }
 
@@ -119,19 +120,21 @@ pub(super) fn of_function(
     aliases: &Aliases,
 ) -> Vec<String> {
     let options = Options::of(attributes);
-    let is_new = options.has("constructor");
+    let is_constructor = options.has("constructor");
+
     let result = match &signature.output {
         ReturnType::Default => "void".to_owned(),
-        ReturnType::Type(_, kind) => match aliases.shown(kind) {
+        ReturnType::Type(_, kind) => match aliases.typescript(kind) {
             (kind, true) => format!("{kind} | undefined"),
             (kind, false) => kind,
         },
     };
     let result = options.get("unchecked_return_type").unwrap_or(result);
+
     let name = options
         .get("js_name")
         .unwrap_or_else(|| signature.ident.to_string());
-    let name = if is_new {
+    let name = if is_constructor {
         format!(
             "new {}",
             prefix.trim_start_matches("static ").trim_end_matches('.')
@@ -142,8 +145,9 @@ pub(super) fn of_function(
     if options.has("getter") {
         return vec![format!("{name}, read: {result}")];
     }
+
     let mut lines = Vec::new();
-    let mut needed = Vec::new();
+    let mut required = Vec::new();
     let arguments = signature
         .inputs
         .iter()
@@ -151,18 +155,23 @@ pub(super) fn of_function(
             FnArg::Typed(argument) => Some(argument),
             FnArg::Receiver(_) => None,
         });
-    for (place, argument) in (1..).zip(arguments) {
-        let (kind, is_optional) = aliases.shown(&argument.ty);
+    for (position, argument) in (1..).zip(arguments) {
+        let (kind, is_optional) = aliases.typescript(&argument.ty);
         let kind = Options::of(&argument.attrs)
             .get("unchecked_param_type")
             .unwrap_or(kind);
-        lines.push(format!("{name}, argument {place}: {kind}"));
-        needed.extend((!is_optional).then(|| place.to_string()));
+        lines.push(format!("{name}, argument {position}: {kind}"));
+        if !is_optional {
+            required.push(position.to_string());
+        }
     }
-    lines.push(demand(
+
+    lines.push(requirement(
         &format!("pass {name}"),
-        &needed.iter().map(String::as_str).collect::<Vec<_>>(),
+        &required.iter().map(String::as_str).collect::<Vec<_>>(),
     ));
-    lines.extend((!is_new).then(|| format!("{name} returns: {result}")));
+    if !is_constructor {
+        lines.push(format!("{name} returns: {result}"));
+    }
     lines
 }
