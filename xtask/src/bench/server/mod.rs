@@ -4,7 +4,7 @@
 //! servers, and each number is compared with the other server's in the same round, so that a slow moment of the machine
 //! affects both. Tables go to stdout, and progress to stderr.
 //!
-//! - `redis.rs`, `valkey.rs`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the parts, each with a table of
+//! - `redis.rs`, `valkey.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the parts, each with a table of
 //!   `docs/benchmarks.md`.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them.
 
@@ -12,6 +12,7 @@ mod client;
 mod election;
 mod home;
 mod large;
+mod latency;
 mod lua;
 mod redis;
 mod servers;
@@ -34,9 +35,10 @@ Measure `quipu serve` beside Redis and Valkey, and print the tables of docs/benc
 
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
-Parts (default: all, about 25 minutes):
+Parts (default: all, about 30 minutes):
   redis      INCR beside Redis without persistence; the memory of small keys; the bytes between sites
   valkey     18 workloads beside Valkey, both with a replica and a sync each second
+  latency    p99 and p99.9 latency at a fixed rate beside Valkey, in the steady state and during BGSAVE of a million keys
   lua        CPU time of Lua programs that call no command, beside Redis
   large      Peak memory with one large value, beside Valkey; needs ten times its size on disk
   home       Pipelines to the home, as a share of the home's own rate
@@ -49,12 +51,14 @@ Options:
   --rounds N       Rounds of which the median is shown (default: 3 for valkey and decisions, 9 for home and plain, otherwise 5)
   --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
                    For valkey, also print the wall time and the CPU times of one command
+  --rate N         Requests per second for latency (default: 20000)
   --megabytes N    Size of the large value (default: 512)
   --quick          Try the command: one round, a twentieth of the requests, 64 MB, and no targets
 
 Examples:
   cargo xtask bench server
   cargo xtask bench server valkey --only GET --only script --rounds 5
+  cargo xtask bench server latency --rate 50000
   cargo xtask bench server large --megabytes 128 --program ~/.cargo/bin/quipu
 
 Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 2 invalid command line.
@@ -63,9 +67,10 @@ Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 
 /// Measures one part, prints its table, and returns the targets that it has missed.
 type Part = fn(&Options) -> Result<Vec<String>>;
 
-const PARTS: [(&str, Part); 7] = [
+const PARTS: [(&str, Part); 8] = [
     ("redis", redis::measure),
     ("valkey", valkey::measure),
+    ("latency", latency::measure),
     ("lua", lua::measure),
     ("large", large::measure),
     ("home", home::measure),
@@ -82,6 +87,7 @@ pub(crate) struct Options {
     valkey: Option<PathBuf>,
     rounds: Option<usize>,
     only: Vec<String>,
+    rate: Option<usize>,
     megabytes: Option<usize>,
     is_quick: bool,
 }
@@ -102,6 +108,7 @@ impl Options {
             };
             match arg {
                 "--rounds" => options.rounds = Some(count(1000)?),
+                "--rate" => options.rate = Some(count(1_000_000)?),
                 "--megabytes" => options.megabytes = Some(count(512)?),
                 "--program" => options.program = Some(existing(value()?)?),
                 "--valkey" => options.valkey = Some(existing(value()?)?),
