@@ -8,10 +8,12 @@ use serde::Serialize;
 
 use super::shared::SharedBytes;
 
-/// The length from which a whole frame or message is shared. Shorter ones are copied within the processor's cache.
-const MIN_WHOLE: usize = 64 << 10;
+/// Minimum length at which a whole frame or message is shared. Copying a shorter one stays within
+/// the CPU cache.
+const MIN_SHARED_FRAME: usize = 64 << 10;
 
-/// A growing buffer that refers to large slices instead of copying them. Without those, it is a `Vec<u8>`.
+/// A growable buffer that references large slices instead of copying them. Without large slices,
+/// it is a plain `Vec<u8>`.
 ///
 /// Frames, records, messages and the chunks of snapshots are ropes. Code that only passes them on uses
 /// [`pieces`](Self::pieces). Dereferencing a rope of several pieces joins them, which costs a copy.
@@ -27,7 +29,7 @@ struct RopeFront {
     /// The shared pieces, each with the bytes before it.
     pieces: Vec<(Vec<u8>, SharedBytes)>,
     len: usize,
-    /// The whole rope in one piece, once that was needed.
+    /// A contiguous copy of the whole rope, made on the first dereference.
     joined: OnceLock<Vec<u8>>,
 }
 
@@ -45,9 +47,9 @@ impl Rope {
         rope
     }
 
-    /// Lets clones and other ropes share the bytes after the last shared piece, if there are many.
+    /// Turns a long tail into a shared piece, so that clones and other ropes need not copy it.
     pub(crate) fn share_tail(&mut self) {
-        if self.tail.len() >= MIN_WHOLE {
+        if self.tail.len() >= MIN_SHARED_FRAME {
             let tail = std::mem::take(&mut self.tail);
             self.push_shared(SharedBytes::new(tail));
         }
@@ -74,6 +76,7 @@ impl Rope {
 
     /// Appends the encoding of a value.
     pub(crate) fn encode(&mut self, value: &impl Serialize) {
+        // Drops the joined copy once, so that the flavor can write to the tail directly.
         self.tail_mut();
         postcard::serialize_with_flavor(value, RopeFlavor(self)).expect("a rope accepts all bytes");
     }
@@ -84,12 +87,14 @@ impl Rope {
             self.tail.drain(..count);
             return;
         };
+
         let tail = std::mem::take(&mut self.tail);
         let mut skip = |len: usize| {
             let skipped = count.min(len);
             count -= skipped;
             skipped
         };
+
         for (before, mut shared) in front.pieces {
             self.tail.extend_from_slice(&before[skip(before.len())..]);
             shared.advance(skip(shared.len()));
@@ -97,10 +102,11 @@ impl Rope {
                 self.push_shared(shared);
             }
         }
+
         self.tail.extend_from_slice(&tail[skip(tail.len())..]);
     }
 
-    /// Removes all bytes. Keeps the memory for the next ones that are not shared.
+    /// Removes all bytes. Keeps the capacity of the tail.
     #[inline]
     pub fn clear(&mut self) {
         self.front = None;
@@ -142,14 +148,12 @@ impl Rope {
     /// Returns the allocated memory without the shared pieces, which [`SharedBytes`] counts.
     #[inline]
     pub fn memory(&self) -> usize {
-        self.front_pieces()
-            .iter()
-            .map(|(before, _)| before.capacity())
-            .sum::<usize>()
-            + self.tail.capacity()
+        let front = self.front_pieces().iter();
+        let front_capacity: usize = front.map(|(before, _)| before.capacity()).sum();
+        front_capacity + self.tail.capacity()
     }
 
-    /// Returns the bytes from an offset to the end of its piece. They are empty only at the end of the rope.
+    /// Returns the bytes from `offset` to the end of its piece. Empty only at the end of the rope.
     #[inline]
     pub fn piece_at(&self, mut offset: usize) -> &[u8] {
         for (before, shared) in self.front_pieces() {
@@ -186,11 +190,11 @@ impl Rope {
         }
     }
 
-    /// Returns the tail for a change, which outdates the joined copy.
+    /// Returns the tail for writing, and drops the joined copy, which the write would outdate.
     #[inline]
     fn tail_mut(&mut self) -> &mut Vec<u8> {
         if let Some(front) = &mut self.front {
-            front.forget_joined();
+            front.drop_joined();
         }
         &mut self.tail
     }
@@ -222,7 +226,7 @@ impl Rope {
     }
 
     #[cold]
-    fn in_one_piece<'a>(&'a self, front: &'a RopeFront) -> &'a [u8] {
+    fn contiguous<'a>(&'a self, front: &'a RopeFront) -> &'a [u8] {
         let first = self.piece_at(0);
         if first.len() == self.len() {
             first
@@ -238,7 +242,7 @@ impl Rope {
 
 impl RopeFront {
     #[cold]
-    fn forget_joined(&mut self) {
+    fn drop_joined(&mut self) {
         self.joined.take();
     }
 }
@@ -264,12 +268,12 @@ impl From<&[u8]> for Rope {
     #[inline]
     fn from(bytes: &[u8]) -> Self {
         let mut rope = Self::default();
-        match (bytes.len() >= MIN_WHOLE)
-            .then(|| SharedBytes::filled_by(bytes))
-            .flatten()
+        if bytes.len() >= MIN_SHARED_FRAME
+            && let Some(shared) = SharedBytes::filled_by(bytes)
         {
-            Some(shared) => rope.push_shared(shared),
-            None => rope.push(bytes),
+            rope.push_shared(shared);
+        } else {
+            rope.push(bytes);
         }
         rope
     }
@@ -282,7 +286,7 @@ impl Deref for Rope {
     fn deref(&self) -> &[u8] {
         self.front
             .as_ref()
-            .map_or(&self.tail, |front| self.in_one_piece(front))
+            .map_or(&self.tail, |front| self.contiguous(front))
     }
 }
 
@@ -294,7 +298,7 @@ impl PartialEq for Rope {
 
 impl Eq for Rope {}
 
-/// The output of postcard into a rope that has no joined copy.
+/// A postcard flavor that writes to a rope. The rope must have no joined copy.
 struct RopeFlavor<'a>(&'a mut Rope);
 
 impl Flavor for RopeFlavor<'_> {
@@ -330,7 +334,9 @@ mod tests {
     fn a_rope_has_the_bytes_of_a_vector_after_the_same_random_changes() {
         for seed in 0..300 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let (mut rope, mut expected) = (Rope::default(), Vec::new());
+            let mut rope = Rope::default();
+            let mut expected = Vec::new();
+
             for _ in 0..12 {
                 let bytes: Vec<u8> = (0..rng.usize(1..9)).map(|_| rng.u8(..)).collect();
                 match rng.u8(..4) {
@@ -349,6 +355,7 @@ mod tests {
                     }
                 }
                 expected.extend(bytes);
+
                 let offset = rng.usize(..=expected.len());
                 assert_eq!(
                     (&*rope, rope.len()),
@@ -361,15 +368,16 @@ mod tests {
                 );
                 assert!(rope.starts_with(&expected[..offset]));
             }
+
             assert_eq!(rope.into_vec(), expected, "seed {seed}");
         }
     }
 
     #[test]
     fn a_frame_is_shared_with_its_message_but_not_with_a_whole_file() {
-        let buffer = Rope::sharing(vec![7; 4 * MIN_WHOLE]);
+        let buffer = Rope::sharing(vec![7; 4 * MIN_SHARED_FRAME]);
         let is_shared = |slice: &[u8]| Rope::from(slice).clone().as_ptr() == slice.as_ptr();
-        assert!(is_shared(&buffer[4..]) && !is_shared(&buffer[..2 * MIN_WHOLE]));
+        assert!(is_shared(&buffer[4..]) && !is_shared(&buffer[..2 * MIN_SHARED_FRAME]));
     }
 
     #[test]
@@ -378,6 +386,7 @@ mod tests {
         let value = (1_u8, serde_bytes::Bytes::new(&input[10..]), 2_u8);
         let mut rope = Rope::default();
         rope.encode(&value);
+
         assert!(
             rope.pieces(0)
                 .any(|piece| piece.as_ptr() == input[10..].as_ptr())

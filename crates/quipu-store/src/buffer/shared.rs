@@ -8,12 +8,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 /// All shared buffers of the process, in the order of their addresses.
 static BUFFERS: Mutex<Vec<(usize, Weak<SharedBuffer>)>> = Mutex::new(Vec::new());
 
-/// The memory of all shared buffers, and that of those with a stored value, in bytes.
+/// The total size of all shared buffers, in bytes.
 static MEMORY: AtomicUsize = AtomicUsize::new(0);
+
+/// The total size of the shared buffers that hold a stored value, in bytes.
 static STORED_MEMORY: AtomicUsize = AtomicUsize::new(0);
 
-/// A slice that is kept for long may keep other bytes of its buffer alive, up to its own length divided by this.
-const WASTE: usize = 16;
+/// Limits wasted memory: a long-lived slice keeps at most `len / WASTE_DIVISOR` other bytes of its
+/// buffer alive.
+const WASTE_DIVISOR: usize = 16;
 
 /// A part of an immutable buffer. Clones share the buffer, also between threads.
 #[derive(Clone, Debug)]
@@ -34,18 +37,21 @@ struct SharedBuffer {
 }
 
 impl SharedBytes {
-    /// The length from which slices are shared. Shorter ones are copied, which needs no lock and no lookup.
+    /// Minimum length of a shared slice. Shorter ones are copied, which needs no lock or lookup.
     pub const MIN: usize = 4 << 20;
 
     /// Makes a buffer shared.
     pub fn new(mut bytes: Vec<u8>) -> Self {
         bytes.shrink_to_fit();
         MEMORY.fetch_add(bytes.len(), Relaxed);
-        let (address, range) = (bytes.as_ptr().addr(), 0..bytes.len());
+
+        let address = bytes.as_ptr().addr();
+        let range = 0..bytes.len();
         let buffer = Arc::new(SharedBuffer {
             bytes,
             values: AtomicUsize::new(0),
         });
+
         let mut buffers = buffers();
         let at = buffers.partition_point(|(other, _)| *other < address);
         buffers.insert(at, (address, Arc::downgrade(&buffer)));
@@ -67,7 +73,7 @@ impl SharedBytes {
     /// Refers to a slice that fills nearly all of a shared buffer. Returns `None` for any other slice.
     pub(super) fn filled_by(slice: &[u8]) -> Option<Self> {
         Self::find(slice)
-            .filter(|found| found.buffer.bytes.len() - slice.len() <= slice.len() / WASTE)
+            .filter(|found| found.buffer.bytes.len() - slice.len() <= slice.len() / WASTE_DIVISOR)
     }
 
     /// Returns the bytes without copying them, unless the buffer has other references.
@@ -84,21 +90,25 @@ impl SharedBytes {
         }
     }
 
-    /// Leaves out the first `count` bytes.
+    /// Skips the first `count` bytes.
     pub(super) const fn advance(&mut self, count: usize) {
         self.range.start += count;
     }
 
+    /// Looks up the shared buffer that contains `slice`, by its address.
     fn find(slice: &[u8]) -> Option<Self> {
         let address = slice.as_ptr().addr();
-        // The lock must be free before the buffer can be dropped.
-        let (begin, buffer) = {
+
+        // Dropping a buffer takes the lock, so release it before `buffer` can be dropped.
+        let (start, buffer) = {
             let buffers = buffers();
-            let (begin, buffer) =
-                buffers[..buffers.partition_point(|(other, _)| *other <= address)].last()?;
-            (*begin, buffer.upgrade()?)
+            let after = buffers.partition_point(|(other, _)| *other <= address);
+            let (start, buffer) = buffers[..after].last()?;
+            (*start, buffer.upgrade()?)
         };
-        let range = address - begin..address - begin + slice.len();
+
+        let offset = address - start;
+        let range = offset..offset + slice.len();
         (range.end <= buffer.bytes.len()).then_some(Self { buffer, range })
     }
 }
@@ -167,14 +177,14 @@ impl PartialEq for StoredBytes {
 impl Eq for StoredBytes {}
 
 impl SharedBuffer {
-    /// Takes the bytes, which can no longer be found afterwards.
+    /// Removes the buffer from [`BUFFERS`] and takes its bytes.
     fn release(&mut self) -> Vec<u8> {
+        let address = self.bytes.as_ptr().addr();
         let mut buffers = buffers();
-        if let Ok(at) =
-            buffers.binary_search_by_key(&self.bytes.as_ptr().addr(), |(address, _)| *address)
-        {
+        if let Ok(at) = buffers.binary_search_by_key(&address, |(address, _)| *address) {
             buffers.remove(at);
         }
+
         MEMORY.fetch_sub(self.bytes.len(), Relaxed);
         std::mem::take(&mut self.bytes)
     }
@@ -187,7 +197,7 @@ impl Drop for SharedBuffer {
 }
 
 fn buffers() -> MutexGuard<'static, Vec<(usize, Weak<SharedBuffer>)>> {
-    // No change of the list can be interrupted halfway.
+    // No update of the list can panic halfway, so a poisoned list is still valid.
     BUFFERS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -197,12 +207,14 @@ mod tests {
 
     #[test]
     fn only_slices_of_a_shared_buffer_are_found() {
-        let (shared, plain) = (SharedBytes::new(vec![1; 100]), vec![1; 100]);
+        let shared = SharedBytes::new(vec![1; 100]);
+        let plain = [1; 100];
         for range in [0..100, 0..1, 99..100, 20..50] {
             let slice = &shared[range.clone()];
             assert_eq!(SharedBytes::of(slice).as_ptr_range(), slice.as_ptr_range());
             assert!(SharedBytes::find(&plain[range]).is_none());
         }
+
         let plain = shared.try_into_vec().unwrap();
         assert!(SharedBytes::find(&plain).is_none());
     }
@@ -214,10 +226,13 @@ mod tests {
             StoredBytes::of(&shared[20..]).as_ptr(),
             shared[20..].as_ptr()
         );
+
         let value = StoredBytes::of(&shared[5..165]);
         assert_eq!(value.as_ptr_range(), shared[5..165].as_ptr_range());
+
         let shared = shared.try_into_vec().unwrap_err();
         assert_eq!(value.clone().into_vec(), shared[5..165]);
+
         let address = shared.as_ptr();
         drop(shared);
         let bytes = value.into_vec();

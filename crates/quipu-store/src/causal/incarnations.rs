@@ -17,18 +17,18 @@ pub(crate) type Incarnation = u16;
 
 /// Maximum number of changes of an incarnation that a power cut can lose without a later change getting an
 /// earlier [position](History::position).
-const LOST: u64 = 1 << 24;
+const MAX_LOST_CHANGES: u64 = 1 << 24;
 
-/// Minimum time between two computations of what all members have seen, in milliseconds.
-const SETTLE_EVERY: u64 = 1000;
+/// Minimum time between two computations of [`Settled`].
+const SETTLE_INTERVAL_MS: u64 = 1000;
 
-/// The time within which a forgotten site can return and still remove what it had seen, in milliseconds.
-const RETURNS_WITHIN: u64 = 30 * 24 * 60 * 60 * 1000;
+/// How long a forgotten site can still return and remove what it had seen.
+const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
 const NUMBER_BITS: u32 = 48;
 const NUMBER_MASK: u64 = (1 << NUMBER_BITS) - 1;
 
-/// The id of a change: its incarnation and its number there, in one word.
+/// The id of a change: its incarnation and its sequence number, packed into 64 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Dot(NonZeroU64);
 
@@ -36,12 +36,13 @@ impl Dot {
     pub(crate) const MIN: Self = Self(NonZeroU64::MIN);
     pub(crate) const MAX: Self = Self(NonZeroU64::MAX);
 
-    /// The number of a counter's increments until the frame is sealed and they get their real one.
+    /// The placeholder number of a counter's increments. They get their real number when the frame
+    /// is sealed.
     pub(crate) const PENDING: u64 = NUMBER_MASK;
 
     pub(crate) fn new(incarnation: Incarnation, number: u64) -> Self {
-        let word = u64::from(incarnation) << NUMBER_BITS | (number & NUMBER_MASK);
-        Self(NonZeroU64::new(word).expect("changes are numbered from 1"))
+        let packed = u64::from(incarnation) << NUMBER_BITS | (number & NUMBER_MASK);
+        Self(NonZeroU64::new(packed).expect("changes are numbered from 1"))
     }
 
     pub(crate) const fn incarnation(self) -> Incarnation {
@@ -81,6 +82,7 @@ impl Author<'_> {
         })
     }
 
+    /// Returns the number of the latest change of `incarnation` that the author had seen, or 0.
     pub(crate) fn seen_of(&self, incarnation: Incarnation) -> u64 {
         self.seen
             .get(usize::from(incarnation))
@@ -104,34 +106,39 @@ pub(crate) struct History {
     pub(crate) times: Times,
     #[serde(skip)]
     settled: Settled,
-    /// True if a site that is unknown here can have the content, and write.
+    /// True if a site that this store does not know may have a copy of the content and write to it.
     #[serde(skip)]
     pub(crate) expects_others: bool,
 }
 
-/// The changes that all other sites had seen in their latest frames. All later frames have seen them, too.
+/// The causally stable changes: all other sites had seen them in their latest frames, so all later
+/// frames have seen them too.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Settled {
-    /// True if there are no others.
+    /// True if there are no other sites.
     is_alone: bool,
-    /// The number of the latest one of each incarnation.
+    /// The number of the latest settled change of each incarnation, by index.
     row: Vec<u64>,
-    /// How often this has changed.
+    /// A generation counter, incremented whenever `row` changes.
     number: u64,
-    /// The time and the number of other members when it was computed.
+    /// When this was computed.
     time: u64,
+    /// The number of other members at that time.
     members: Option<usize>,
 }
 
 impl Settled {
+    /// Returns true if every change is settled, because there are no other sites.
     pub(crate) const fn is_all(&self) -> bool {
         self.is_alone
     }
 
+    /// Returns the generation, which changes whenever the set of settled changes does.
     pub(crate) const fn number(&self) -> u64 {
         self.number
     }
 
+    /// Returns true if the change is settled.
     pub(crate) fn has(&self, dot: Dot) -> bool {
         self.is_alone
             || self
@@ -153,15 +160,16 @@ impl History {
     pub(crate) fn restored(mut snapshot: Self, times: Times) -> Option<Self> {
         snapshot.times = times;
         snapshot.index = snapshot.ids.iter().copied().zip(0..).collect();
+
         let count = snapshot.ids.len();
-        let sound = snapshot.index.len() == count
+        let is_valid = snapshot.index.len() == count
             && count < usize::from(Incarnation::MAX)
             && snapshot.known.len() == count
             && snapshot.known.iter().all(|number| *number < Dot::PENDING)
             && snapshot.seen.len() == count
             && snapshot.inherited.len() == count
             && snapshot.seen.iter().all(|row| row.len() <= count);
-        sound.then_some(snapshot)
+        is_valid.then_some(snapshot)
     }
 
     /// Returns the time of a change, rounded down, or 0 if it was made in format 4.
@@ -169,13 +177,13 @@ impl History {
         self.times.of(dot)
     }
 
-    /// Records that what `by` had seen in its latest frame is as old as it, if its times are gone.
+    /// Backdates the changes that `by` had seen in its latest frame to `time`, where their own
+    /// times are forgotten.
     pub(crate) fn backdate_seen(&mut self, by: Incarnation, time: u64) {
-        for (incarnation, last) in (0..)
-            .zip(&self.seen[usize::from(by)])
-            .filter(|(_, last)| **last > 0)
-        {
-            self.times.backdate(incarnation, *last, time);
+        for (incarnation, last) in (0..).zip(&self.seen[usize::from(by)]) {
+            if *last > 0 {
+                self.times.backdate(incarnation, *last, time);
+            }
         }
     }
 
@@ -197,6 +205,7 @@ impl History {
         if let Some(index) = self.find(id) {
             return index;
         }
+
         let index = Incarnation::try_from(self.ids.len())
             .expect("a cluster has fewer than 65,536 incarnations");
         self.ids.push(id);
@@ -204,7 +213,8 @@ impl History {
         self.known.push(0);
         self.seen.push(Vec::new());
         self.inherited.push(u64::MAX);
-        // Nobody knows yet what it has seen.
+
+        // Nothing is settled until we learn what the new incarnation has seen.
         self.settled = Settled {
             number: self.settled.number + 1,
             ..Settled::default()
@@ -216,22 +226,23 @@ impl History {
         self.index.get(&id).copied()
     }
 
-    /// Returns the dot of a change, if it is known. Only damaged bytes have sums of unknown increments.
-    pub(crate) fn known_dot(&self, (incarnation, number): (ReplicaId, u64)) -> Option<Dot> {
-        let incarnation = self
-            .find(incarnation)
-            .filter(|incarnation| (1..=self.known(*incarnation)).contains(&number))?;
-        Some(Dot::new(incarnation, number))
+    /// Returns the dot of a change, if it is known. Only corrupt data has sums of unknown
+    /// increments.
+    pub(crate) fn known_dot(&self, (id, number): (ReplicaId, u64)) -> Option<Dot> {
+        let incarnation = self.find(id)?;
+        let is_known = (1..=self.known(incarnation)).contains(&number);
+        is_known.then(|| Dot::new(incarnation, number))
     }
 
-    /// Returns true if the new incarnations among these can be added, and a snapshot can be restored then.
+    /// Returns true if adding the new incarnations among `ids` stays within the limit that
+    /// [`Self::restored`] accepts.
     pub(crate) fn has_room_for(&self, ids: &[ReplicaId]) -> bool {
         let fits = |new: usize| self.ids.len() + new < usize::from(Incarnation::MAX);
         fits(ids.len()) || fits(ids.iter().filter(|id| self.find(**id).is_none()).count())
     }
 
-    /// Returns the number of changes that this store knows when it applies one: each later one has a higher
-    /// number. This depends only on the order in the site's WAL.
+    /// Returns the arrival number of a change: how many changes this store knows once it has
+    /// applied it. Later arrivals have higher numbers. Depends only on the order of the site's WAL.
     pub(crate) fn arrival_of(&self, dot: Dot) -> u64 {
         self.known.iter().sum::<u64>() - self.known(dot.incarnation()) + dot.number()
     }
@@ -282,7 +293,7 @@ impl History {
     }
 
     /// Records that `by` has seen the changes of `incarnation` up to `number`.
-    fn note_seen(&mut self, by: Incarnation, incarnation: Incarnation, number: u64) {
+    fn record_seen(&mut self, by: Incarnation, incarnation: Incarnation, number: u64) {
         let row = &mut self.seen[usize::from(by)];
         let at = usize::from(incarnation);
         row.resize(row.len().max(at + 1), 0);
@@ -298,6 +309,7 @@ impl History {
             {
                 continue;
             }
+
             let seen = self.seen_of(incarnation, other);
             let inherited = &mut self.inherited[usize::from(other)];
             *inherited = seen.min(*inherited);
@@ -326,10 +338,12 @@ impl History {
         } else {
             self.seen_by(incarnation)
         };
-        let earlier = (0..).zip(seen).filter(|(other, seen)| {
+
+        let predecessors = (0..).zip(seen).filter(|(other, seen)| {
             *other != incarnation && **seen > 0 && self.are_of_one_site(incarnation, *other)
         });
-        earlier.map(|(_, seen)| seen + LOST).sum::<u64>() + dot.number()
+        let offset: u64 = predecessors.map(|(_, seen)| seen + MAX_LOST_CHANGES).sum();
+        offset + dot.number()
     }
 
     /// Returns the number of the latest change of `other` that `incarnation` has seen in its latest frame.
@@ -366,17 +380,18 @@ impl History {
     pub(crate) fn note_frame(&mut self, by: Incarnation, first: u64, seen: &[(ReplicaId, u64)]) {
         for (id, number) in seen {
             let incarnation = self.index_of(*id);
-            self.note_seen(by, incarnation, *number);
+            self.record_seen(by, incarnation, *number);
         }
         if first == 1 {
             self.begin(by);
         }
     }
 
-    /// Notes what all other sites had seen in their latest frames: the members `others`, and those that were
-    /// forgotten less than a month ago, because they can return. Changes are left out if a clock has not
-    /// reached their time: its site could still set an expiry that hides a part of them. The site
-    /// `ended` never returns.
+    /// Recomputes [`Settled`] from what all other sites had seen in their latest frames.
+    ///
+    /// The other sites are the members `others`, and the sites forgotten less than a month ago,
+    /// which may return. The site `ended` never returns. A change is not settled until every site's
+    /// clock has reached its time, because a site could still set an expiry that hides part of it.
     pub(crate) fn settle(
         &mut self,
         me: Incarnation,
@@ -384,26 +399,31 @@ impl History {
         ended: Option<NodeName>,
         now: u64,
     ) {
-        let is_recent = now.abs_diff(self.settled.time) < SETTLE_EVERY;
+        let is_recent = now.abs_diff(self.settled.time) < SETTLE_INTERVAL_MS;
         if is_recent && self.settled.members == Some(others.len()) {
             return;
         }
+
+        // Group the incarnations of the other sites by site.
         let clock = |by: Incarnation| self.clock(by);
         let mut sites: BTreeMap<NodeName, Vec<Incarnation>> =
             others.iter().map(|name| (*name, Vec::new())).collect();
         for (incarnation, id) in (0..).zip(&self.ids) {
-            if sites.contains_key(&id.node) || clock(incarnation) + RETURNS_WITHIN > now {
+            if sites.contains_key(&id.node) || clock(incarnation) + RETURN_WINDOW_MS > now {
                 sites.entry(id.node).or_default().push(incarnation);
             }
         }
         sites.retain(|site, _| *site != self.id(me).node && Some(*site) != ended);
-        let of_all = |of: &dyn Fn(Incarnation) -> u64| {
+
+        // A site has got as far as its most advanced incarnation. Take the slowest site.
+        let min_over_sites = |progress: &dyn Fn(Incarnation) -> u64| {
             let latest = sites
                 .values()
-                .map(|starts| starts.iter().copied().map(of).max().unwrap_or(0));
+                .map(|starts| starts.iter().copied().map(progress).max().unwrap_or(0));
             latest.min().unwrap_or(u64::MAX)
         };
-        let time = of_all(&clock).min(now);
+        let time = min_over_sites(&clock).min(now);
+
         let seen = |by: Incarnation, incarnation: Incarnation| {
             if by == incarnation {
                 self.known(incarnation)
@@ -411,13 +431,15 @@ impl History {
                 self.seen_of(by, incarnation)
             }
         };
-        let least = |incarnation: Incarnation| {
-            of_all(&|by| seen(by, incarnation)).min(self.times.last_before(incarnation, time))
+        let last_settled = |incarnation: Incarnation| {
+            let seen_by_all = min_over_sites(&|by| seen(by, incarnation));
+            seen_by_all.min(self.times.last_before(incarnation, time))
         };
         let row: Vec<u64> = (0..)
             .zip(&self.ids)
-            .map(|(incarnation, _)| least(incarnation))
+            .map(|(incarnation, _)| last_settled(incarnation))
             .collect();
+
         let number = self.settled.number + u64::from(row != self.settled.row);
         let is_alone = sites.is_empty();
         self.settled = Settled {
@@ -429,13 +451,13 @@ impl History {
         };
     }
 
-    /// Returns true if this site had no other at the latest [`Self::settle`], has heard of none since, and
-    /// expects none.
+    /// Returns true if there was no other site at the latest [`Self::settle`], none has appeared
+    /// since, and none is expected.
     pub(crate) const fn is_alone(&self) -> bool {
         self.settled.is_alone && self.settled.row.len() == self.ids.len() && !self.expects_others
     }
 
-    /// Returns true if a site that is no member was forgotten less than a month ago.
+    /// Returns true if some site that is not a member was forgotten less than a month ago.
     pub(crate) fn others_may_return(
         &self,
         me: Incarnation,
@@ -445,8 +467,8 @@ impl History {
         let incarnations = (0..)
             .zip(&self.ids)
             .filter(|(_, id)| id.node != self.id(me).node);
-        let mut strangers = incarnations.filter(|(_, id)| !members.contains(&id.node));
-        strangers.any(|(incarnation, _)| self.clock(incarnation) + RETURNS_WITHIN > now)
+        let mut former_members = incarnations.filter(|(_, id)| !members.contains(&id.node));
+        former_members.any(|(incarnation, _)| self.clock(incarnation) + RETURN_WINDOW_MS > now)
     }
 
     /// Returns the time of an incarnation's latest known change.
@@ -459,6 +481,7 @@ impl History {
         &self.settled
     }
 
+    /// Returns the version vector of all known changes.
     pub(crate) fn version(&self) -> VersionVector {
         self.version_of(|_| true)
     }
@@ -472,10 +495,12 @@ impl History {
         self.version_of(|at| !is_seen(at))
     }
 
-    fn version_of(&self, is_wanted: impl Fn(usize) -> bool) -> VersionVector {
+    fn version_of(&self, include: impl Fn(usize) -> bool) -> VersionVector {
         let mut version = VersionVector::default();
         for (at, (id, known)) in self.ids.iter().zip(&self.known).enumerate() {
-            if let Some(number) = NonZeroU64::new(*known).filter(|_| is_wanted(at)) {
+            if let Some(number) = NonZeroU64::new(*known)
+                && include(at)
+            {
                 version.join(&VersionVector::up_to(WireDot::new(*id, number)));
             }
         }
@@ -483,13 +508,15 @@ impl History {
     }
 }
 
-/// The history of a draft. It began as a clone of that of its source, and is ahead only in the changes of `me`.
+/// The history of a draft. It starts as a clone of its source's history, and is ahead of it only in
+/// the changes of `me`.
 impl History {
-    /// Takes over the source's new incarnations, and the times of its new changes.
+    /// Copies the source's new incarnations, and the times of its new changes.
     pub(crate) fn follow_times(&mut self, source: &Self, me: Incarnation) {
         for id in &source.ids[self.ids.len()..] {
             self.index_of(*id);
         }
+
         for (incarnation, (ours, theirs)) in (0..).zip(self.known.iter().zip(&source.known)) {
             if incarnation != me && ours != theirs {
                 self.times.follow_row(incarnation, &source.times);
@@ -497,14 +524,17 @@ impl History {
         }
     }
 
-    /// Takes over the source's known and settled changes. Call [`Self::follow_times`] first. What other
-    /// incarnations had seen is left out, because a draft folds no sums, and gets that with each frame.
+    /// Copies the source's known and settled changes. Call [`Self::follow_times`] first.
+    ///
+    /// What other incarnations had seen is not copied: a draft folds no sums, and each frame
+    /// carries that information.
     pub(crate) fn follow(&mut self, source: &Self, me: Incarnation) {
         for at in (0..source.ids.len()).filter(|at| *at != usize::from(me)) {
             self.known[at] = source.known[at];
         }
+
         if source.settled.is_alone {
-            // The source's latest computation did not know of the chain.
+            // The source computed this before it knew of the Raft group.
             self.settled = Settled::default();
         } else if self.settled.number != source.settled.number {
             self.settled.clone_from(&source.settled);
@@ -537,7 +567,8 @@ pub(crate) struct Sides {
 }
 
 impl Sides {
-    /// Returns the entries that both stores have, and those unknown to the other. `dot` identifies them.
+    /// Returns the entries that both stores have, and those that one has and the other has never
+    /// seen. `dot` returns the id of an entry.
     pub(crate) fn merge<T: Clone>(
         &self,
         ours: &[T],
@@ -553,26 +584,30 @@ impl Sides {
 }
 
 impl History {
-    /// Adds what another store knows. Returns `None`, unchanged, with too many incarnations.
+    /// Adds what another store knows. Returns `None` and changes nothing if that would make too
+    /// many incarnations.
     pub(crate) fn merge(&mut self, other: &Self) -> Option<Sides> {
         if !self.has_room_for(&other.ids) {
             return None;
         }
-        let names: Vec<Incarnation> = other.ids.iter().map(|id| self.index_of(*id)).collect();
+
+        let indexes: Vec<Incarnation> = other.ids.iter().map(|id| self.index_of(*id)).collect();
         let ours = self.known.clone();
         let mut theirs = vec![0; self.ids.len()];
-        for (there, here) in (0..).zip(&names) {
-            let at = usize::from(*here);
-            theirs[at] = other.known(there);
-            self.inherited[at] = self.inherited[at].min(other.inherited[usize::from(there)]);
-            for (incarnation, number) in names.iter().zip(other.seen_by(there)) {
-                self.note_seen(*here, *incarnation, *number);
+
+        for (their_index, our_index) in (0..).zip(&indexes) {
+            let at = usize::from(*our_index);
+            theirs[at] = other.known(their_index);
+            self.inherited[at] = self.inherited[at].min(other.inherited[usize::from(their_index)]);
+            for (incarnation, number) in indexes.iter().zip(other.seen_by(their_index)) {
+                self.record_seen(*our_index, *incarnation, *number);
             }
             if theirs[at] > ours[at] {
                 self.known[at] = theirs[at];
-                self.times.copy_row(*here, &other.times, there);
+                self.times.copy_row(*our_index, &other.times, their_index);
             }
         }
+
         self.settled = Settled {
             number: self.settled.number + 1,
             ..Settled::default()

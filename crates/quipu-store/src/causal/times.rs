@@ -11,10 +11,11 @@ use super::incarnations::{Dot, Incarnation};
 /// another site is away, a list grows by at most 16 bytes in each interval.
 pub(crate) const INTERVAL: u64 = 200;
 
-/// An expiry that never comes.
+/// The expiry time that means "never".
 pub(crate) const NEVER: u64 = u64::MAX;
 
-/// The bit of an expiry that is held for a followed Redis. Commands accept only expiries below it.
+/// Marks an expiry as held: the followed Redis decides when the key goes. Commands accept only
+/// expiries below this bit.
 pub(crate) const HELD: u64 = 1 << 63;
 
 /// Returns an expiry without the bit [`HELD`].
@@ -30,9 +31,9 @@ pub(crate) const fn real_expiry(expiry: u64) -> u64 {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Times {
     rows: Vec<Vec<(u64, u64)>>,
-    /// The latest interval of all.
+    /// The start of the latest interval of any incarnation.
     latest: u64,
-    /// The latest interval that also stands for forgotten ones.
+    /// The start of the latest interval into which forgotten ones were merged.
     #[serde(skip)]
     forgotten: u64,
 }
@@ -48,6 +49,7 @@ impl Times {
         let at = usize::from(incarnation);
         let time = interval(time);
         self.rows.resize(self.rows.len().max(at + 1), Vec::new());
+
         let row = &mut self.rows[at];
         while row.pop_if(|(number, _)| *number >= first).is_some() {}
         if row.last().is_none_or(|(_, last)| *last != time) {
@@ -68,7 +70,7 @@ impl Times {
         self.latest = self.latest.max(other.latest);
     }
 
-    /// Takes over the newer times of an incarnation from the lists of which these are an earlier copy.
+    /// Copies the newer times of an incarnation from `source`, of which `self` is an older copy.
     pub(crate) fn follow_row(&mut self, incarnation: Incarnation, source: &Self) {
         let at = usize::from(incarnation);
         let last = self
@@ -77,6 +79,7 @@ impl Times {
             .and_then(|row| row.last())
             .map_or(0, |(first, _)| *first);
         let theirs = source.rows.get(at).map_or(&[][..], Vec::as_slice);
+
         match theirs.partition_point(|(first, _)| *first < last) {
             // The source may have forgotten intervals after our last one.
             0 | 1 => self.copy_row(incarnation, source, incarnation),
@@ -88,7 +91,7 @@ impl Times {
         }
     }
 
-    /// Forgets the times that other lists have forgotten.
+    /// Forgets the times that `source` has forgotten.
     pub(crate) fn forget_as(&mut self, source: &Self) {
         self.forget(source.forgotten + 1);
     }
@@ -112,7 +115,7 @@ impl Times {
     pub(crate) fn last_before(&self, incarnation: Incarnation, time: u64) -> u64 {
         let row = self.rows.get(usize::from(incarnation));
         let later = row.and_then(|row| row.iter().find(|(_, begin)| *begin >= time));
-        // The list can have begun later.
+        // Saturating, because the first number is 0 once older intervals are forgotten.
         later.map_or(u64::MAX, |(first, _)| first.saturating_sub(1))
     }
 
@@ -129,8 +132,8 @@ impl Times {
         self.latest
     }
 
-    /// Forgets what distinguishes changes made before `time`: they count as made in the last of their
-    /// intervals. No expiry of a key may lie before it.
+    /// Merges the intervals that start before `time` into the last of them. No key may have an
+    /// expiry before `time`.
     pub(crate) fn forget(&mut self, time: u64) {
         for row in &mut self.rows {
             let old = row.iter().take_while(|(_, begin)| *begin < time).count();
@@ -142,22 +145,25 @@ impl Times {
         }
     }
 
-    /// Records that an incarnation's changes up to `last` were made by a time, if their own are forgotten.
+    /// Records that an incarnation's changes up to `last` were made by `time`, if their own times
+    /// are forgotten.
     pub(crate) fn backdate(&mut self, incarnation: Incarnation, last: u64, time: u64) {
         let Some(row) = self.rows.get_mut(usize::from(incarnation)) else {
             return;
         };
+
         let end = row.partition_point(|(first, _)| *first <= last);
         let Some(&(first, begin)) = row[..end].last() else {
             return;
         };
+
         if begin > time && (first == 0 || begin <= self.forgotten) {
             if row.get(end).is_none_or(|(next, _)| *next > last + 1) {
                 row.insert(end, (last + 1, begin));
             }
-            row[..end]
-                .iter_mut()
-                .for_each(|(_, begin)| *begin = interval(time).min(*begin));
+            for (_, begin) in &mut row[..end] {
+                *begin = interval(time).min(*begin);
+            }
         }
     }
 }
@@ -173,10 +179,12 @@ mod tests {
         for (first, time) in [(5, 500), (9, 650), (9, 850), (12, 900), (20, 1_050)] {
             times.note(1, first, time);
         }
+
         let of = |times: &Times, number| times.of(Dot::new(1, number));
         let found = [4, 5, 8, 9, 15, 20, 99].map(|number| of(&times, number));
         assert_eq!(found, [0, 400, 400, 800, 800, 1_000, 1_000]);
         assert_eq!(times.of(Dot::new(7, 1)), 0);
+
         times.forget(850);
         assert_eq!(
             [4, 9, 20].map(|number| of(&times, number)),

@@ -3,11 +3,11 @@
 //! ```text
 //! length of the origin | origin | entry | entry | …
 //! origin: incarnation | number | time                          those of the first entry
-//! entry:  length of the name and form | length of the value | name | value
+//! entry:  length of the name and encoding | length of the value | name | value
 //! ```
 //!
-//! All numbers have one byte for each 7 bits. Values contain numbers and times as differences to the origin,
-//! so an entry can change without the others. A search looks at one entry after the other.
+//! All numbers are varints. Values store numbers and times as differences from the origin, so one
+//! entry can change without touching the others. Lookup is a linear scan.
 
 use std::marker::PhantomData;
 use std::ops::Range;
@@ -25,15 +25,15 @@ pub(crate) const ENTRIES: usize = 64;
 pub(crate) const BYTES: usize = 4096;
 
 /// Size of a buffer that holds most encoded values, in bytes.
-const SCRATCH: usize = 64;
+const SCRATCH_CAPACITY: usize = 64;
 
-/// Bits of a length that hold the form of the value.
-const FORM_BITS: u32 = 2;
+/// The number of low bits of a name's length that hold the encoding of the value.
+const ENCODING_BITS: u32 = 2;
 
-/// The bit of the first byte that is set once a [flagged](Packed::is_flagged) value was put.
+/// The bit of the first byte that is set once a [flagged](Packed::is_flagged) value is stored.
 const FLAG: u8 = 128;
 
-/// A change to which the others of a block are compared.
+/// The base from which the dots and times in a block are delta-encoded.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin {
     pub(crate) dot: Dot,
@@ -49,16 +49,16 @@ pub(crate) trait Packed: Sized {
     /// Returns true if the entry is to be removed.
     fn is_vacant(&self) -> bool;
 
-    /// Returns true for a rare kind of value, for which most blocks need no search.
+    /// Returns true for a rare kind of value. Blocks that never held one can skip searching for it.
     fn is_flagged(&self) -> bool {
         false
     }
 
-    /// Appends the encoded value. Returns one of four forms, or `None` if the value has no encoding.
+    /// Appends the encoded value. Returns which of four encodings it used, or `None` if none fits.
     fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8>;
 
     /// Returns the value that [`Packed::pack`] encoded.
-    fn unpack(form: u8, bytes: &[u8], origin: &Origin) -> Self;
+    fn unpack(encoding: u8, bytes: &[u8], origin: &Origin) -> Self;
 }
 
 /// Entries by name, in the order in which they were added.
@@ -72,10 +72,10 @@ pub(crate) struct Block<V> {
 #[derive(Clone)]
 pub(crate) struct BlockEntry<'a> {
     pub(crate) name: &'a [u8],
-    pub(crate) form: u8,
+    pub(crate) encoding: u8,
     pub(crate) value: &'a [u8],
-    /// The place of the entry in the block.
-    pub(crate) place: Range<usize>,
+    /// The byte range of the entry in the block.
+    pub(crate) span: Range<usize>,
 }
 
 impl<V> Default for Block<V> {
@@ -114,7 +114,8 @@ impl<V: Packed> Block<V> {
         self.bytes.len()
     }
 
-    /// Reads the first and the last byte, so that a short block is cached. The result depends on them.
+    /// Prefetches a short block by reading its first and last byte. The result depends on both, so
+    /// that the reads are not optimized away.
     #[inline]
     pub(crate) fn touch(&self) -> u64 {
         if let [first, .., last] = self.bytes[..] {
@@ -140,23 +141,23 @@ impl<V: Packed> Block<V> {
         })
     }
 
-    /// Returns each entry's name, form and encoded value, in half the time of [`Block::entries`].
+    /// Returns each entry's name, encoding and encoded value, in half the time of [`Block::entries`].
     #[inline]
     pub(crate) fn parts(&self) -> impl Iterator<Item = (&[u8], u8, &[u8])> {
         let mut rest = &self.bytes[self.begin()..];
         std::iter::from_fn(move || {
             if let [head @ ..128, length @ ..128, after @ ..] = rest {
-                let (name, after) = after.split_at_checked(usize::from(head >> FORM_BITS))?;
+                let (name, after) = after.split_at_checked(usize::from(head >> ENCODING_BITS))?;
                 let (value, after) = after.split_at_checked(usize::from(*length))?;
                 rest = after;
-                return Some((name, head & ((1 << FORM_BITS) - 1), value));
+                return Some((name, head & ((1 << ENCODING_BITS) - 1), value));
             }
-            let entry = if rest.is_empty() {
+
+            if rest.is_empty() {
                 return None;
-            } else {
-                self.take_entry(&mut rest)
-            };
-            Some((entry.name, entry.form, entry.value))
+            }
+            let entry = self.take_entry(&mut rest);
+            Some((entry.name, entry.encoding, entry.value))
         })
     }
 
@@ -167,55 +168,64 @@ impl<V: Packed> Block<V> {
         let last = name.last().copied().unwrap_or(0);
         let mut at = self.begin();
         let mut count = 0;
+
         while at + 1 < bytes.len() {
-            let (head, length) = (bytes[at], bytes[at + 1]);
-            let size = usize::from(head >> FORM_BITS);
+            let head = bytes[at];
+            let length = bytes[at + 1];
+            let size = usize::from(head >> ENCODING_BITS);
             let mut end = at + 2 + size + usize::from(length);
-            // Names often have the same length and begin alike. Nearly all lengths have one byte.
-            let may_be_it = size == name.len() && (size == 0 || bytes[at + 1 + size] == last);
-            if may_be_it || (head | length) > 127 {
+
+            // Names often share their length and prefix, so compare the last byte first. Lengths
+            // of more than one byte are rare, and take the slow path.
+            let may_match = size == name.len() && (size == 0 || bytes[at + 1 + size] == last);
+            if may_match || (head | length) > 127 {
                 let entry = self.take_entry(&mut &bytes[at..]);
                 if entry.name == name {
                     return Ok(entry);
                 }
-                end = entry.place.end;
+                end = entry.span.end;
             }
-            (at, count) = (end, count + 1);
+
+            at = end;
+            count += 1;
         }
         Err(count)
     }
 
-    /// Takes the entry at the beginning of the bytes, which are the end of the block.
+    /// Decodes the first entry of `rest`, a suffix of the block, and advances `rest` past it.
     #[inline]
     fn take_entry<'a>(&self, rest: &mut &'a [u8]) -> BlockEntry<'a> {
         let from = self.size() - rest.len();
-        let (form, size, length);
-        if let [head @ ..128, short @ ..128, after @ ..] = *rest {
-            (form, size, length) = (
-                head & ((1 << FORM_BITS) - 1),
-                usize::from(head >> FORM_BITS),
-                usize::from(*short),
-            );
+        let (encoding, size, length) = if let [head @ ..128, short @ ..128, after @ ..] = *rest {
+            // Fast path: both lengths are single bytes.
             *rest = after;
+            let encoding = head & ((1 << ENCODING_BITS) - 1);
+            (
+                encoding,
+                usize::from(head >> ENCODING_BITS),
+                usize::from(*short),
+            )
         } else {
             let head = take(rest);
-            form = (head & ((1 << FORM_BITS) - 1)) as u8;
-            [size, length] =
-                [head >> FORM_BITS, take(rest)].map(|n| usize::try_from(n).unwrap_or(usize::MAX));
-        }
+            let encoding = (head & ((1 << ENCODING_BITS) - 1)) as u8;
+            let size = usize::try_from(head >> ENCODING_BITS).unwrap_or(usize::MAX);
+            let length = usize::try_from(take(rest)).unwrap_or(usize::MAX);
+            (encoding, size, length)
+        };
+
         let (name, after) = rest.split_at(size);
         let (value, after) = after.split_at(length);
         *rest = after;
         BlockEntry {
             name,
-            form,
+            encoding,
             value,
-            place: from..self.size() - after.len(),
+            span: from..self.size() - after.len(),
         }
     }
 
     pub(crate) fn value(&self, entry: &BlockEntry<'_>) -> V {
-        V::unpack(entry.form, entry.value, &self.origin())
+        V::unpack(entry.encoding, entry.value, &self.origin())
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], V)> {
@@ -223,59 +233,62 @@ impl<V: Packed> Block<V> {
         self.entries().filter_map(move |entry| {
             Some((
                 entry.name,
-                V::unpack(entry.form, entry.value, origin.as_ref()?),
+                V::unpack(entry.encoding, entry.value, origin.as_ref()?),
             ))
         })
     }
 
-    /// Changes a value. If the block cannot hold the result, it stays, and the result is returned.
+    /// Changes a value. If the result does not fit, leaves the block as it was and returns the
+    /// result as the error.
     pub(crate) fn change(&mut self, name: &[u8], change: impl FnOnce(&mut V)) -> Result<(), V>
     where
         V: Default,
     {
-        let (mut value, place, count) = match self.find(name) {
-            Ok(entry) => (self.value(&entry), entry.place, 0),
+        let (mut value, span, count) = match self.find(name) {
+            Ok(entry) => (self.value(&entry), entry.span, 0),
             Err(count) => (V::default(), self.size()..self.size(), count),
         };
         change(&mut value);
-        let fits = count < ENTRIES && self.put(place, name, &value);
+        let fits = count < ENTRIES && self.put(span, name, &value);
         if fits { Ok(()) } else { Err(value) }
     }
 
-    /// Changes all values. A part of a value has an encoding if the value has one.
+    /// Changes all values. `change` may only remove parts of a value, which keeps it encodable.
     pub(crate) fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut V)) {
         for (name, mut value) in std::mem::take(self).iter() {
             change(name, &mut value);
             if !value.is_vacant() {
                 // The block may become too large.
-                let is_put = self.put_within(self.size()..self.size(), name, &value, usize::MAX);
-                debug_assert!(is_put, "the value has an encoding");
+                let is_stored = self.put_within(self.size()..self.size(), name, &value, usize::MAX);
+                debug_assert!(is_stored, "the value has an encoding");
             }
         }
     }
 
-    /// Encodes all values anew, for another origin. `pack` appends an encoded value and returns its form.
-    pub(crate) fn compare_to(
+    /// Re-encodes all values relative to a new origin. `pack` appends a value and returns its
+    /// encoding.
+    pub(crate) fn rebase(
         &mut self,
         origin: &Origin,
         pack: impl Fn(&BlockEntry<'_>, &mut Vec<u8>) -> u8,
     ) {
         let mut bytes = Vec::with_capacity(self.size());
-        let mut value = Vec::with_capacity(SCRATCH);
+        let mut value = Vec::with_capacity(SCRATCH_CAPACITY);
         origin.write(&mut bytes);
         bytes[0] |= self.bytes.first().map_or(0, |first| first & FLAG);
+
         for entry in self.entries() {
             value.clear();
-            let form = pack(&entry, &mut value);
-            write_head(&mut bytes, entry.name, form, value.len());
+            let encoding = pack(&entry, &mut value);
+            write_head(&mut bytes, entry.name, encoding, value.len());
             bytes.extend_from_slice(entry.name);
             bytes.extend_from_slice(&value);
         }
         self.bytes = bytes.into();
     }
 
-    /// Replaces all entries by some with different names. Each value has form 0 and begins with `prefix`. Returns
-    /// false and changes nothing if they do not fit.
+    /// Replaces all entries. The names must be distinct. Each value gets encoding 0 and starts with
+    /// `prefix`. Returns false and changes nothing if the entries do not fit.
     pub(crate) fn replace_all<'a>(
         &mut self,
         origin: &Origin,
@@ -289,6 +302,7 @@ impl<V: Packed> Block<V> {
         if entries.len() > ENTRIES || size > BYTES {
             return false;
         }
+
         let mut bytes = std::mem::take(&mut self.bytes).into_vec();
         bytes.clear();
         bytes.reserve_exact(size);
@@ -303,94 +317,99 @@ impl<V: Packed> Block<V> {
         true
     }
 
-    /// Puts an entry in place of another one, or of nothing. Returns false and changes nothing if the value
-    /// has no encoding, or the block would become too large.
-    pub(crate) fn put(&mut self, place: Range<usize>, name: &[u8], value: &V) -> bool {
+    /// Replaces the bytes at `span` with an entry; an empty span inserts. Returns false and changes
+    /// nothing if the value has no encoding, or the block would become too large.
+    pub(crate) fn put(&mut self, span: Range<usize>, name: &[u8], value: &V) -> bool {
         if value.is_vacant() {
-            self.replace(place, [&[]; 3]);
+            self.replace(span, [&[]; 3]);
             return true;
         }
-        self.put_within(place, name, value, BYTES)
+        self.put_within(span, name, value, BYTES)
     }
 
     /// Puts a value that is not vacant, unless the block would exceed `max` bytes.
-    fn put_within(&mut self, place: Range<usize>, name: &[u8], value: &V, max: usize) -> bool {
+    fn put_within(&mut self, span: Range<usize>, name: &[u8], value: &V, max: usize) -> bool {
         let origin = if self.is_empty() {
             value.origin()
         } else {
             self.origin()
         };
-        let is_put = self.put_with(place, name, &origin, max, |bytes| {
-            value.pack(&origin, bytes)
-        });
-        if is_put && value.is_flagged() {
+
+        let is_stored = self.put_with(span, name, &origin, max, |bytes| value.pack(&origin, bytes));
+        if is_stored && value.is_flagged() {
             self.bytes[0] |= FLAG;
         }
-        is_put
+        is_stored
     }
 
-    /// Puts an entry whose value `pack` encodes at a place. Returns false and changes nothing if the value
-    /// has no encoding, or the block would exceed `max` bytes. `origin` is that of the block, unless it is new.
+    /// Like [`Self::put`], but `pack` encodes the value and `max` limits the block's size in bytes.
+    /// `origin` must be the block's origin, unless the block is empty.
     pub(crate) fn put_with(
         &mut self,
-        place: Range<usize>,
+        span: Range<usize>,
         name: &[u8],
         origin: &Origin,
         max: usize,
         pack: impl FnOnce(&mut Vec<u8>) -> Option<u8>,
     ) -> bool {
-        let mut bytes = Vec::with_capacity(place.len() + SCRATCH);
-        let Some(form) = pack(&mut bytes) else {
+        let mut bytes = Vec::with_capacity(span.len() + SCRATCH_CAPACITY);
+        let Some(encoding) = pack(&mut bytes) else {
             return false;
         };
         let length = bytes.len();
         if self.size() + name.len() + length > max {
             return false;
         }
+
+        // The head is written after the value in the same buffer, to save an allocation.
         if self.is_empty() {
             origin.write(&mut bytes);
         }
-        write_head(&mut bytes, name, form, length);
+        write_head(&mut bytes, name, encoding, length);
         let (value, head) = bytes.split_at(length);
-        self.replace(place, [head, name, value]);
+        self.replace(span, [head, name, value]);
         true
     }
 
     /// Replaces a part of the bytes. Returns false and changes nothing if the new part has another length.
-    pub(crate) fn overwrite(&mut self, place: Range<usize>, new: &[u8]) -> bool {
-        let is_same = place.len() == new.len();
+    pub(crate) fn overwrite(&mut self, span: Range<usize>, new: &[u8]) -> bool {
+        let is_same = span.len() == new.len();
         if is_same {
-            self.bytes[place].copy_from_slice(new);
+            self.bytes[span].copy_from_slice(new);
         }
         is_same
     }
 
-    /// Replaces a part of the bytes.
-    fn replace(&mut self, place: Range<usize>, parts: [&[u8]; 3]) {
+    /// Replaces the bytes at `span` with the concatenation of `parts`. Frees the block if no entry
+    /// is left.
+    fn replace(&mut self, span: Range<usize>, parts: [&[u8]; 3]) {
         let old = self.size();
         let length = parts.iter().map(|part| part.len()).sum::<usize>();
-        let new = old - place.len() + length;
+        let new = old - span.len() + length;
+
         let mut bytes = std::mem::take(&mut self.bytes).into_vec();
         if new > old {
             bytes.reserve_exact(new - old);
             bytes.resize(new, 0);
         }
         if new != old {
-            bytes.copy_within(place.end..old, place.start + length);
+            bytes.copy_within(span.end..old, span.start + length);
             bytes.truncate(new);
         }
-        let mut at = place.start;
+
+        let mut at = span.start;
         for part in parts {
             bytes[at..at + part.len()].copy_from_slice(part);
             at += part.len();
         }
+
         self.bytes = bytes.into();
         if new == self.begin() {
             self.bytes = Box::default();
         }
     }
 
-    /// Returns the place of the first entry.
+    /// Returns the offset of the first entry.
     #[inline]
     pub(crate) fn begin(&self) -> usize {
         self.bytes
@@ -418,6 +437,7 @@ impl Origin {
         1 + self.numbers().into_iter().map(varint::size).sum::<usize>()
     }
 
+    /// Appends the origin as the header of a block.
     fn write(&self, bytes: &mut Vec<u8>) {
         bytes.push(u8::try_from(self.size() - 1).expect("three numbers have at most 30 bytes"));
         for number in self.numbers() {
@@ -433,16 +453,18 @@ impl Origin {
         );
     }
 
+    /// Encodes a dot of any incarnation.
     pub(crate) fn pack(&self, dot: Dot, bytes: &mut Vec<u8>) {
         write(bytes, dot.incarnation().into());
         self.pack_number(dot, bytes);
     }
 
-    /// Takes a change of the same incarnation.
+    /// Decodes what [`Self::pack_number`] wrote.
     pub(crate) fn take_number(&self, bytes: &mut &[u8]) -> Dot {
         self.take_number_of(self.dot.incarnation(), bytes)
     }
 
+    /// Decodes what [`Self::pack`] wrote.
     pub(crate) fn take(&self, bytes: &mut &[u8]) -> Dot {
         self.take_number_of(take_incarnation(bytes), bytes)
     }
@@ -455,14 +477,17 @@ impl Origin {
     }
 }
 
-fn write_head(bytes: &mut Vec<u8>, name: &[u8], form: u8, length: usize) {
-    write(bytes, (name.len() as u64) << FORM_BITS | u64::from(form));
+fn write_head(bytes: &mut Vec<u8>, name: &[u8], encoding: u8, length: usize) {
+    write(
+        bytes,
+        (name.len() as u64) << ENCODING_BITS | u64::from(encoding),
+    );
     write(bytes, length as u64);
 }
 
 /// Returns the size of an entry whose value has `length` bytes.
 const fn entry_size(name: &[u8], length: usize) -> usize {
-    varint::size((name.len() as u64) << FORM_BITS)
+    varint::size((name.len() as u64) << ENCODING_BITS)
         + varint::size(length as u64)
         + name.len()
         + length

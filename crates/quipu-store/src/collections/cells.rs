@@ -3,11 +3,10 @@
 //! Entries of a table never move, so a table that was once large can be nearly empty. With this set, walks
 //! skip free cells, and random choices never retry. A cell takes one bit, and every operation O(log n).
 
-/// Cells in a word of the bitmap.
-const WORD: usize = 64;
+const CELLS_PER_WORD: usize = 64;
 
-/// Words that the tree counts together.
-const GROUP: usize = 8;
+/// The number of bitmap words that one leaf of the tree counts.
+const WORDS_PER_GROUP: usize = 8;
 
 #[derive(Clone, Default)]
 pub(crate) struct Cells {
@@ -27,7 +26,7 @@ impl Cells {
         if self.words[word] & bit == 0 {
             self.words[word] |= bit;
             self.len += 1;
-            self.add(word / GROUP, 1);
+            self.add(word / WORDS_PER_GROUP, 1);
         }
     }
 
@@ -36,7 +35,7 @@ impl Cells {
         if self.word(word) & bit != 0 {
             self.words[word] &= !bit;
             self.len -= 1;
-            self.add(word / GROUP, -1);
+            self.add(word / WORDS_PER_GROUP, -1);
         }
     }
 
@@ -46,20 +45,26 @@ impl Cells {
 
     /// Returns the cell that has `rank` lower ones in the set.
     pub(crate) fn nth(&self, rank: usize) -> Option<u32> {
-        let mut rest = u32::try_from(rank).ok().filter(|_| rank < self.len)?;
+        if rank >= self.len {
+            return None;
+        }
+        let mut rest = u32::try_from(rank).ok()?;
+
+        // Descend the tree to the group that contains the cell.
         let mut group = 0;
         let mut step = self.tree.len().next_power_of_two();
         while step > 0 {
-            if let Some(count) = self
-                .tree
-                .get(group + step - 1)
-                .filter(|count| **count <= rest)
+            if let Some(count) = self.tree.get(group + step - 1)
+                && *count <= rest
             {
-                (group, rest) = (group + step, rest - count);
+                group += step;
+                rest -= count;
             }
             step /= 2;
         }
-        for (word, bits) in self.words.iter().enumerate().skip(group * GROUP) {
+
+        // Scan its words. In the right word, clear the `rest` lowest bits.
+        for (word, bits) in self.words.iter().enumerate().skip(group * WORDS_PER_GROUP) {
             match rest.checked_sub(bits.count_ones()) {
                 Some(after) => rest = after,
                 None => return lowest(word, (0..rest).fold(*bits, |bits, _| bits & (bits - 1))),
@@ -77,6 +82,7 @@ impl Cells {
         }
     }
 
+    /// Returns the cells from `cell` on, in ascending order.
     pub(crate) fn from(&self, cell: u32) -> impl Iterator<Item = u32> {
         let (mut word, bit) = bit_of(cell);
         let mut bits = self.word(word) & !(bit - 1);
@@ -95,9 +101,10 @@ impl Cells {
         self.words.get(word).copied().unwrap_or(0)
     }
 
+    /// Returns the index of the next word that is not zero.
     fn word_after(&self, word: usize) -> Option<usize> {
-        let group = (word + 1) / GROUP + 1;
-        let near = (word + 1..group * GROUP).find(|word| self.word(*word) != 0);
+        let group = (word + 1) / WORDS_PER_GROUP + 1;
+        let near = (word + 1..group * WORDS_PER_GROUP).find(|word| self.word(*word) != 0);
         if near.is_some() || group > self.tree.len() {
             return near;
         }
@@ -105,6 +112,7 @@ impl Cells {
             .map(|cell| bit_of(cell).0)
     }
 
+    /// Returns the number of cells in the groups before `group`.
     fn count_before(&self, mut group: usize) -> u32 {
         let mut count = 0;
         while group > 0 {
@@ -125,8 +133,8 @@ impl Cells {
     #[cold]
     fn grow(&mut self, words: usize) {
         self.words.resize(words, 0);
-        for group in self.tree.len()..(words - 1) / GROUP {
-            let own: u32 = self.words[group * GROUP..][..GROUP]
+        for group in self.tree.len()..(words - 1) / WORDS_PER_GROUP {
+            let own: u32 = self.words[group * WORDS_PER_GROUP..][..WORDS_PER_GROUP]
                 .iter()
                 .map(|bits| bits.count_ones())
                 .sum();
@@ -138,12 +146,15 @@ impl Cells {
 
 /// Returns the word of a cell, and its bit there.
 const fn bit_of(cell: u32) -> (usize, u64) {
-    (cell as usize / WORD, 1 << (cell as usize % WORD))
+    (
+        cell as usize / CELLS_PER_WORD,
+        1 << (cell as usize % CELLS_PER_WORD),
+    )
 }
 
 /// Returns the lowest cell among some bits of a word.
 fn lowest(word: usize, bits: u64) -> Option<u32> {
-    u32::try_from(word * WORD + bits.trailing_zeros() as usize).ok()
+    u32::try_from(word * CELLS_PER_WORD + bits.trailing_zeros() as usize).ok()
 }
 
 #[cfg(test)]
@@ -168,6 +179,7 @@ mod tests {
                     cells.remove(known);
                     set.remove(&known);
                 }
+
                 let rank = rng.usize(..=set.len());
                 let from = rng.u32(..spread * step + 2000);
                 assert_eq!(

@@ -1,12 +1,13 @@
-//! Some elements of a list or a stream in one allocation.
+//! Consecutive elements of a list or a stream, in one allocation.
 //!
 //! ```text
-//! element: form and length of the value | position | value
+//! element: encoding and length of the value | position | value
 //! ```
 //!
-//! A position is the difference to the previous one, and its [type](SimplePosition) says how: most often it
-//! is that of the author's next change. Such elements take one or two bytes beside their values. All numbers
-//! have one byte for each 7 bits. Snapshots of the store contain chunks, so their encoding never changes.
+//! Each position is delta-encoded against the previous one, as its [type](SimplePosition) defines.
+//! Usually it is that of the same author's next change, and the element takes one or two bytes
+//! besides its value. All numbers are varints. Snapshots contain chunks, so this encoding must
+//! never change.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -21,12 +22,12 @@ use crate::buffer::SharedBytes;
 use crate::causal::{Dot, Incarnation};
 use crate::varint::{read, write};
 
-/// The position of an element with one value, as nearly all are.
+/// The position of an element with a single value, which is the common case.
 pub(crate) trait SimplePosition: Copy + Debug + PartialEq {
     /// The position of any element.
     type Position: Clone + Debug + Ord + From<Self> + Serialize + DeserializeOwned;
 
-    /// The part of the previous elements to which the next one is compared.
+    /// The delta-encoding state: what the next element is encoded against.
     type Last: Copy + Debug + Default + PartialEq;
 
     /// Returns the simple position of a value that was written at a position, if it has one.
@@ -37,30 +38,34 @@ pub(crate) trait SimplePosition: Copy + Debug + PartialEq {
     /// Returns the number of the change that wrote the value, and the [time](Write::time).
     fn change(&self) -> (u64, u64);
 
-    /// Appends the difference to the previous elements. Returns one of the forms 0 to 4.
+    /// Appends the difference to the previous elements. Returns one of the encodings 0 to 4.
     fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8;
 
-    /// Takes what [`SimplePosition::pack`] encoded, or returns `None` for invalid bytes.
-    fn unpack(form: u8, last: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)>;
+    /// Decodes what [`SimplePosition::pack`] wrote. Returns `None` for invalid bytes.
+    fn unpack(encoding: u8, last: &mut Self::Last, rest: &mut &[u8])
+    -> Option<(Incarnation, Self)>;
 }
 
-/// The form of an element whose value is a [`GeneralElement`].
+/// The encoding of an element whose value is a [`GeneralElement`].
 const GENERAL: u8 = 5;
 
-/// Bits of the first byte that hold the form. The rest is the length, or [`LONG`].
-const FORM_BITS: u32 = 3;
+/// The number of low bits of an element's first byte that hold its encoding. The others hold the
+/// length.
+const ENCODING_BITS: u32 = 3;
+
+/// The length in the first byte that means that a varint with the rest of the length follows.
 const LONG: u8 = 31;
 
-/// Size of a chunk from which on it gets more memory than it needs when it grows, in bytes.
-const SMALL: usize = 512;
+/// The size in bytes from which a growing chunk reserves spare capacity.
+const SLACK_THRESHOLD: usize = 512;
 
-/// The size of a position that is no difference, with the form and a length, in bytes. Few are longer.
-const POSITION: usize = 32;
+/// Estimated maximum size in bytes of an absolute position with its encoding and length.
+const POSITION_SIZE: usize = 32;
 
 /// An element of a chunk.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Element<'a, S> {
-    /// An element with one value. The incarnation made the change.
+    /// An element with one value, written by `incarnation`.
     Simple {
         incarnation: Incarnation,
         at: S,
@@ -83,7 +88,7 @@ pub(crate) struct GeneralElement<'a, P> {
     pub(crate) others: Vec<Write<'a>>,
 }
 
-/// A value that was written at a position. The last in order is shown.
+/// A value written at a position. Among concurrent writes, the greatest is visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Write<'a> {
     /// The author's clock in milliseconds, or 0 for the value with which an element was pushed. In streams,
@@ -102,6 +107,7 @@ pub(super) enum Filtered<S> {
 }
 
 impl<'a, S: SimplePosition> Element<'a, S> {
+    /// Creates an element with one value.
     pub(crate) fn of(at: S::Position, write: Write<'a>) -> Self {
         match S::of(&at, &write) {
             Some(at) => Self::Simple {
@@ -117,7 +123,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
-    /// Returns the number of bytes that the element takes at most, apart from its position.
+    /// Returns the size of the element in bytes, without its position.
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::Simple { value, .. } => value.len() + 1,
@@ -125,16 +131,17 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
-    /// Returns a chunk of only this element. It uses the memory of a general one.
+    /// Returns a chunk of only this element. Reuses the allocation of an owned general element.
     pub(super) fn into_chunk(self) -> Vec<u8> {
-        let mut writer = Encoder::new();
+        let mut encoder = Encoder::new();
         let Self::General(Cow::Owned(mut general)) = self else {
-            writer.add(&self);
-            return writer.bytes;
+            encoder.add(&self);
+            return encoder.bytes;
         };
-        writer.add_length(general.len());
-        writer.bytes[0] |= GENERAL;
-        overwrite(&mut general, 0..0, &writer.bytes);
+
+        encoder.add_length(general.len());
+        encoder.bytes[0] |= GENERAL;
+        overwrite(&mut general, 0..0, &encoder.bytes);
         general
     }
 
@@ -151,7 +158,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         (others.is_empty() && visible.value.len() >= SharedBytes::MIN).then_some((at, visible))
     }
 
-    /// Converts the dots into those of another store. Returns `None` if the bytes are damaged.
+    /// Converts the dots into those of another store. Returns `None` if the bytes are corrupt.
     pub(crate) fn renamed(self, name: &impl Fn(Dot) -> Dot) -> Option<Self> {
         match self {
             Self::Simple {
@@ -170,7 +177,9 @@ impl<'a, S: SimplePosition> Element<'a, S> {
                 let mut general: GeneralElement<'_, S::Position> =
                     postcard::from_bytes(&general).ok()?;
                 let writes = std::iter::once(&mut general.visible).chain(&mut general.others);
-                writes.for_each(|write| write.dot = name(write.dot));
+                for write in writes {
+                    write.dot = name(write.dot);
+                }
                 Some(Element::of_general(&general))
             }
         }
@@ -200,11 +209,11 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
-    /// Removes the values for which `keeps` is false.
+    /// Removes the values for which `keep` is false.
     #[inline]
     pub(super) fn filtered(
         &self,
-        keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
+        keep: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
     ) -> Filtered<S> {
         match *self {
             Self::Simple {
@@ -212,8 +221,8 @@ impl<'a, S: SimplePosition> Element<'a, S> {
                 at,
                 value,
             } => {
-                let stays = keeps(&at.into(), simple_write(incarnation, at, value));
-                if stays {
+                let is_kept = keep(&at.into(), simple_write(incarnation, at, value));
+                if is_kept {
                     Filtered::Unchanged
                 } else {
                     Filtered::Replaced(None)
@@ -225,9 +234,10 @@ impl<'a, S: SimplePosition> Element<'a, S> {
                     visible,
                     others: mut writes,
                 } = decode::<S>(general);
+
                 writes.insert(0, visible);
                 let count = writes.len();
-                writes.retain(|write| keeps(&at, *write));
+                writes.retain(|write| keep(&at, *write));
                 if writes.len() == count {
                     return Filtered::Unchanged;
                 }
@@ -280,6 +290,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
 }
 
 impl<S: SimplePosition> Element<'static, S> {
+    /// Creates an element of concurrent writes. Returns `None` if there are none.
     pub(crate) fn of_several(at: S::Position, mut writes: Vec<Write<'_>>) -> Option<Self> {
         writes.sort();
         let visible = writes.pop()?;
@@ -307,6 +318,7 @@ fn simple_write<S: SimplePosition>(incarnation: Incarnation, at: S, value: &[u8]
     }
 }
 
+/// Decodes a general element, which must have been validated.
 #[cold]
 fn decode<S: SimplePosition>(bytes: &[u8]) -> GeneralElement<'_, S::Position> {
     postcard::from_bytes(bytes).expect("chunks contain only valid elements")
@@ -317,19 +329,19 @@ fn compare_general<S: SimplePosition>(bytes: &[u8], position: &S::Position) -> O
     decode::<S>(bytes).at.cmp(position)
 }
 
-/// A place in a chunk at which decoding can resume. It stays valid until an element before it changes.
+/// An offset in a chunk at which decoding can resume. Valid until an element before it changes.
 #[derive(Clone, Copy)]
 pub(super) struct ChunkCursor<S: SimplePosition> {
-    /// The number of elements before the place.
+    /// The number of elements before the cursor.
     pub(super) index: usize,
-    /// The number of bytes before the place.
+    /// The number of bytes before the cursor.
     offset: usize,
-    /// The state to which the next element is compared.
+    /// The state that the next element is encoded against.
     pub(super) last: S::Last,
 }
 
 impl<S: SimplePosition> ChunkCursor<S> {
-    /// Returns the place before the first element.
+    /// Returns the cursor before the first element.
     pub(super) fn start() -> Self {
         Self {
             index: 0,
@@ -344,7 +356,7 @@ impl<S: SimplePosition> ChunkCursor<S> {
         self.index + std::iter::from_fn(|| elements.decode()).count()
     }
 
-    /// Returns the place `count` elements further, or the end of the chunk.
+    /// Returns the cursor `count` elements further, or the end of the chunk.
     pub(super) fn advanced(self, chunk: &[u8], count: usize) -> Self {
         let mut elements = Elements::at(chunk, self);
         for _ in 0..count {
@@ -355,7 +367,8 @@ impl<S: SimplePosition> ChunkCursor<S> {
         elements.cursor()
     }
 
-    /// Returns the place before the first element that is not before a position, and whether it is at it.
+    /// Advances to the first element at or after `position`. Also returns whether one is exactly
+    /// there.
     pub(super) fn advanced_to(self, chunk: &[u8], position: &S::Position) -> (Self, bool) {
         let mut elements = Elements::<S>::at(chunk, self);
         loop {
@@ -372,7 +385,7 @@ impl<S: SimplePosition> ChunkCursor<S> {
     }
 }
 
-/// An [`Element`] in a form that needs no drop: the parts of a simple one, or the bytes of a general one.
+/// An [`Element`] without drop glue: the parts of a simple one, or the bytes of a general one.
 type Decoded<'a, S> = (Option<(Incarnation, S)>, &'a [u8]);
 
 /// Decodes the elements of a chunk. Ends at invalid bytes.
@@ -380,8 +393,9 @@ type Decoded<'a, S> = (Option<(Incarnation, S)>, &'a [u8]);
 pub(super) struct Elements<'a, S: SimplePosition> {
     rest: &'a [u8],
     last: S::Last,
-    /// The number of decoded elements, and the size of the whole chunk.
+    /// The number of elements decoded so far.
     index: usize,
+    /// The size of the whole chunk, in bytes.
     size: usize,
 }
 
@@ -408,7 +422,7 @@ impl<'a, S: SimplePosition> Elements<'a, S> {
         }
     }
 
-    /// Returns the place before the next element.
+    /// Returns the cursor before the next element.
     #[inline]
     pub(super) const fn cursor(&self) -> ChunkCursor<S> {
         ChunkCursor {
@@ -441,24 +455,27 @@ impl<'a, S: SimplePosition> Elements<'a, S> {
     #[inline(always)]
     fn decode(&mut self) -> Option<Decoded<'a, S>> {
         let head = self.rest.split_off_first()?;
-        let form = head & ((1 << FORM_BITS) - 1);
-        let mut length = usize::from(head >> FORM_BITS);
+        let encoding = head & ((1 << ENCODING_BITS) - 1);
+        let mut length = usize::from(head >> ENCODING_BITS);
         if length == usize::from(LONG) {
-            length = length.checked_add(usize::try_from(read(&mut self.rest)?).ok()?)?;
+            let more = usize::try_from(read(&mut self.rest)?).ok()?;
+            length = length.checked_add(more)?;
         }
+
         self.index += 1;
-        if form == GENERAL {
+        if encoding == GENERAL {
             self.last = S::Last::default();
             return Some((None, self.take_bytes(length)?));
         }
-        let simple = S::unpack(form, &mut self.last, &mut self.rest)?;
+
+        let simple = S::unpack(encoding, &mut self.last, &mut self.rest)?;
         Some((Some(simple), self.take_bytes(length)?))
     }
 
     #[inline]
     fn take_bytes(&mut self, length: usize) -> Option<&'a [u8]> {
-        let bytes;
-        (bytes, self.rest) = self.rest.split_at_checked(length)?;
+        let (bytes, rest) = self.rest.split_at_checked(length)?;
+        self.rest = rest;
         Some(bytes)
     }
 }
@@ -495,7 +512,7 @@ impl<S: SimplePosition> Encoder<S> {
         Self { bytes, last }
     }
 
-    /// Returns what the next element is compared to.
+    /// Returns the state that the next element is encoded against.
     pub(crate) const fn last(&self) -> S::Last {
         self.last
     }
@@ -505,6 +522,7 @@ impl<S: SimplePosition> Encoder<S> {
             Element::Simple { value, .. } => *value,
             Element::General(general) => &general[..],
         };
+
         let head = self.bytes.len();
         self.add_length(value.len());
         self.bytes[head] |= if let Element::Simple {
@@ -519,18 +537,18 @@ impl<S: SimplePosition> Encoder<S> {
         self.bytes.extend_from_slice(value);
     }
 
-    /// Begins an element. Its form is still to be added to the first byte.
+    /// Writes an element's length. The caller adds the encoding to the first byte.
     #[inline]
     fn add_length(&mut self, length: usize) {
         let short = u8::try_from(length).map_or(LONG, |length| length.min(LONG));
-        self.bytes.push(short << FORM_BITS);
+        self.bytes.push(short << ENCODING_BITS);
         if short == LONG {
             write(&mut self.bytes, (length - usize::from(LONG)) as u64);
         }
     }
 }
 
-/// Replaces the elements between two places of a chunk.
+/// Replaces the elements between two cursors of a chunk.
 pub(super) fn splice<S: SimplePosition>(
     chunk: &mut Vec<u8>,
     old: &Range<ChunkCursor<S>>,
@@ -539,33 +557,40 @@ pub(super) fn splice<S: SimplePosition>(
     if new.is_empty() && old.end.offset == chunk.len() {
         return chunk.truncate(old.start.offset);
     }
+
     let size: usize = new.iter().map(Element::size).sum();
-    let mut writer = Encoder::after(Vec::with_capacity(size + 4 * POSITION), old.start.last);
+    let mut encoder = Encoder::after(Vec::with_capacity(size + 4 * POSITION_SIZE), old.start.last);
     for element in new {
-        writer.add(element);
+        encoder.add(element);
     }
-    // The next positions can be differences to elements that are gone.
+
+    // The following positions may be encoded against removed elements. Re-encode them until both
+    // states agree again.
     let mut rest = Elements::at(chunk, old.end);
-    while rest.last != writer.last
+    while rest.last != encoder.last
         && let Some(next) = rest.next()
     {
-        writer.add(&next);
+        encoder.add(&next);
     }
+
     let end = rest.cursor().offset;
-    overwrite(chunk, old.start.offset..end, &writer.bytes);
+    overwrite(chunk, old.start.offset..end, &encoder.bytes);
 }
 
+/// Replaces a range of `bytes`, like `Vec::splice` but with little spare capacity.
 fn overwrite(bytes: &mut Vec<u8>, range: Range<usize>, new: &[u8]) {
     let old = bytes.len();
     let end = range.start + new.len();
     if end > range.end {
         let more = end - range.end;
         if old + more > bytes.capacity() {
-            // A small list stays small.
-            bytes.reserve_exact(more + if old < SMALL { 0 } else { old / 8 });
+            // Small chunks get no slack, so that small lists stay small.
+            let slack = if old < SLACK_THRESHOLD { 0 } else { old / 8 };
+            bytes.reserve_exact(more + slack);
         }
         bytes.resize(old + more, 0);
     }
+
     bytes.copy_within(range.end..old, end);
     bytes.truncate(old + end - range.end);
     bytes[range.start..end].copy_from_slice(new);
@@ -590,6 +615,7 @@ mod tests {
             index: 0,
         };
         let mut incarnation = 0;
+
         let elements = (0..count).map(|_| {
             match rng.u8(0..6) {
                 0 => step.index += 1,
@@ -611,6 +637,7 @@ mod tests {
                     return Element::of_several(step.into(), writes).unwrap();
                 }
             }
+
             let value = &[b'x'; 300][..*rng.choice(&[0, 5, 30, 31, 32, 300]).unwrap()];
             Element::Simple {
                 incarnation,
@@ -622,7 +649,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_come_back_as_they_were() {
+    fn elements_round_trip() {
         for seed in 0..300 {
             let mut rng = fastrand::Rng::with_seed(seed);
             let mut chunk = Vec::new();
@@ -655,13 +682,14 @@ mod tests {
             at: step(number),
             value,
         };
+
         let elements: Vec<_> = (0..100).map(element).collect();
         replace(&mut chunk, &(0..0), &elements);
         assert!(chunk.len() < 100 * 23, "{}", chunk.len());
     }
 
     #[test]
-    fn damaged_bytes_end_the_elements() {
+    fn corrupt_bytes_end_the_elements() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..10_000 {
             let bytes: Vec<u8> = (0..rng.usize(..40)).map(|_| rng.u8(..)).collect();

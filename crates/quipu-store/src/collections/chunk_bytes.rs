@@ -17,7 +17,7 @@ impl ChunkBytes {
         Self::Shared(Box::new(SharedBytes::new(bytes).into()))
     }
 
-    /// Returns the bytes for a change.
+    /// Returns the bytes for writing. Copies them first if they are shared.
     #[inline]
     pub(super) fn to_mut(&mut self) -> &mut Vec<u8> {
         if let Self::Shared(shared) = self {

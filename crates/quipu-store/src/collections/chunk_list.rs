@@ -1,7 +1,8 @@
 //! The [chunks](super::chunk) of a large list or stream, in order.
 //!
-//! A chunk can only be decoded from its start. The list therefore caches two places: the end, for pushes, and a
-//! bookmark. Pops at the tail keep the bookmark a few elements before the end, and a reader can set it.
+//! A chunk can only be decoded from its start, so the list caches two cursors: the end, for pushes,
+//! and a bookmark. Pops at the tail keep the bookmark a few elements before the end, and a reader
+//! can set it.
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
@@ -16,7 +17,7 @@ use super::slab::Slab;
 /// of a chunk's length, which balances that work against the decoding from the bookmark on.
 const STRIDE: usize = ENTRIES.isqrt();
 
-/// The chunks in a block. A change of a [shared](ChunkList::share) list copies that many.
+/// The number of chunks in a block. Changing a [shared](ChunkList::share) list copies one block.
 const BLOCK: usize = 32;
 
 #[derive(Clone)]
@@ -26,13 +27,14 @@ pub(crate) struct ChunkList<S: SimplePosition> {
     /// The cells of the chunks, each with the number of its elements, in order.
     order: VecDeque<(u32, usize)>,
     len: usize,
-    /// The last element, if cached, and the state to which the next one is compared.
+    /// The last position, if cached, and the state that the next element is encoded against.
     last: Option<(S, S::Last)>,
-    /// A chunk and a place in it, from which the next search is likely to be short.
+    /// A chunk and a cursor in it, close to where the next search probably ends.
     bookmark: (usize, ChunkCursor<S>),
 }
 
-/// Returns true if a chunk with `left` elements can take further ones. A long one has a chunk of its own.
+/// Returns true if a chunk with `left` elements has room for `new`. An empty chunk takes one
+/// element of any size.
 pub(super) fn has_room<S: SimplePosition>(
     chunk: &[u8],
     left: usize,
@@ -78,49 +80,56 @@ impl<S: SimplePosition> ChunkList<S> {
         self.last.map(|(last, _)| last)
     }
 
-    /// Returns the chunk and the place of the element at an index.
+    /// Returns the chunk and the cursor of the element at an index.
     pub(super) fn find_index(&self, index: usize) -> (usize, ChunkCursor<S>) {
-        let (mut chunk, mut before) = (0, 0);
+        // Count from the nearer end. `before` is the number of elements before `chunk`.
+        let mut chunk = 0;
+        let mut before = 0;
         if index < self.len / 2 {
             for count in self.lengths() {
                 if before + count > index {
                     break;
                 }
-                (chunk, before) = (chunk + 1, before + count);
+                chunk += 1;
+                before += count;
             }
         } else {
-            (chunk, before) = (self.order.len(), self.len);
+            chunk = self.order.len();
+            before = self.len;
             for (_, count) in self.order.iter().rev() {
                 if before <= index {
                     break;
                 }
-                (chunk, before) = (chunk - 1, before - count);
+                chunk -= 1;
+                before -= count;
             }
         }
+
         let index = index - before;
         let start = self.start_for(chunk, index);
-        (
-            chunk,
-            start.advanced(self.chunk(chunk), index - start.index),
-        )
+        let cursor = start.advanced(self.chunk(chunk), index - start.index);
+        (chunk, cursor)
     }
 
-    /// Returns the chunk and the place for a position, and whether there is an element.
+    /// Returns the chunk and the cursor for a position, and whether an element is there.
     pub(super) fn find(&self, position: &S::Position) -> (usize, ChunkCursor<S>, bool) {
+        // Try the bookmark first.
         let (marked, mark) = self.bookmark;
         if (marked, mark.index) != (0, 0) && self.compare_first(marked + 1, position).is_gt() {
-            let (cursor, is_there) = mark.advanced_to(self.chunk(marked), position);
-            if is_there || cursor.index > mark.index {
-                return (marked, cursor, is_there);
+            let (cursor, is_found) = mark.advanced_to(self.chunk(marked), position);
+            if is_found || cursor.index > mark.index {
+                return (marked, cursor, is_found);
             }
         }
+
         let order = self.compare_first(0, position);
         if order.is_ge() {
             return (0, ChunkCursor::start(), order.is_eq());
         }
+
         let chunk = self.chunk_of(position);
-        let (cursor, is_there) = ChunkCursor::start().advanced_to(self.chunk(chunk), position);
-        (chunk, cursor, is_there)
+        let (cursor, is_found) = ChunkCursor::start().advanced_to(self.chunk(chunk), position);
+        (chunk, cursor, is_found)
     }
 
     /// Returns the last chunk that begins at a position or before it, or the first one.
@@ -135,6 +144,7 @@ impl<S: SimplePosition> ChunkList<S> {
                 .next()
                 .is_some_and(|first| test(&first))
         };
+
         // Most searches end in the last or the first chunk.
         let later = match (self.order.back(), self.order.get(1)) {
             (Some(last), Some(_)) if passes(last) => self.order.len(),
@@ -151,7 +161,7 @@ impl<S: SimplePosition> ChunkList<S> {
             .map_or(Ordering::Greater, |first| first.compare(position))
     }
 
-    /// Returns the nearest known place that is not after an index of a chunk.
+    /// Returns the nearest cached cursor that is not after an index of a chunk.
     fn start_for(&self, chunk: usize, index: usize) -> ChunkCursor<S> {
         let (marked, mark) = self.bookmark;
         if marked == chunk && mark.index <= index {
@@ -171,10 +181,11 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Creates a list of one chunk with `count` elements.
     pub(super) fn of(chunk: Vec<u8>, count: usize) -> Self {
         let mut cells = Slab::default();
-        let order = (count > 0)
-            .then(|| (cells.insert(ChunkBytes::Owned(chunk)), count))
-            .into_iter()
-            .collect();
+        let mut order = VecDeque::new();
+        if count > 0 {
+            order = VecDeque::from([(cells.insert(ChunkBytes::Owned(chunk)), count)]);
+        }
+
         Self {
             cells,
             order,
@@ -193,19 +204,21 @@ impl<S: SimplePosition> ChunkList<S> {
         self.bookmark = (chunk, cursor);
     }
 
-    /// Takes the chunk out, if there is only one and it is not too large. The list is then of no use.
+    /// Takes the only chunk, if there is just one and it is small enough. Drop the list afterwards.
     pub(super) fn take_only_chunk(&mut self) -> Option<Vec<u8>> {
-        let (cell, _) = self
-            .order
-            .front()
-            .filter(|(_, count)| *count == self.len && *count <= ENTRIES)?;
-        self.cells
-            .get_mut(*cell)
-            .filter(|chunk| chunk.len() <= BYTES)
-            .map(|chunk| std::mem::take(chunk.to_mut()))
+        let &(cell, count) = self.order.front()?;
+        if count != self.len || count > ENTRIES {
+            return None;
+        }
+
+        let chunk = self.cells.get_mut(cell)?;
+        if chunk.len() > BYTES {
+            return None;
+        }
+        Some(std::mem::take(chunk.to_mut()))
     }
 
-    /// Replaces the elements between two places of a chunk. If it has no room, other chunks are added.
+    /// Replaces the elements between two cursors of a chunk. If it has no room, other chunks are added.
     pub(super) fn replace(
         &mut self,
         chunk: usize,
@@ -218,6 +231,7 @@ impl<S: SimplePosition> ChunkList<S> {
         let Some(bytes) = self.cells.get_mut(cell) else {
             return;
         };
+
         let removed = old.end.index - old.start.index;
         if has_room(bytes, count - removed, new) {
             if chunk == 0 && old.end.index == 0 {
@@ -226,17 +240,19 @@ impl<S: SimplePosition> ChunkList<S> {
             }
             return self.replace_here(chunk, old, new);
         }
+
         if removed > 0 {
             self.replace_here(chunk, old, &[]);
             self.drop_empty(chunk..chunk + 1);
             return self.replace(chunk, &(old.start..old.start), new);
         }
+
         bytes.shrink_to_fit();
         match old.start.index {
             0 => self.insert(chunk, new),
             at if at == count => self.insert(chunk + 1, new),
             at => {
-                // Further elements often come to the same place.
+                // Split in half, because more inserts often follow at the same position.
                 let half = count / 2;
                 self.split(chunk, half);
                 let (chunk, at) = if at > half {
@@ -250,7 +266,7 @@ impl<S: SimplePosition> ChunkList<S> {
         }
     }
 
-    /// Adds elements at the end. Returns false if that is not their place.
+    /// Appends elements. Returns false if they may not belong after the last one.
     pub(super) fn append(&mut self, elements: &[Element<'_, S>]) -> bool {
         if self.last.is_none()
             && let Some(index) = self.len.checked_sub(1)
@@ -261,32 +277,36 @@ impl<S: SimplePosition> ChunkList<S> {
                 self.last = Some((at, rest.cursor().last));
             }
         }
+
         let Some((cell, count)) = self.order.back_mut() else {
             return false;
         };
         let Some(chunk) = self.cells.get_mut(*cell) else {
             return false;
         };
-        let Some((_, last)) = self
-            .last
-            .filter(|(at, _)| elements[0].compare(&(*at).into()).is_gt())
-        else {
+        let Some((last_position, last)) = self.last else {
             return false;
         };
+        if elements[0].compare(&last_position.into()).is_le() {
+            return false;
+        }
+
         if !has_room(chunk, *count, elements) {
             chunk.shrink_to_fit();
             self.insert(self.order.len(), elements);
             return true;
         }
-        let mut writer = Encoder::after(std::mem::take(chunk.to_mut()), last);
+
+        let mut encoder = Encoder::after(std::mem::take(chunk.to_mut()), last);
         for element in elements {
-            writer.add(element);
+            encoder.add(element);
         }
+
         self.last = match elements.last() {
-            Some(Element::Simple { at, .. }) => Some((*at, writer.last())),
+            Some(Element::Simple { at, .. }) => Some((*at, encoder.last())),
             _ => None,
         };
-        *chunk.to_mut() = writer.bytes;
+        *chunk.to_mut() = encoder.bytes;
         *count += elements.len();
         self.len += elements.len();
         true
@@ -304,10 +324,12 @@ impl<S: SimplePosition> ChunkList<S> {
         let Some(bytes) = self.cells.get_mut(*cell) else {
             return;
         };
+
         let removed = old.end.index - old.start.index;
         let is_pop = is_last && new.is_empty() && old.end.index == *count;
         *count = *count + new.len() - removed;
         self.len = self.len + new.len() - removed;
+
         if *count == 0 {
             self.cells.take(*cell);
         } else if removed > 0 && matches!(bytes, ChunkBytes::Shared(_)) {
@@ -317,23 +339,24 @@ impl<S: SimplePosition> ChunkList<S> {
         } else {
             splice(bytes.to_mut(), old, new);
         }
+
         if is_last {
             self.last = None;
         }
+
+        // Keep the bookmark valid, and after a pop, a little before the end.
         let (marked, mark) = self.bookmark;
-        let behind = old
-            .start
-            .index
-            .checked_sub(mark.index)
-            .filter(|_| marked == chunk);
+        let behind = if marked == chunk {
+            old.start.index.checked_sub(mark.index)
+        } else {
+            None
+        };
         if is_pop && !behind.is_some_and(|behind| (1..=2 * STRIDE).contains(&behind)) {
             let index = old.start.index.saturating_sub(STRIDE);
-            self.bookmark = (
-                chunk,
-                ChunkCursor::start().advanced(self.chunk(chunk), index),
-            );
+            let cursor = ChunkCursor::start().advanced(self.chunk(chunk), index);
+            self.bookmark = (chunk, cursor);
         } else if marked == chunk && behind.is_none() {
-            self.forget_bookmark();
+            self.reset_bookmark();
         }
     }
 
@@ -344,18 +367,18 @@ impl<S: SimplePosition> ChunkList<S> {
         }
     }
 
-    /// Drops the empty ones of some chunks. This takes constant time for each at the ends of the list.
+    /// Drops the empty chunks in a range. Takes constant time per chunk at either end of the list.
     pub(super) fn drop_empty(&mut self, chunks: Range<usize>) {
         if chunks.clone().any(|chunk| self.order[chunk].1 == 0) {
-            self.forget_bookmark();
+            self.reset_bookmark();
             let left: Vec<_> = self
                 .order
                 .drain(chunks.clone())
                 .filter(|(_, count)| *count > 0)
                 .collect();
-            left.into_iter()
-                .rev()
-                .for_each(|chunk| self.order.insert(chunks.start, chunk));
+            for chunk in left.into_iter().rev() {
+                self.order.insert(chunks.start, chunk);
+            }
         }
     }
 
@@ -364,20 +387,22 @@ impl<S: SimplePosition> ChunkList<S> {
         if chunk == self.order.len() {
             self.last = None;
         } else {
-            self.forget_bookmark();
+            self.reset_bookmark();
         }
-        let mut writer = Encoder::new();
+
+        let mut encoder = Encoder::new();
         let mut count = 0;
         for (at, element) in elements.iter().enumerate() {
-            writer.add(element);
+            encoder.add(element);
             count += 1;
             let next = elements.get(at + 1..at + 2);
-            if next.is_none_or(|next| !has_room(&writer.bytes, count, next)) {
-                let mut bytes = std::mem::replace(&mut writer, Encoder::new()).bytes;
+            if next.is_none_or(|next| !has_room(&encoder.bytes, count, next)) {
+                let mut bytes = std::mem::replace(&mut encoder, Encoder::new()).bytes;
                 bytes.shrink_to_fit();
-                self.order
-                    .insert(chunk, (self.cells.insert(ChunkBytes::Owned(bytes)), count));
-                (chunk, count) = (chunk + 1, 0);
+                let cell = self.cells.insert(ChunkBytes::Owned(bytes));
+                self.order.insert(chunk, (cell, count));
+                chunk += 1;
+                count = 0;
             }
         }
         self.len += elements.len();
@@ -386,31 +411,32 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Moves the elements of a chunk from an index on to a chunk of their own.
     fn split(&mut self, chunk: usize, at: usize) {
         self.last = None;
-        self.forget_bookmark();
+        self.reset_bookmark();
         let (cell, count) = self.order[chunk];
         let Some(bytes) = self.cells.get_mut(cell) else {
             return;
         };
+
         let middle = ChunkCursor::<S>::start().advanced(bytes, at);
         let mut rest = Elements::at(bytes, middle);
-        let mut writer = Encoder::new();
-        rest.by_ref().for_each(|element| writer.add(&element));
+        let mut encoder = Encoder::new();
+        for element in rest.by_ref() {
+            encoder.add(&element);
+        }
         let end = rest.cursor();
+
         splice(bytes.to_mut(), &(middle..end), &[]);
         bytes.shrink_to_fit();
-        writer.bytes.shrink_to_fit();
+        encoder.bytes.shrink_to_fit();
+
+        let new_cell = self
+            .cells
+            .insert_above(cell, ChunkBytes::Owned(encoder.bytes));
         self.order[chunk].1 = at;
-        self.order.insert(
-            chunk + 1,
-            (
-                self.cells
-                    .insert_above(cell, ChunkBytes::Owned(writer.bytes)),
-                count - at,
-            ),
-        );
+        self.order.insert(chunk + 1, (new_cell, count - at));
     }
 
-    fn forget_bookmark(&mut self) {
+    fn reset_bookmark(&mut self) {
         self.bookmark = (0, ChunkCursor::start());
     }
 }
@@ -422,7 +448,7 @@ mod tests {
     use crate::types::list::position::Step;
 
     #[test]
-    fn the_cached_places_stay_valid_whatever_is_changed() {
+    fn the_cached_cursors_stay_valid_under_random_changes() {
         let step = |number: i64| Step {
             time: number / 5,
             author: 1,
@@ -434,10 +460,8 @@ mod tests {
             let mut sequence = Sequence::<Step>::default();
             let mut numbers = Vec::new();
             for round in 0..3000 {
-                let (first, last) = (
-                    *numbers.first().unwrap_or(&0),
-                    *numbers.last().unwrap_or(&0),
-                );
+                let first = *numbers.first().unwrap_or(&0);
+                let last = *numbers.last().unwrap_or(&0);
                 let is_added = rng.u8(..10) < if round / 500 % 2 == 0 { 8 } else { 3 };
                 let beyond = if is_added { rng.i64(1..4) } else { 0 };
                 let number = match rng.u8(..8) {
@@ -446,6 +470,7 @@ mod tests {
                     5 => last - rng.i64(0..30),
                     _ => rng.i64(first..=last),
                 };
+
                 let position = step(number).into();
                 match numbers.binary_search(&number) {
                     _ if rng.u8(..10) == 0 => sequence.set_bookmark(&position),
@@ -458,17 +483,18 @@ mod tests {
                         numbers.insert(at, number);
                     }
                     _ if !is_added => {
-                        let until = number
-                            + if rng.u8(..30) == 0 {
-                                rng.i64(0..200)
-                            } else {
-                                0
-                            };
+                        let more = if rng.u8(..30) == 0 {
+                            rng.i64(0..200)
+                        } else {
+                            0
+                        };
+                        let until = number + more;
                         sequence.retain(Some((&position, &step(until).into())), &mut |_, _| false);
                         numbers.retain(|other| !(number..=until).contains(other));
                     }
                     _ => {}
                 }
+
                 let position_at = |at: usize| numbers.get(at).map(|number| step(*number).into());
                 let at = numbers.partition_point(|other| *other < number);
                 assert_eq!(

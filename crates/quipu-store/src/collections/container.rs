@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use super::lazy_free::LARGE;
 use crate::causal::{Dot, History, Sides};
 
-/// Entries in numbered cells, each with its changes. New hash tables depend on the argument `seed`.
+/// A collection of entries in numbered cells, each with the dots that wrote it.
+///
+/// Where a method takes a `seed`, it is for the hash tables that the method creates.
 pub(crate) trait Container {
     /// Entries in a snapshot of the store. Their encoding never changes.
     type Snapshot<'a>: Serialize + Deserialize<'a>
@@ -35,7 +37,7 @@ pub(crate) trait Container {
     /// Returns true if `test` is true for one of the changes that wrote the content.
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool;
 
-    /// Takes the content out that is old: an expiry hides it, but not the rest.
+    /// Removes and returns the content for which `is_old` is true: the part that an expiry hides.
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self
     where
         Self: Sized;
@@ -50,10 +52,12 @@ pub(crate) trait Container {
     where
         Self: Sized;
 
-    /// Takes a form that can hold any content. This comes before [`Self::join`] and [`Self::restore`].
+    /// Switches to an encoding that can hold any content. Call before [`Self::join`] and
+    /// [`Self::restore`].
     fn expand(&mut self, _seed: u64) {}
 
-    /// Takes the smallest form. Entries can get other cells, so this must not happen during a snapshot.
+    /// Switches to the smallest encoding. Entries may move to other cells, so this must not happen
+    /// during a snapshot.
     fn compact(&mut self) {}
 
     /// Lets the next clones share the entries until they change them, so that a large clone is cheap.

@@ -1,6 +1,6 @@
-//! An iterator over a value that has two forms in memory.
+//! An iterator over a value that has two encodings in memory.
 
-/// The iterator of the compact form or that of the large form.
+/// The iterator of the compact encoding, or that of the large one.
 ///
 /// It compiles to much less code than a chain of two flattened options.
 pub(crate) enum Either<F, M> {

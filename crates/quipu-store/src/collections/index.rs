@@ -9,10 +9,10 @@ use hashbrown::HashTable;
 use super::copy_on_write::CopyOnWrite;
 
 /// Maximum number of cells in a shard: as many as 1024 buckets hold.
-const FULL: usize = 896;
+const MAX_SHARD_LEN: usize = 896;
 
 /// Maximum number of bits of a hash that select a shard. Beyond that, shards grow.
-const DEEPEST: u32 = 24;
+const MAX_SHARD_BITS: u32 = 24;
 
 /// Cells by hash.
 #[derive(Clone, Default)]
@@ -31,13 +31,13 @@ struct IndexSegment {
 }
 
 impl Index {
-    /// Returns the first cell with this hash that `is_wanted`.
+    /// Returns the first cell with this hash for which `matches` is true.
     #[inline]
-    pub(crate) fn find(&self, hash: u64, mut is_wanted: impl FnMut(u32) -> bool) -> Option<u32> {
+    pub(crate) fn find(&self, hash: u64, mut matches: impl FnMut(u32) -> bool) -> Option<u32> {
         self.shards
             .get(self.shard(hash))?
             .cells
-            .find(hash, |cell| is_wanted(*cell))
+            .find(hash, |cell| matches(*cell))
             .copied()
     }
 
@@ -46,11 +46,12 @@ impl Index {
         if self.shards.is_empty() {
             self.shards = vec![IndexSegment::default()];
         }
-        while self.shards[self.shard(hash)].cells.len() >= FULL
-            && self.shards[self.shard(hash)].bits < DEEPEST
+        while self.shards[self.shard(hash)].cells.len() >= MAX_SHARD_LEN
+            && self.shards[self.shard(hash)].bits < MAX_SHARD_BITS
         {
             self.split(hash, &hash_of);
         }
+
         let at = self.shard(hash);
         self.shards[at]
             .cells
@@ -73,6 +74,7 @@ impl Index {
         }
     }
 
+    /// Splits the shard of a hash in two, and doubles the directory if necessary.
     fn split(&mut self, hash: u64, hash_of: &impl Fn(u32) -> u64) {
         let at = self.shard(hash);
         let bits = self.shards[at].bits + 1;
@@ -87,13 +89,15 @@ impl Index {
                 .collect();
             self.bits = bits;
         }
-        // Consecutive entries of the directory lead to the shard. The second half of them gets the new one.
+
+        // Consecutive directory entries point to the shard. Point their second half to the new one.
         let new = u32::try_from(self.shards.len()).expect("there are fewer shards than cells");
         let half = 1 << (self.bits - bits);
         let first = first_bits(hash, bits - 1) * 2 * half;
         self.directory[first + half..first + 2 * half].fill(new);
+
         let empty = || IndexSegment {
-            cells: CopyOnWrite::Owned(HashTable::with_capacity(FULL)),
+            cells: CopyOnWrite::Owned(HashTable::with_capacity(MAX_SHARD_LEN)),
             bits,
         };
         let full = std::mem::replace(&mut self.shards[at], empty());
@@ -146,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn every_place_is_found_until_it_is_removed_and_the_index_stays_small() {
+    fn every_cell_is_found_until_it_is_removed_and_the_index_stays_small() {
         const CELLS: u32 = 200_000;
         let mut index = Index::default();
         for cell in 0..CELLS {
@@ -161,9 +165,11 @@ mod tests {
                 "{buckets} buckets for {cell} cells"
             );
         }
+
         for cell in (0..CELLS).step_by(2) {
             index.remove(hash_of(cell), cell);
         }
+
         for cell in 0..CELLS {
             let found = index.find(hash_of(cell), |other| other == cell);
             assert_eq!(found, (cell % 2 == 1).then_some(cell));

@@ -1,4 +1,4 @@
-//! Large content that was removed, and whose memory is not free yet.
+//! Large removed content whose memory has not been freed yet.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
@@ -9,7 +9,7 @@ pub(crate) const LARGE: usize = 1000;
 #[derive(Default)]
 pub struct LazyFree(Vec<Box<dyn Garbage>>);
 
-/// Content of any type. A store that holds it can be shared between threads, as every other store.
+/// Content of any type. The bounds keep a store that holds it `Send`, `Sync` and unwind-safe.
 pub(crate) trait Garbage: Send + Sync + UnwindSafe + RefUnwindSafe {}
 
 impl<T: Send + Sync + UnwindSafe + RefUnwindSafe> Garbage for T {}

@@ -5,18 +5,19 @@ use std::num::NonZeroU8;
 use super::slab::Slab;
 
 /// Longest name that is stored inline.
-const INLINE: usize = 20;
+const MAX_INLINE: usize = 20;
 
-/// The length of a name that is stored elsewhere.
-const ELSEWHERE: NonZeroU8 = NonZeroU8::MAX;
+/// The `length` that marks a name as stored in [`LongNames`].
+const OUT_OF_LINE: NonZeroU8 = NonZeroU8::MAX;
 
-/// A key, a field or a member: 21 bytes. A name over 20 bytes is in a list, and this is its cell there.
+/// The name of a key, field or member, in 21 bytes. A name over 20 bytes is stored in
+/// [`LongNames`], and this holds its cell there.
 #[derive(Clone, Copy)]
 pub(crate) struct Name {
     /// One more than the length, so that an `Option` needs no further byte.
     length: NonZeroU8,
     /// The name, padded with zeros.
-    bytes: [u8; INLINE],
+    bytes: [u8; MAX_INLINE],
 }
 
 /// The names that are too long to be stored inline. Most tables have none.
@@ -31,24 +32,25 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
     }
 
     pub(crate) fn insert(&mut self, name: &[u8]) -> Name {
-        let mut bytes = [0; INLINE];
+        let mut bytes = [0; MAX_INLINE];
         if let Some(inline) = bytes.get_mut(..name.len())
             && let Some(length) = u8::try_from(name.len() + 1).ok().and_then(NonZeroU8::new)
         {
             inline.copy_from_slice(name);
             return Name { length, bytes };
         }
+
         let cell = self.0.get_or_insert_default().insert(name.into());
         bytes[..4].copy_from_slice(&cell.to_le_bytes());
         Name {
-            length: ELSEWHERE,
+            length: OUT_OF_LINE,
             bytes,
         }
     }
 
     #[inline]
     pub(crate) fn get<'a>(&'a self, name: &'a Name) -> &'a [u8] {
-        if name.length == ELSEWHERE {
+        if name.length == OUT_OF_LINE {
             let names = self.0.as_deref();
             names
                 .and_then(|names| names.get(name.cell()))
@@ -58,8 +60,9 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
         }
     }
 
+    /// Frees the memory of a name, if it is long.
     pub(crate) fn remove(&mut self, name: &Name) {
-        if name.length == ELSEWHERE
+        if name.length == OUT_OF_LINE
             && let Some(names) = &mut self.0
         {
             names.take(name.cell());
@@ -79,9 +82,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_every_length_come_back_as_they_were() {
+    fn names_of_every_length_round_trip() {
         let mut long = LongNames::<4>::default();
-        for length in [0, 1, INLINE - 1, INLINE, INLINE + 1, 254, 255, 300] {
+        for length in [
+            0,
+            1,
+            MAX_INLINE - 1,
+            MAX_INLINE,
+            MAX_INLINE + 1,
+            254,
+            255,
+            300,
+        ] {
             let bytes = vec![7; length];
             let name = long.insert(&bytes);
             assert_eq!(long.get(&name), bytes);

@@ -1,10 +1,11 @@
-//! The cells of a sorted set by score and name: a B-tree whose nodes know how many entries they have.
+//! The cells of a sorted set, ordered by score and name: a B-tree with subtree counts.
 //!
 //! The owner has the scores and names, so an entry needs no more memory than its cell. Finding, inserting and
 //! removing an entry takes O(log n), and a range of m entries O(log n + m).
 //!
-//! Each look at a member is likely a cache miss. Inner nodes therefore repeat the [key](SortKey) of each child's
-//! first entry, a removal finds its cell in the leaf by number, and a search in a leaf loads several members at once.
+//! Reading a member is likely a cache miss. Inner nodes therefore repeat the [key](SortKey) of each
+//! child's first entry, a removal finds its cell in the leaf by number, and a search in a leaf
+//! prefetches several members at once.
 
 use std::cmp::Ordering;
 use std::hint::black_box;
@@ -13,10 +14,10 @@ use std::ops::Range;
 use super::copy_on_write::CopyOnWrite;
 
 /// Maximum number of entries of a node.
-const FULL: usize = 128;
+const MAX_WIDTH: usize = 128;
 
 /// Cells that a leaf reserves when it grows.
-const SPARE: usize = 16;
+const LEAF_GROWTH: usize = 16;
 
 /// The distance between the entries of a leaf that a search compares first: about the square root of a length.
 const STRIDE: usize = 8;
@@ -27,7 +28,7 @@ pub(crate) trait Scores {
 
     fn name_at(&self, cell: u32) -> &[u8];
 
-    /// Returns true if the scores are too many to stay in the processor's cache.
+    /// Returns true if the scores are too many to stay in the CPU cache.
     fn exceed_cache(&self) -> bool;
 }
 
@@ -81,10 +82,10 @@ impl Order {
     ) -> usize {
         let child = |first: &SortKey| is_before(scores.name_at(first.cell), first.score);
         let (count, leaf) = self.root.descend(child);
-        count
-            + search_leaf(leaf, scores, |cell| {
-                is_before(scores.name_at(cell), scores.score_at(cell))
-            })
+        let in_leaf = search_leaf(leaf, scores, |cell| {
+            is_before(scores.name_at(cell), scores.score_at(cell))
+        });
+        count + in_leaf
     }
 
     /// Returns the position of a cell, which must be there.
@@ -185,10 +186,11 @@ impl SortKey {
         }
     }
 
-    /// Returns true unless this entry comes after another one.
+    /// Returns true if this entry is less than or equal to `other`.
     #[inline]
     fn is_up_to(&self, other: &Self, scores: &impl Scores) -> bool {
-        let [prefix, other_prefix] = [self.prefix, other.prefix].map(u128::from_be_bytes);
+        let prefix = u128::from_be_bytes(self.prefix);
+        let other_prefix = u128::from_be_bytes(other.prefix);
         is_before(self.score, other.score, || {
             match prefix.cmp(&other_prefix) {
                 Ordering::Equal => scores.name_at(self.cell) <= scores.name_at(other.cell),
@@ -281,6 +283,7 @@ impl TreeNode {
                         scores.name_at(other) < name
                     })
                 });
+
                 let mut second = split(cells, at);
                 match &mut second {
                     Some(second) if at >= cells.len() => {
@@ -296,6 +299,8 @@ impl TreeNode {
                 let new = child.node.insert(key, scores);
                 child.len += 1;
                 child.refresh(scores);
+
+                // If the child was split, add its new sibling.
                 let new = Child::of(new?, scores);
                 child.len -= new.len;
                 let next = at + 1;
@@ -323,6 +328,7 @@ impl TreeNode {
                     children.remove(at);
                     return;
                 }
+
                 child.refresh(scores);
                 if let Some(last) = children.len().checked_sub(2) {
                     join(children, at.min(last));
@@ -337,6 +343,7 @@ impl TreeNode {
             Self::Leaf(cells) => return (cells, at),
             Self::Inner(children) => children,
         };
+
         let mut child = 0;
         while at >= children[child].len {
             at -= children[child].len;
@@ -362,18 +369,15 @@ fn search_children(children: &[Child], passes: impl Fn(&SortKey) -> bool) -> usi
 /// Returns the position of a cell in the leaf that has it.
 fn position_in(cells: &[u32], cell: u32) -> usize {
     // `contains` compares a whole group at once.
+    let (groups, _) = cells.as_chunks::<16>();
     let skipped = 16
-        * cells
-            .as_chunks::<16>()
-            .0
+        * groups
             .iter()
             .take_while(|group| !group.contains(&cell))
             .count();
-    skipped
-        + cells[skipped..]
-            .iter()
-            .position(|other| *other == cell)
-            .expect("the leaf has the cell")
+
+    let rest = cells[skipped..].iter().position(|other| *other == cell);
+    skipped + rest.expect("the leaf has the cell")
 }
 
 /// Returns the number of cells that pass the test.
@@ -385,11 +389,13 @@ fn search_leaf(cells: &[u32], scores: &impl Scores, passes: impl Fn(u32) -> bool
     if !scores.exceed_cache() {
         return cells.partition_point(passes);
     }
+
     let prefetch = |cell: &u32| _ = black_box(scores.score_at(*cell));
     let (groups, _) = cells.as_chunks::<STRIDE>();
     for [.., last] in groups {
         prefetch(last);
     }
+
     let start = STRIDE * groups.partition_point(|[.., last]| passes(last));
     let group = &cells[start..cells.len().min(start + STRIDE - 1)];
     group.iter().for_each(prefetch);
@@ -399,25 +405,33 @@ fn search_leaf(cells: &[u32], scores: &impl Scores, passes: impl Fn(u32) -> bool
 /// Inserts a cell into a leaf. Nearly all memory of an order is in its leaves, so they reserve little.
 fn insert_cell(cells: &mut Vec<u32>, at: usize, cell: u32) {
     if cells.len() == cells.capacity() {
-        cells.reserve_exact(SPARE);
+        cells.reserve_exact(LEAF_GROWTH);
     }
     cells.insert(at, cell);
 }
 
-/// Splits a full node for a new entry. For a last one the node stays full: lists often grow at the end.
+/// Splits a node if it is full, to make room for an entry at `at`, and returns the second part.
+/// An append leaves the first part full, because sets often grow at the end.
 fn split<T>(entries: &mut Vec<T>, at: usize) -> Option<Vec<T>> {
-    (entries.len() >= FULL).then(|| {
-        let second = entries.split_off(if at == entries.len() { at } else { FULL / 2 });
-        entries.shrink_to_fit();
-        second
-    })
+    if entries.len() < MAX_WIDTH {
+        return None;
+    }
+
+    let second = entries.split_off(if at == entries.len() {
+        at
+    } else {
+        MAX_WIDTH / 2
+    });
+    entries.shrink_to_fit();
+    Some(second)
 }
 
 /// Joins a child with the next one if both are small.
 fn join(children: &mut Vec<Child>, at: usize) {
-    if children[at].node.width() + children[at + 1].node.width() > FULL / 2 {
+    if children[at].node.width() + children[at + 1].node.width() > MAX_WIDTH / 2 {
         return;
     }
+
     let next = children.remove(at + 1);
     children[at].len += next.len;
     match (&mut *children[at].node, next.node.into_owned()) {
@@ -470,8 +484,8 @@ mod tests {
             let mut order = Order::default();
             let mut list = Vec::new();
             for step in 0..2 * steps {
-                let wants_more = rng.u8(..10) < if step < steps { grows } else { 10 - grows };
-                if wants_more || list.is_empty() {
+                let is_insert = rng.u8(..10) < if step < steps { grows } else { 10 - grows };
+                if is_insert || list.is_empty() {
                     let cell = rng.u32(..100_000);
                     let Err(at) = list.binary_search(&cell) else {
                         continue;
@@ -487,7 +501,9 @@ mod tests {
                     let cell = list.remove(rng.usize(..list.len()));
                     order.remove(cell, &members);
                 }
-                let (from, until) = (rng.usize(..=list.len()), rng.usize(..=list.len()));
+
+                let from = rng.usize(..=list.len());
+                let until = rng.usize(..=list.len());
                 if step % 64 == 0 && from <= until {
                     assert_eq!(
                         order.range(from..until).collect::<Vec<_>>(),
@@ -515,6 +531,6 @@ mod tests {
             panic!("the list is long")
         };
         let leaves: usize = children.iter().map(|child| child.node.width()).sum();
-        assert_eq!(leaves, 100_000_usize.div_ceil(FULL));
+        assert_eq!(leaves, 100_000_usize.div_ceil(MAX_WIDTH));
     }
 }

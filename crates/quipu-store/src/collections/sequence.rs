@@ -33,7 +33,7 @@ impl<S: SimplePosition> Default for Sequence<S> {
     }
 }
 
-/// The elements of a sequence from some place on.
+/// The elements of a sequence from a cursor on.
 pub(crate) struct Walk<'a, S: SimplePosition> {
     sequence: &'a Sequence<S>,
     chunk: usize,
@@ -101,8 +101,8 @@ impl<S: SimplePosition> Sequence<S> {
     }
 
     pub(crate) fn at(&self, position: &S::Position) -> Option<Element<'_, S>> {
-        let (chunk, cursor, is_there) = self.find(position);
-        if is_there {
+        let (chunk, cursor, is_found) = self.find(position);
+        if is_found {
             self.walk(chunk, cursor).next()
         } else {
             None
@@ -140,7 +140,9 @@ impl<S: SimplePosition> Sequence<S> {
 
     /// Returns the number of elements from one position up to another, exclusive, but at most `max`.
     pub(crate) fn count(&self, from: &S::Position, until: &S::Position, max: usize) -> usize {
-        let ((first, start, _), (last, end, _)) = (self.find(from), self.find(until));
+        let (first, start, _) = self.find(from);
+        let (last, end, _) = self.find(until);
+
         let mut count = end.index;
         if let Self::Large(large) = self {
             for len in large.lengths().take(last).skip(first) {
@@ -198,12 +200,12 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Returns the chunk and the place for a position, and whether there is an element.
+    /// Returns the chunk and the cursor for a position, and whether an element is there.
     fn find(&self, position: &S::Position) -> (usize, ChunkCursor<S>, bool) {
         match self {
             Self::Small(chunk) => {
-                let (cursor, is_there) = ChunkCursor::start().advanced_to(chunk, position);
-                (0, cursor, is_there)
+                let (cursor, is_found) = ChunkCursor::start().advanced_to(chunk, position);
+                (0, cursor, is_found)
             }
             Self::Large(large) => large.find(position),
         }
@@ -212,7 +214,7 @@ impl<S: SimplePosition> Sequence<S> {
 
 /// Changes.
 impl<S: SimplePosition> Sequence<S> {
-    /// Makes the next searches short if they are for a position or the elements just after it.
+    /// Speeds up the next searches for a position or the elements just after it.
     pub(crate) fn set_bookmark(&mut self, position: &S::Position) {
         if let Self::Large(large) = self {
             large.set_bookmark(position);
@@ -224,6 +226,8 @@ impl<S: SimplePosition> Sequence<S> {
         let (Some(first), Some(last)) = (elements.first(), elements.last()) else {
             return;
         };
+
+        // Fast path: sorted elements that all go to the end, or into one gap.
         let are_short = elements
             .iter()
             .all(|element| element.size() < SharedBytes::MIN);
@@ -233,32 +237,35 @@ impl<S: SimplePosition> Sequence<S> {
             {
                 return;
             }
-            let (chunk, cursor, is_there) = self.find(&first.position());
-            let has_same_place = |(other_chunk, other, is_there): (usize, ChunkCursor<S>, bool)| {
-                (other_chunk, other.index, is_there) == (chunk, cursor.index, false)
+
+            let (chunk, cursor, is_found) = self.find(&first.position());
+            let is_same_gap = |(other_chunk, other, is_found): (usize, ChunkCursor<S>, bool)| {
+                (other_chunk, other.index, is_found) == (chunk, cursor.index, false)
             };
-            if !is_there && (elements.len() == 1 || has_same_place(self.find(&last.position()))) {
+            if !is_found && (elements.len() == 1 || is_same_gap(self.find(&last.position()))) {
                 return self.replace(chunk, &(cursor..cursor), elements);
             }
         }
+
         for element in elements {
             let position = element.position();
-            element
-                .writes()
-                .for_each(|write| self.put(&position, write, |_| false));
+            for write in element.writes() {
+                self.put(&position, write, |_| false);
+            }
         }
     }
 
-    /// Writes a value at a position, in place of those that it replaces.
+    /// Writes a value at a position, and removes the values there for which `replaces` is true.
     pub(crate) fn put(
         &mut self,
         at: &S::Position,
         write: Write<'_>,
         replaces: impl Fn(Dot) -> bool,
     ) {
-        let (chunk, start, is_there) = self.find(at);
+        let (chunk, start, is_found) = self.find(at);
         let mut elements = Elements::at(self.chunk(chunk), start);
-        let old = if is_there { elements.next() } else { None };
+        let old = if is_found { elements.next() } else { None };
+
         let writes = old.iter().flat_map(Element::writes);
         let kept: Vec<_> = writes
             .filter(|old| old.dot != write.dot && !replaces(old.dot))
@@ -266,6 +273,7 @@ impl<S: SimplePosition> Sequence<S> {
         if kept.is_empty() && write.value.len() >= SharedBytes::MIN {
             return self.put_long(at, write);
         }
+
         let new = if kept.is_empty() {
             Some(Element::of(at.clone(), write))
         } else {
@@ -279,12 +287,13 @@ impl<S: SimplePosition> Sequence<S> {
     #[cold]
     fn put_long(&mut self, at: &S::Position, write: Write<'_>) {
         self.retain(Some((at, at)), &mut |_, _| false);
-        // This placeholder is just too long to be in a chunk with other elements.
+        // This placeholder is just long enough to get a chunk of its own.
         let placeholder = Write {
             value: Bytes::new(&write.value[..=BYTES]),
             ..write
         };
         self.add(&[Element::of(at.clone(), placeholder)]);
+
         if let Self::Small(bytes) = self {
             *self = Self::Large(ChunkList::of(std::mem::take(bytes).into_vec(), 1).into());
         }
@@ -293,43 +302,47 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Removes the writes in a range of positions for which `keeps` is false.
+    /// Removes the writes in a range of positions for which `keep` is false.
     pub(crate) fn retain(
         &mut self,
         range: Option<(&S::Position, &S::Position)>,
-        keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
+        keep: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
     ) {
         if self.is_empty() {
             return;
         }
+
         let (first, mut start, _) = match range {
-            Some((from, until)) if from == until => return self.retain_at(from, keeps),
+            Some((from, until)) if from == until => return self.retain_at(from, keep),
             Some((from, _)) => self.find(from),
             None => (0, ChunkCursor::start(), false),
         };
+
         let until = range.map(|(_, until)| until);
         let mut chunk = first;
-        while !self.retain_in(chunk, start, until, keeps) && chunk + 1 < self.chunks() {
-            (chunk, start) = (chunk + 1, ChunkCursor::start());
+        while !self.retain_in(chunk, start, until, keep) && chunk + 1 < self.chunks() {
+            chunk += 1;
+            start = ChunkCursor::start();
         }
         if let Self::Large(large) = self {
             large.drop_empty(first..chunk + 1);
         }
     }
 
-    /// Does the work of [`Self::retain`] for one position, as pops and acknowledgements need it.
+    /// [`Self::retain`] for a single position: the fast path of pops and acknowledgements.
     fn retain_at(
         &mut self,
         position: &S::Position,
-        keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
+        keep: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
     ) {
         let (chunk, start, true) = self.find(position) else {
             return;
         };
         let mut elements = Elements::at(self.chunk(chunk), start);
-        let Some(Filtered::Replaced(new)) = elements.next().map(|old| old.filtered(keeps)) else {
+        let Some(Filtered::Replaced(new)) = elements.next().map(|old| old.filtered(keep)) else {
             return;
         };
+
         let end = elements.cursor();
         self.replace_here(chunk, &(start..end), new.as_slice());
         if let Self::Large(large) = self {
@@ -337,13 +350,13 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Does the work of [`Self::retain`] in one chunk. Returns true if it has reached `until`.
+    /// [`Self::retain`] within one chunk. Returns true if it reached `until`.
     fn retain_in(
         &mut self,
         chunk: usize,
         mut start: ChunkCursor<S>,
         until: Option<&S::Position>,
-        keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
+        keep: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
     ) -> bool {
         let mut edits =
             SmallVec::<[(Range<ChunkCursor<S>>, Option<Element<'static, S>>); 1]>::new();
@@ -354,7 +367,7 @@ impl<S: SimplePosition> Sequence<S> {
             is_done = order.is_ge();
             let end = elements.cursor();
             if order.is_le()
-                && let Filtered::Replaced(new) = element.filtered(keeps)
+                && let Filtered::Replaced(new) = element.filtered(keep)
             {
                 match edits.last_mut() {
                     Some((run, None)) if new.is_none() && run.end.index == start.index => {
@@ -365,14 +378,15 @@ impl<S: SimplePosition> Sequence<S> {
             }
             start = end;
         }
-        // An edit leaves the cursors before it valid.
+
+        // Apply back to front: an edit leaves only the cursors before it valid.
         for (old, new) in edits.iter().rev() {
             self.replace_here(chunk, old, new.as_slice());
         }
         is_done
     }
 
-    /// Replaces the elements between two places of a chunk. If it has no room, other chunks are added.
+    /// Replaces the elements between two cursors of a chunk. If it has no room, other chunks are added.
     fn replace(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
         if let Self::Small(bytes) = self {
             let count = old.end.count(bytes);
@@ -386,7 +400,7 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Replaces the elements between two places of a chunk that has room for the new ones.
+    /// Replaces the elements between two cursors of a chunk that has room for the new ones.
     fn replace_here(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
         match self {
             Self::Small(bytes) => {
@@ -415,21 +429,27 @@ impl<S: SimplePosition> Sequence<S> {
     }
 
     fn cell(&self, cell: u32) -> Option<&[u8]> {
-        match self {
-            Self::Small(chunk) => Some(&chunk[..]).filter(|chunk| cell == 0 && !chunk.is_empty()),
-            Self::Large(large) => Some(large.cell(cell)).filter(|chunk| !chunk.is_empty()),
-        }
+        let chunk = match self {
+            Self::Small(chunk) if cell == 0 => &chunk[..],
+            Self::Small(_) => return None,
+            Self::Large(large) => large.cell(cell),
+        };
+        (!chunk.is_empty()).then_some(chunk)
     }
 
-    /// Returns the elements that follow from the changes of both stores.
+    /// Returns the merge of this sequence with that of another store.
     pub(crate) fn merged(&self, other: &Self, sides: &Sides) -> Self {
-        let (mut all, mut new) = (self.clone(), other.clone());
+        // Drop our writes that the other store has seen and removed.
+        let mut all = self.clone();
         all.retain(None, &mut |position, write| {
             !sides.theirs.has(write.dot)
                 || other
                     .at(position)
                     .is_some_and(|same| same.writes().any(|same| same.dot == write.dot))
         });
+
+        // Add its writes that we have never seen.
+        let mut new = other.clone();
         new.keep(&|dot| !sides.ours.has(dot));
         all.join(new);
         all
@@ -526,13 +546,8 @@ impl<S: SimplePosition> Container for Sequence<S> {
                 .and_then(|long| long.long_write())
                 && self.at(&at).is_none()
             {
-                self.put_long(
-                    &at,
-                    Write {
-                        dot: name(write.dot),
-                        ..write
-                    },
-                );
+                let dot = name(write.dot);
+                self.put_long(&at, Write { dot, ..write });
             } else {
                 self.add(&Self::renamed(chunk, name));
             }

@@ -8,9 +8,9 @@ use super::copy_on_write::CopyOnWrite;
 /// Cells in a block of a slab that is never [shared](Slab::share).
 pub(crate) const LARGE_BLOCK: usize = 16_384;
 
-/// The number of blocks from which on a new one is reserved at once. Before that it grows as it fills, so
-/// that a list does not take much more memory than it needs.
-const LARGE: usize = 16;
+/// The number of blocks from which a new one is allocated at full size. Before that, a block grows
+/// as it fills, so that a small slab wastes little memory.
+const MANY_BLOCKS: usize = 16;
 
 /// The number of values from which on a block grows by a quarter.
 const FEW: usize = 64;
@@ -53,6 +53,7 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
         self.blocks.get_mut(cell / BLOCK)?.get_mut(cell % BLOCK)
     }
 
+    /// Inserts a value and returns its cell. Reuses a free cell if there is one.
     pub(crate) fn insert(&mut self, value: T) -> u32 {
         if let Some(cell) = self.free.pop()
             && let Some(free) = self.get_mut(cell)
@@ -63,7 +64,7 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
         self.push(value)
     }
 
-    /// Inserts a value at a higher cell than another one.
+    /// Inserts a value at a cell higher than `cell`, and returns that cell.
     pub(crate) fn insert_above(&mut self, cell: u32, value: T) -> u32 {
         if self.free.last().is_some_and(|free| *free > cell) {
             self.insert(value)
@@ -79,14 +80,15 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
             if self.blocks.len() < FEW {
                 self.blocks.reserve_exact(1);
             }
-            self.blocks.push(CopyOnWrite::Owned(Vec::with_capacity(
-                match self.blocks.len() {
-                    0 => 0,
-                    1..LARGE => BLOCK / 8,
-                    _ => BLOCK,
-                },
-            )));
+            let capacity = match self.blocks.len() {
+                0 => 0,
+                1..MANY_BLOCKS => BLOCK / 8,
+                _ => BLOCK,
+            };
+            self.blocks
+                .push(CopyOnWrite::Owned(Vec::with_capacity(capacity)));
         }
+
         let block = &mut *self.blocks[cell / BLOCK];
         if block.len() == block.capacity() && block.len() >= FEW {
             // Doubling would leave more memory unused.

@@ -22,7 +22,8 @@ use super::slab::Slab;
 /// Number of random cells tried before the set of cells is searched. In a full table, trying is faster.
 const TRIES: usize = 4;
 
-/// Cells in a block of a collection. A change of a [shared](Table::share) table copies that many.
+/// The number of cells in a block of a collection. Changing a [shared](Table::share) table copies
+/// one block.
 const SMALL_BLOCK: usize = 512;
 
 /// Entries by name.
@@ -65,10 +66,12 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         self.entries.end()
     }
 
+    /// Returns the cells in use.
     pub(crate) const fn cells(&self) -> &Cells {
         &self.used
     }
 
+    /// Returns the cell of a name.
     #[inline]
     pub(crate) fn find(&self, name: &[u8]) -> Option<u32> {
         self.index
@@ -87,12 +90,13 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
             .clone()
             .map(|name| self.hasher.hash_one(name))
             .collect();
-        // The names are compared in the last step.
+        // Take the first cell with a matching hash tag. The names are compared after the prefetch.
         cells.extend(
             hashes
                 .iter()
                 .map(|hash| self.index.find(*hash, |_| true).unwrap_or(u32::MAX)),
         );
+
         self.prefetch(cells.iter().copied());
         for (cell, name) in cells.iter_mut().zip(names) {
             if !self.is_at(*cell, name) {
@@ -118,6 +122,7 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         self.index.find(self.hasher.hash_one(name), |_| true)
     }
 
+    /// Returns true if the entry at a cell has this name.
     #[inline]
     pub(crate) fn is_at(&self, cell: u32, name: &[u8]) -> bool {
         self.at(cell).is_some_and(|(other, _)| other == name)
@@ -161,6 +166,7 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
     pub(crate) fn insert(&mut self, name: &[u8], value: V) -> u32 {
         let cell = self.entries.insert(Some((self.long.insert(name), value)));
         self.used.insert(cell);
+
         let Self {
             entries,
             long,
@@ -219,6 +225,7 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         if self.is_empty() {
             return None;
         }
+
         let end = u32::try_from(self.end()).ok()?;
         let tried = (0..TRIES)
             .map(|_| rng.u32(..end))
@@ -254,6 +261,7 @@ mod tests {
             }
             assert_eq!(table.len(), map.len());
         }
+
         let all: BTreeMap<_, _> = table
             .iter()
             .map(|(name, value)| (name.to_vec(), *value))
@@ -272,6 +280,7 @@ mod tests {
         for number in 1..4998_u32 {
             table.remove(table.find(&number.to_be_bytes()).unwrap());
         }
+
         let mut times = BTreeMap::new();
         for _ in 0..3000 {
             *times.entry(table.random(&mut rng).unwrap()).or_insert(0) += 1;

@@ -1,29 +1,29 @@
 //! The encoding of counter increments at the end of a frame.
 //!
-//! Most changes are increments of counters, and most keys of an application begin alike. An increment
+//! Most changes are increments of counters, and most keys of an application share a prefix. An increment
 //! therefore contains only the part of its key that differs from the previous one:
 //!
 //! ```text
-//! length of the common beginning | length of the rest | rest | sum | increment
+//! length of the common prefix | length of the rest | rest | sum | increment
 //! ```
 //!
-//! All numbers have one byte for each 7 bits. The common beginning is limited, so that damaged bytes cannot
-//! announce keys that are much longer than the frame.
+//! All numbers are varints. The common prefix is limited, so that corrupt bytes cannot describe
+//! keys that are much longer than the frame.
 
 use crate::number::Number;
 use crate::varint::{read, unzigzag, write, zigzag};
 
-/// Longest beginning that a key takes from the previous one, in bytes.
-const COMMON: usize = 64;
+/// The longest prefix that a key takes from the previous one, in bytes.
+const MAX_PREFIX: usize = 64;
 
 /// Maximum number of increments in a [`Lookahead`].
-const BATCH: usize = 32;
+const MAX_LOOKAHEAD: usize = 32;
 
 #[derive(Default)]
 pub(crate) struct IncrementWriter {
     bytes: Vec<u8>,
     count: u64,
-    /// The beginning of the previous key.
+    /// The previous key, up to [`MAX_PREFIX`] bytes.
     previous: Vec<u8>,
 }
 
@@ -36,9 +36,9 @@ impl IncrementWriter {
         &self.bytes
     }
 
-    /// Adds an increment: the sum of the author's increments now, and the one in the previous frame.
+    /// Adds an increment. `total` is the author's current sum, `before` that in its previous frame.
     pub(crate) fn push(&mut self, key: &[u8], total: i64, before: i64) {
-        let common = common(&self.previous, key);
+        let common = common_prefix_len(&self.previous, key);
         let rest = &key[common..];
         write_two(&mut self.bytes, [common as u64, rest.len() as u64]);
         self.bytes.extend_from_slice(rest);
@@ -46,9 +46,10 @@ impl IncrementWriter {
             &mut self.bytes,
             [zigzag(total), zigzag(total.wrapping_sub(before))],
         );
+
         self.previous.truncate(common);
         self.previous
-            .extend_from_slice(&rest[..rest.len().min(COMMON - common)]);
+            .extend_from_slice(&rest[..rest.len().min(MAX_PREFIX - common)]);
         self.count += 1;
     }
 
@@ -95,7 +96,7 @@ impl Lookahead {
     pub(crate) fn fill(&mut self, increments: &mut IncrementReader<'_>) -> bool {
         self.keys.clear();
         self.increments.clear();
-        while self.increments.len() < BATCH
+        while self.increments.len() < MAX_LOOKAHEAD
             && let Some(Increment { key, total, before }) = increments.next()
         {
             self.keys.extend_from_slice(key);
@@ -105,10 +106,10 @@ impl Lookahead {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = Increment<'_>> + Clone {
-        let begins = std::iter::once(0).chain(self.increments.iter().map(|(end, ..)| *end));
-        let ranges = begins.zip(&self.increments);
-        ranges.map(|(begin, &(end, total, before))| Increment {
-            key: &self.keys[begin..end],
+        let starts = std::iter::once(0).chain(self.increments.iter().map(|(end, ..)| *end));
+        let ranges = starts.zip(&self.increments);
+        ranges.map(|(start, &(end, total, before))| Increment {
+            key: &self.keys[start..end],
             total,
             before,
         })
@@ -126,14 +127,16 @@ impl<'a> IncrementReader<'a> {
     /// Decodes the next increment. Returns `None` after the last one, and for invalid bytes.
     pub(crate) fn next(&mut self) -> Option<Increment<'_>> {
         let common = usize::try_from(read(&mut self.rest)?).ok()?;
-        if common > self.key.len().min(COMMON) {
+        if common > self.key.len().min(MAX_PREFIX) {
             return None;
         }
+
         let length = usize::try_from(read(&mut self.rest)?).ok()?;
         let (rest, after) = self.rest.split_at_checked(length)?;
         self.rest = after;
         self.key.truncate(common);
         self.key.extend_from_slice(rest);
+
         let total = unzigzag(read(&mut self.rest)?);
         let by = unzigzag(read(&mut self.rest)?);
         Some(Increment {
@@ -149,7 +152,8 @@ impl<'a> IncrementReader<'a> {
     }
 }
 
-fn common(one: &[u8], other: &[u8]) -> usize {
+fn common_prefix_len(one: &[u8], other: &[u8]) -> usize {
+    // Compare eight bytes at a time, then the rest one by one.
     let mut same = 0;
     for (one, other) in one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0) {
         let difference = u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other);
@@ -158,6 +162,7 @@ fn common(one: &[u8], other: &[u8]) -> usize {
         }
         same += 8;
     }
+
     same + one[same..]
         .iter()
         .zip(&other[same..])
@@ -181,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn increments_come_back_as_they_were() {
+    fn increments_round_trip() {
         let long = [b'x'; 200];
         let increments: [(&[u8], i64, i64); 7] = [
             (b"likes:1", 1, 1),
@@ -196,6 +201,7 @@ mod tests {
         for (key, total, before) in increments {
             run.push(key, total, before);
         }
+
         let reader = || IncrementReader::new(run.bytes());
         let mut decoded = reader();
         for expected in increments {
@@ -205,6 +211,7 @@ mod tests {
             );
         }
         assert!(decoded.next().is_none());
+
         let mut all = reader();
         let mut batch = Lookahead::default();
         assert!(batch.fill(&mut all));
@@ -215,6 +222,7 @@ mod tests {
                 .eq(increments)
         );
         assert!(!batch.fill(&mut all));
+
         assert_eq!(
             [6, 7, 8].map(|count| reader().are_valid(count)),
             [false, true, false]

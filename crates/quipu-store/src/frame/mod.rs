@@ -1,4 +1,4 @@
-//! Frames: the changes that one site made between two moments at which it learned something from others.
+//! Frames: the changes that one site made between two receipts of changes from other sites.
 //!
 //! `increments.rs` has the compact encoding of increments at the end of a frame.
 
@@ -17,9 +17,9 @@ use increments::IncrementReader;
 pub(crate) use increments::{Increment, IncrementWriter, Lookahead};
 
 /// Approximate size of an encoded header, in bytes.
-const HEADER: usize = 64;
+const HEADER_SIZE: usize = 64;
 
-/// Maximum number of changes for which memory is reserved before they are decoded. A header can be damaged.
+/// Maximum number of changes for which memory is reserved before they are decoded. A header can be corrupt.
 const MAX_RESERVED: usize = 4096;
 
 /// Consecutive changes of one incarnation, encoded for the WAL and for other sites.
@@ -50,7 +50,7 @@ pub(crate) struct Header {
     pub(crate) seen: Vec<(ReplicaId, u64)>,
 }
 
-/// A decoded frame. Every byte was checked.
+/// A decoded and fully validated frame.
 pub(crate) struct Parsed<'a> {
     pub(crate) header: Header,
     pub(crate) changes: Vec<Change<'a>>,
@@ -72,11 +72,11 @@ pub enum FrameError {
 
 impl Frame {
     pub(crate) fn new(header: &Header, changes: &Rope, increments: &[u8]) -> Self {
-        let mut bytes = Rope::with_capacity(HEADER + changes.owned_len() + increments.len());
+        let mut bytes = Rope::with_capacity(HEADER_SIZE + changes.owned_len() + increments.len());
         bytes.encode(header);
         bytes.append(changes);
         bytes.push(increments);
-        // The WAL, the disk's thread, each link and the memory for flushes all keep the frame for a while.
+        // The WAL, the disk thread, each link and the flush history all keep the frame for a while.
         bytes.share_tail();
         Self::of(header, bytes)
     }
@@ -84,7 +84,6 @@ impl Frame {
     /// Creates a frame without changes, which carries a record for the WAL of the site `author`. Stores ignore
     /// it, and no site lacks it, so it is never sent. Since format 6.
     pub fn local(author: ReplicaId, record: &Rope) -> Self {
-        let seen = Vec::new();
         let header = Header {
             version: FORMAT,
             incarnation: author,
@@ -92,17 +91,15 @@ impl Frame {
             count: 0,
             increments: 0,
             time: 0,
-            seen,
+            seen: Vec::new(),
         };
         Self::new(&header, record, &[])
     }
 
     /// Returns the record of a [local](Self::local) frame, or `None` for other bytes.
     pub fn local_record(bytes: &[u8]) -> Option<&[u8]> {
-        header(bytes)
-            .ok()
-            .filter(|(header, _)| header.count == 0)
-            .map(|(_, record)| record)
+        let (header, record) = header(bytes).ok()?;
+        (header.count == 0).then_some(record)
     }
 
     pub(crate) const fn of(header: &Header, bytes: Rope) -> Self {
@@ -145,16 +142,20 @@ impl Frame {
     }
 }
 
-/// Returns the keys that a frame changes, and whether it also removes all others. Stops at damage.
+/// Returns the keys that a frame changes, and whether it contains a flush. Stops at corrupt bytes.
 pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     let mut keys = Vec::new();
     let mut has_flush = false;
     let Ok((header @ Header { count: 1.., .. }, mut rest)) = header(frame) else {
         return (keys, has_flush);
     };
+
     for _ in header.increments..header.count {
         match postcard::take_from_bytes::<Change<'_>>(rest) {
-            Ok((Change::Flush, after)) => (has_flush, rest) = (true, after),
+            Ok((Change::Flush, after)) => {
+                has_flush = true;
+                rest = after;
+            }
             Ok((change, after)) => {
                 keys.push(change.key().to_vec());
                 rest = after;
@@ -162,14 +163,15 @@ pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
             Err(_) => return (keys, has_flush),
         }
     }
+
     let mut increments = IncrementReader::new(rest);
-    keys.extend(std::iter::from_fn(|| {
-        increments.next().map(|increment| increment.key.to_vec())
-    }));
+    while let Some(increment) = increments.next() {
+        keys.push(increment.key.to_vec());
+    }
     (keys, has_flush)
 }
 
-/// Returns the results in a frame, each after the incarnation that has asked and the number of its request.
+/// Returns the results in a frame, each with the requesting incarnation and its request number.
 pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8])> {
     Parsed::parse(frame)
         .into_iter()
@@ -194,15 +196,17 @@ pub(crate) fn check_format(bytes: &[u8]) -> Result<u8, FrameError> {
     }
 }
 
+/// Decodes and validates the header of a frame. Returns it with the rest of the bytes.
 pub(crate) fn header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
     let (header, rest) = take_header(bytes)?;
+
     // The bound on `first` leaves room for later numbers. Every change takes at least one byte.
-    let sound = header.first > 0
+    let is_valid = header.first > 0
         && header.first < 1 << 47
         && header.count <= rest.len() as u64
         && (header.count > 0 || header.first == 1 && header.version >= ELECTIONS)
         && header.increments <= header.count;
-    if sound {
+    if is_valid {
         Ok((header, rest))
     } else {
         Err(FrameError::Malformed {
@@ -224,6 +228,7 @@ impl<'a> Parsed<'a> {
             // The record of a local frame is not for stores.
             rest = &[];
         }
+
         let count = usize::try_from(header.count - header.increments).unwrap_or(usize::MAX);
         let mut changes = Vec::with_capacity(count.min(MAX_RESERVED));
         for _ in 0..count {
@@ -234,6 +239,7 @@ impl<'a> Parsed<'a> {
             changes.push(change);
             rest = after;
         }
+
         if IncrementReader::new(rest).are_valid(header.increments) {
             Ok(Self {
                 header,
@@ -249,6 +255,7 @@ impl<'a> Parsed<'a> {
 }
 
 impl Header {
+    /// Returns the number of the last change.
     pub(crate) const fn last(&self) -> u64 {
         self.first + self.count - 1
     }
@@ -285,6 +292,7 @@ pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
     else {
         return true;
     };
+
     let affects = |change: &Change<'_>| match change {
         Change::Home { .. }
         | Change::Mode { .. }
@@ -297,12 +305,16 @@ pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
         // The reserved key says which names belong to which database.
         change => change.key() == RESERVED || names.contains(&change.key()),
     };
-    let mut matches = std::iter::from_fn(|| {
-        increments
-            .next()
-            .map(|increment| names.contains(&increment.key))
-    });
-    changes.iter().any(affects) || matches.any(|is_match| is_match)
+    if changes.iter().any(affects) {
+        return true;
+    }
+
+    while let Some(increment) = increments.next() {
+        if names.contains(&increment.key) {
+            return true;
+        }
+    }
+    false
 }
 
 #[cfg(test)]
@@ -325,6 +337,7 @@ mod tests {
                 Some(FrameError::Version(version))
             );
         }
+
         let newer = FORMAT + 1;
         let text = format!(
             "a newer Quipu uses format {newer}, and this one reads only formats {OLDEST} to {FORMAT}"

@@ -1,4 +1,4 @@
-//! The content of a key: increments of a counter in a compact form, or an object.
+//! The content of a key: a compactly encoded counter, a single collection, or an object.
 //!
 //! | content | bytes in the table | further bytes |
 //! |---|---|---|
@@ -37,7 +37,7 @@ pub(crate) enum Short {
     Elsewhere(Storage, [u8; 4]),
 }
 
-/// The kind of content that is not in the table.
+/// The slab of [`Contents`] that holds a key. `Two` to `Many` are counters, by number of writers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Storage {
     Two,
@@ -93,7 +93,8 @@ macro_rules! unboxed {
 
 unboxed!(Fields: Hash in hashes, Members: Set in sets, SortedSet: SortedSet in scores, List: List in lists);
 
-/// The content of a key, for readers. The common collections have a variant if alone in a key.
+/// A borrowed view of a key's content. Common collections have a variant for when they are alone in
+/// the key.
 #[derive(Clone, Copy)]
 pub(crate) enum Content<'a> {
     /// A counter: the sum of each writer.
@@ -184,16 +185,16 @@ impl Contents {
         )
     }
 
-    /// Replaces an object with a more compact form, if it has one.
+    /// Replaces an object with a more compact encoding, if it has one.
     pub(super) fn compact(&mut self, short: &mut Short) {
         let Some(object) = self.object_mut(*short) else {
             return;
         };
+
         let compact = if let Some(partials) = object.partials() {
             self.insert_partials(&partials)
-        } else {
-            let is_alone = object.only_part().is_some();
-            let only = object.parts.iter_mut().next().filter(|_| is_alone);
+        } else if object.only_part().is_some() {
+            let only = object.parts.iter_mut().next();
             match only {
                 Some(AnyPart::Hash(part)) => std::mem::take(&mut **part).insert_into(self),
                 Some(AnyPart::Set(part)) => std::mem::take(&mut **part).insert_into(self),
@@ -201,6 +202,8 @@ impl Contents {
                 Some(AnyPart::List(part)) => std::mem::take(&mut **part).insert_into(self),
                 _ => return,
             }
+        } else {
+            return;
         };
         self.free(std::mem::replace(short, compact));
     }
@@ -232,7 +235,7 @@ impl Contents {
         counters + parts + self.objects.spare()
     }
 
-    /// Returns the content of an entry of the table as an object. A compact form is replaced with one.
+    /// Returns the content of a table entry as an object, converting a compact encoding first.
     pub(super) fn expand(&mut self, short: &mut Short) -> Option<&mut Object> {
         let object = match *short {
             Short::Elsewhere(Storage::Object, _) => return self.object_mut(*short),
@@ -242,6 +245,7 @@ impl Contents {
             Short::Elsewhere(Storage::List, _) => self.take_part::<List>(*short)?,
             _ => self.get(short)?.to_object().into_owned(),
         };
+
         self.free(*short);
         *short = self.insert_object(object);
         self.object_mut(*short)
@@ -257,20 +261,18 @@ impl super::Keyspace {
     /// Puts all small hashes, sets and sorted sets into tables.
     pub(crate) fn expand(&mut self) {
         let Self { contents, seed, .. } = self;
-        contents
-            .hashes
-            .iter_mut()
-            .for_each(|fields| fields.expand(*seed));
-        contents
-            .sets
-            .iter_mut()
-            .for_each(|members| members.expand(*seed));
-        contents
-            .scores
-            .iter_mut()
-            .for_each(|scores| scores.expand(*seed));
-        let objects = contents.objects.iter_mut().flatten();
-        objects.for_each(|object| object.change_all_parts(|part| part.expand(*seed)));
+        for fields in contents.hashes.iter_mut() {
+            fields.expand(*seed);
+        }
+        for members in contents.sets.iter_mut() {
+            members.expand(*seed);
+        }
+        for scores in contents.scores.iter_mut() {
+            scores.expand(*seed);
+        }
+        for object in contents.objects.iter_mut().flatten() {
+            object.change_all_parts(|part| part.expand(*seed));
+        }
     }
 
     /// Returns the numbers of small hashes, sets and sorted sets that are not in a table.
@@ -323,22 +325,25 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Adds the mark of the type, the key if an RDB file needs it there, and the content as readers see it.
+    /// Appends the RDB type byte, the key if one is given, and the visible content.
     pub(crate) fn put_rdb(self, bytes: &mut Vec<u8>, key: Option<&[u8]>, history: &History) {
-        let begin = bytes.len();
+        // The type byte is corrected once the type is known.
+        let start = bytes.len();
         bytes.push(mark::STRING);
         if let Some(key) = key {
             put_text(bytes, key);
         }
+
         if let Some(mark) = self
             .object()
             .and_then(|object| object.put_refunded(bytes, history))
         {
-            bytes[begin] = mark;
+            bytes[start] = mark;
             return;
         }
+
         match self.visible_part().filter(|part| part.is_visible()) {
-            Some(part) => bytes[begin] = part.put_rdb(bytes, history),
+            Some(part) => bytes[start] = part.put_rdb(bytes, history),
             None => put_text(bytes, &self.visible(history).to_bytes().unwrap_or_default()),
         }
     }
@@ -359,10 +364,8 @@ impl<'a> Content<'a> {
     /// Returns the string, or a field of the hash if it has sums of a counter.
     pub(crate) fn counter_at(self, at: &Target<'_>) -> Option<Cow<'a, Scalar>> {
         match self {
-            Self::Counter(partials) => at
-                .field
-                .is_none()
-                .then(|| Cow::Owned(Scalar::of_partials(partials))),
+            Self::Counter(_) if at.field.is_some() => None,
+            Self::Counter(partials) => Some(Cow::Owned(Scalar::of_partials(partials))),
             Self::Hash(fields) => fields.counter(at.field?),
             Self::Set(_) | Self::SortedSet(_) | Self::List(_) => None,
             Self::Object(object) => object.counter_at(at),
@@ -398,7 +401,8 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Reads a small collection, or the entry at a cell of a large one. The result depends on it.
+    /// Prefetches a small collection, or the entry at a cell of a large one. The result depends on
+    /// the bytes read, so that the reads are not optimized away.
     #[inline]
     pub(crate) fn touch(self, cell: u32) -> u64 {
         match self {
@@ -411,6 +415,7 @@ impl<'a> Content<'a> {
         }
     }
 
+    /// Returns the string as readers see it.
     pub(crate) fn visible(self, history: &History) -> Visible<'a> {
         match self {
             Self::Counter(sums) => {
@@ -503,11 +508,13 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the representation that Redis would choose with its default settings.
+    /// Returns the `OBJECT ENCODING` that Redis would choose with its default settings.
     pub(crate) fn encoding(self, history: &History) -> &'static str {
         if let Some(part) = self.visible_part() {
             return part.encoding(history);
         }
+
+        // Redis embeds strings of up to 44 bytes.
         match self.text(history).filter(|text| text.len() <= 44) {
             Some(text) if parse_integer(&text.get(0..text.len())).is_some() => "int",
             Some(_) => "embstr",

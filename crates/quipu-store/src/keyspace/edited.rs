@@ -11,7 +11,7 @@ use crate::types::{EditLog, Scalar};
 const MAX_BACKLOG: usize = 64 << 20;
 
 /// Maximum number of strings that are examined at a time.
-const EXAMINED: usize = 10_000;
+const MAX_EXAMINED: usize = 10_000;
 
 /// The cells of the strings that have logged edits or conflicts.
 #[derive(Default)]
@@ -34,16 +34,18 @@ pub(crate) struct EditConflict {
 }
 
 impl EditedStrings {
-    /// Notes the backlog of a key before and after a change.
+    /// Records the backlog of a key before and after a change.
     #[inline]
     pub(super) fn update(&mut self, cell: u32, before: usize, after: usize) {
-        if before != after {
-            self.backlog = self.backlog + after - before;
-            if after == 0 {
-                self.cells.remove(&cell);
-            } else {
-                self.cells.entry(cell).or_default();
-            }
+        if before == after {
+            return;
+        }
+
+        self.backlog = self.backlog + after - before;
+        if after == 0 {
+            self.cells.remove(&cell);
+        } else {
+            self.cells.entry(cell).or_default();
         }
     }
 }
@@ -54,7 +56,7 @@ impl Keyspace {
         !self.edited.cells.is_empty()
     }
 
-    /// Returns true if the logged edits take half of the memory that they may take.
+    /// Returns true if the logged edits use more than half of their memory limit.
     pub(crate) const fn has_many_edits(&self) -> bool {
         self.edited.backlog > MAX_BACKLOG / 2
     }
@@ -65,12 +67,16 @@ impl Keyspace {
         is_stable: &dyn Fn(Dot) -> bool,
         history: &History,
     ) -> Vec<EditConflict> {
-        let next = self.edited.cells.range(self.edited.next..).take(EXAMINED);
+        let next = self
+            .edited
+            .cells
+            .range(self.edited.next..)
+            .take(MAX_EXAMINED);
         let cells: Vec<u32> = next.map(|(cell, _)| *cell).collect();
-        self.edited.next = cells
-            .last()
-            .filter(|_| cells.len() == EXAMINED)
-            .map_or(0, |last| last + 1);
+        self.edited.next = match cells.last() {
+            Some(last) if cells.len() == MAX_EXAMINED => last + 1,
+            _ => 0,
+        };
 
         let mut conflicts = Vec::new();
         for cell in cells {
@@ -117,14 +123,15 @@ impl Keyspace {
     }
 
     fn conflict_at(&self, cell: u32) -> Option<(Vec<u8>, Vec<Dot>)> {
-        let (key, content) = self
-            .at(cell)
-            .filter(|(_, content)| content.expiry() > self.now)?;
-        let log = content
-            .object()?
-            .scalar
-            .edits()
-            .filter(|log| !log.conflicts().is_empty())?;
+        let (key, content) = self.at(cell)?;
+        if content.expiry() <= self.now {
+            return None;
+        }
+
+        let log = content.object()?.scalar.edits()?;
+        if log.conflicts().is_empty() {
+            return None;
+        }
         Some((key.to_vec(), [log.conflicts(), log.latest()].concat()))
     }
 }
@@ -134,10 +141,7 @@ impl Object {
     #[inline]
     pub(super) fn edit_backlog(&self) -> usize {
         let backlog = |scalar: &Scalar| scalar.edits().map_or(0, EditLog::backlog);
-        backlog(&self.scalar)
-            + self
-                .expired
-                .as_ref()
-                .map_or(0, |expired| backlog(&expired.content.scalar))
+        let expired = self.expired.as_ref();
+        backlog(&self.scalar) + expired.map_or(0, |expired| backlog(&expired.content.scalar))
     }
 }

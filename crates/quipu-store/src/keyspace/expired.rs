@@ -1,11 +1,11 @@
-//! Values that an expiry hides while newer ones under the same key are shown.
+//! Values that an expiry hides while newer ones under the same key are visible.
 //!
-//! A key that has expired can get new values before all sites know that it has. The older ones are then set
-//! aside, so that reads and counts need not look at them. They stay until no site can have prolonged them. If
-//! one has, both parts are joined again.
+//! An expired key can get new values before all sites know that it has expired. The older values
+//! are then set aside, so that reads and counts need not look at them. They stay until no site can
+//! have extended their TTL. If a site has, both parts are joined again.
 //!
-//! All values before one expiry are set aside: the last one that counts and after which a value was written.
-//! This depends only on the known changes, and not on a clock.
+//! The cut is made at one expiry: the last effective one after which a value was written. This
+//! depends only on the known changes, not on a clock.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ impl Object {
         self.expired.as_ref().map_or(0, |expired| expired.until)
     }
 
-    /// Returns when marks, or hidden values beside newer ones, may no longer be needed, or 0.
+    /// Returns the time after which marks, or the values set aside, may no longer be needed, or 0.
     pub(crate) fn cleanup_time(&self) -> u64 {
         if self.expired.is_some() {
             self.hidden_until()
@@ -55,15 +55,17 @@ impl Object {
         })
     }
 
-    /// Returns the bounds of the values that the expiry `until` hides: a time, and for some incarnations the
-    /// number after which their values stay. The numbers alone say it if they can, because another site may
-    /// have forgotten the times.
+    /// Returns the bounds of the values that the expiry `until` hides: a time, and for some
+    /// incarnations the change number after which their values stay. Uses only numbers where they
+    /// suffice, because another site may have forgotten the times.
     pub(crate) fn bounds_of_hidden(
         &self,
         until: u64,
         history: &History,
     ) -> (u64, BTreeMap<Incarnation, u64>) {
         let written = self.expiries.written(history);
+
+        // Find each incarnation's first value that stays. `has` serves as a visitor here.
         let bounds = RefCell::new(BTreeMap::new());
         self.has(&|dot| {
             if written.at(dot) >= until {
@@ -76,6 +78,7 @@ impl Object {
             false
         });
         let bounds = bounds.into_inner();
+
         let stays = |dot: Dot| {
             bounds
                 .get(&dot.incarnation())
@@ -84,13 +87,10 @@ impl Object {
         if !bounds.is_empty() && self.has(&|dot| stays(dot) && written.at(dot) < until) {
             // A clock was set back, so a hidden value comes after one that stays.
             let marks = self.expiries.marks_after(until);
-            return (
-                until,
-                marks
-                    .map(|mark| (mark.incarnation(), mark.number()))
-                    .collect(),
-            );
+            let bounds = marks.map(|mark| (mark.incarnation(), mark.number()));
+            return (until, bounds.collect());
         }
+
         (NEVER, bounds)
     }
 
@@ -99,6 +99,7 @@ impl Object {
         if self.expiries.next(0) > self.expiries.latest(env.history) {
             return;
         }
+
         let until = self
             .expiries
             .last(self.expiries.written(env.history).at(dot));
@@ -110,6 +111,7 @@ impl Object {
                 parts,
                 ..Self::default()
             };
+
             if let Some(mut older) = self.expired.take() {
                 std::mem::swap(&mut content, &mut older.content);
                 content.join(older.content, env.seed);
@@ -118,15 +120,19 @@ impl Object {
         }
     }
 
-    /// Sets aside what belongs there after the expiries have changed. Returns false if no value has moved.
+    /// Recomputes which values are set aside, after the expiries have changed. Returns false if no
+    /// value has moved.
     pub(crate) fn arrange(&mut self, env: Env<'_>) -> bool {
         if self.expired.is_none() && self.expiries.next(0) == NEVER {
             return false;
         }
+
         let mut until = self.expiries.last(self.expiries.latest(env.history));
         if until == self.hidden_until() && (until == 0 || self.has_value()) {
             return false;
         }
+
+        // Find the last expiry that leaves a visible value.
         self.join_expired(env.seed);
         while until > 0 {
             let written = self.expiries.written(env.history);
@@ -147,12 +153,13 @@ impl Object {
         at: &Target<'_>,
         incarnation: Incarnation,
     ) -> Option<Increments> {
-        let increments = open_increments(&*self.counter_at(at)?, incarnation).cloned();
-        increments
-            .filter(|increments| increments.last.number() > self.expiries.mark_of(incarnation))
+        let counter = self.counter_at(at)?;
+        let increments = open_increments(&counter, incarnation)?;
+        let is_after_mark = increments.last.number() > self.expiries.mark_of(incarnation);
+        is_after_mark.then(|| increments.clone())
     }
 
-    /// Returns true if a change is part of the content for which `test` is true.
+    /// Returns true if `test` is true for one of the changes that wrote the content.
     pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.strings().any(|string| string.has(test)) || self.all_parts().any(|part| part.has(test))
     }
@@ -192,6 +199,7 @@ impl Object {
         }
     }
 
+    /// Changes the string, or a field of the hash. `change` also sees the values set aside.
     pub(crate) fn change_scalar(
         &mut self,
         at: &Target<'_>,
@@ -207,11 +215,13 @@ impl Object {
         expired
             .content
             .with_scalar(at, env.seed, |scalar| old = std::mem::take(scalar));
+
         self.with_scalar(at, env.seed, |scalar| {
             scalar.join(std::mem::take(&mut old));
             change(scalar);
             old = scalar.split_off(&|dot| written.at(dot) < until);
         });
+
         expired
             .content
             .with_scalar(at, env.seed, |scalar| *scalar = old);
@@ -228,13 +238,14 @@ impl Object {
         }
     }
 
-    /// Changes the parts of any types. This takes time in proportion to their size if something is set aside.
+    /// Changes the parts of any type. Takes time linear in their size if something is set aside.
     pub(crate) fn change_parts(&mut self, env: Env<'_>, change: impl FnOnce(&mut Parts)) {
         let Some(mut expired) = self.expired.take() else {
             return change(&mut self.parts);
         };
         let written = self.expiries.written(env.history);
         let until = expired.until;
+
         self.parts
             .join(std::mem::take(&mut expired.content.parts), env.seed);
         change(&mut self.parts);
@@ -276,13 +287,15 @@ impl Object {
         if let Some(expired) = &mut self.expired {
             expired.content.free(is_old, author, increments, env);
         }
+
         let mut old = self.split_off(is_old, env.seed);
         old.scalar.clear(author, &[]);
-        old.parts
-            .iter_mut()
-            .for_each(|part| part.clear(author, &[]));
+        for part in old.parts.iter_mut() {
+            part.clear(author, &[]);
+        }
         old.parts.tidy();
         self.join(old, env.seed);
+
         for (field, (incarnation, last), total) in increments {
             let at = Target {
                 key: Bytes::new(&[]),
@@ -298,6 +311,7 @@ impl Object {
         }
     }
 
+    /// Drops empty parts.
     pub(crate) fn tidy(&mut self) {
         self.parts.tidy();
         if let Some(expired) = &mut self.expired {
@@ -320,10 +334,11 @@ impl Object {
 
     /// Brings back the values that are set aside. Returns false if there are none.
     pub(super) fn join_expired(&mut self, seed: u64) -> bool {
-        self.expired
-            .take()
-            .map(|expired| self.join(expired.content, seed))
-            .is_some()
+        let Some(expired) = self.expired.take() else {
+            return false;
+        };
+        self.join(expired.content, seed);
+        true
     }
 
     /// Adds values that were set aside. Some may be known already.
@@ -399,9 +414,12 @@ mod tests {
         // With the last seed, a removed mark moves a value behind a concurrent expiry.
         for seed in (0..100).chain([3788]) {
             let mut rng = Rng::with_seed(seed);
-            let (mut now, scale) = (START, rng.u64(20..150));
+            let mut now = START;
+            let scale = rng.u64(20..150);
             let mut sites = ["paris", "tokyo", "lima"].map(|name| store_at(name, 1, now));
-            let (mut frames, mut story) = (Vec::new(), Vec::new());
+            let mut frames = Vec::new();
+            let mut trace = Vec::new();
+
             for step in 0..rng.usize(5..50) {
                 let at = rng.usize(..sites.len());
                 now += rng.u64(..scale);
@@ -410,25 +428,30 @@ mod tests {
                     rng.shuffle(&mut frames);
                     receive_all(&mut sites[at], &frames[..frames.len() * 7 / 8]);
                 }
+
                 let command = match rng.u8(..10) {
                     0 => "DEL k".to_owned(),
                     1 => "PERSIST k".to_owned(),
                     2..5 => format!("PEXPIRE k {}", rng.u64(1..3 * scale)),
                     _ => format!("SADD k {step}"),
                 };
+
                 say(&mut sites[at], &command);
-                story.push((at, now, command));
+                trace.push((at, now, command));
                 frames.extend(frames_of(&mut sites[at]));
             }
+
             let mut merged = restored(&sites[0], "copy", 1);
-            sites[1..]
-                .iter()
-                .for_each(|site| merged.merge(site.snapshot()).unwrap());
+            for site in &sites[1..] {
+                merged.merge(site.snapshot()).unwrap();
+            }
+
             // A site removes its own TTL from a key that others have emptied, which is one more frame.
             for site in (0..3 * sites.len()).map(|turn| turn % 3) {
                 receive_all(&mut sites[site], &frames);
                 frames.extend(frames_of(&mut sites[site]));
             }
+
             let value = |site: &mut Store| {
                 receive_all(site, &frames);
                 site.set_time(now);
@@ -437,7 +460,7 @@ mod tests {
             let values: Vec<_> = sites.iter_mut().chain([&mut merged]).map(value).collect();
             assert!(
                 values.iter().all(|value| *value == values[0]),
-                "seed {seed}: {values:?}\n{story:?}"
+                "seed {seed}: {values:?}\n{trace:?}"
             );
         }
     }

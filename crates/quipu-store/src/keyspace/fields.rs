@@ -4,44 +4,45 @@ use std::collections::BTreeSet;
 
 use crate::types::FieldTimes;
 
-/// The cells of these keys, by what has to be done for them.
+/// The cells of these keys, indexed by the work that is due for them.
 #[derive(Default)]
 pub(crate) struct FieldIndex {
-    /// The keys with a field that will expire, each after the first such time.
+    /// The keys with a field that will expire, as (first such time, cell).
     ahead: BTreeSet<(u64, u32)>,
     hiding: BTreeSet<u32>,
     holding: BTreeSet<u32>,
-    /// The number of keys in which some field has notes on expiries.
+    /// The number of keys in which some field has expiry metadata.
     count: usize,
 }
 
 impl FieldIndex {
-    /// Notes a change of the key at a cell.
+    /// Records a change of the key at a cell.
     pub(super) fn update(&mut self, cell: u32, old: FieldTimes, new: FieldTimes) {
-        self.count = self.count + usize::from(new.has_notes) - usize::from(old.has_notes);
+        self.count =
+            self.count + usize::from(new.has_annotations) - usize::from(old.has_annotations);
+
         if let Some(time) = old.next {
             self.ahead.remove(&(time, cell));
         }
         self.ahead.extend(new.next.map(|time| (time, cell)));
+
         for (cells, is_member) in [
             (&mut self.hiding, new.has_hidden),
             (&mut self.holding, new.has_held),
         ] {
-            _ = if is_member {
-                cells.insert(cell)
+            if is_member {
+                cells.insert(cell);
             } else {
-                cells.remove(&cell)
-            };
+                cells.remove(&cell);
+            }
         }
     }
 
     /// Returns a key with a field that has expired by a time and is not hidden yet.
     #[inline]
     pub(super) fn due(&self, now: u64) -> Option<u32> {
-        self.ahead
-            .first()
-            .filter(|(time, _)| *time <= now)
-            .map(|(_, cell)| *cell)
+        let &(time, cell) = self.ahead.first()?;
+        (time <= now).then_some(cell)
     }
 
     /// Returns all keys with a field that has expired by a time and is not hidden yet.
@@ -49,7 +50,7 @@ impl FieldIndex {
         self.ahead.range(..=(now, u32::MAX)).map(|(_, cell)| *cell)
     }
 
-    /// Returns true if no field has notes on expiries.
+    /// Returns true if no field has expiry metadata.
     #[inline]
     pub(crate) const fn is_empty(&self) -> bool {
         self.count == 0

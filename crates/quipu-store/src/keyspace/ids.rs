@@ -1,4 +1,4 @@
-//! The counters that know ids, and the removal of old ones.
+//! The counters that remember increment ids, and the removal of old ids.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -10,9 +10,9 @@ use crate::number::parse_integer;
 use crate::types::{Fields, Ids, Scalar, Typed, Visible};
 
 /// Maximum number of counters that are examined at a time.
-const EXAMINED: usize = 100;
+const MAX_EXAMINED: usize = 100;
 
-/// The cells of the counters that know ids.
+/// The cells of the counters that remember ids.
 #[derive(Default)]
 pub(super) struct CountersWithIds {
     cells: BTreeSet<u32>,
@@ -21,8 +21,9 @@ pub(super) struct CountersWithIds {
 }
 
 impl CountersWithIds {
+    /// Adds the cell if its object has ids.
     #[inline]
-    pub(super) fn note(&mut self, cell: u32, object: &Object) {
+    pub(super) fn record(&mut self, cell: u32, object: &Object) {
         if object.ids().is_some() {
             self.cells.insert(cell);
         }
@@ -30,27 +31,32 @@ impl CountersWithIds {
 }
 
 impl Keyspace {
-    /// Returns true if some counters know ids.
+    /// Returns true if some counters remember ids.
     pub fn has_ids(&self) -> bool {
         !self.with_ids.cells.is_empty()
     }
 
-    /// Forgets some ids whose increments satisfy `is_over`. Ids are examined repeatedly within their `time`.
+    /// Forgets some ids whose increments satisfy `is_over`. `time` is how long ids are retained;
+    /// each counter is examined several times within it.
     pub(crate) fn forget_ids(&mut self, time: u64, is_over: &dyn Fn(Dot) -> bool) {
         let cells: Vec<u32> = self
             .with_ids
             .cells
             .range(self.with_ids.next..)
-            .take(EXAMINED)
+            .take(MAX_EXAMINED)
             .copied()
             .collect();
         self.with_ids.next = match cells.last() {
-            Some(last) if cells.len() == EXAMINED => last + 1,
+            Some(last) if cells.len() == MAX_EXAMINED => last + 1,
             _ => 0,
         };
+
         for cell in cells {
-            let are_due =
-                |keys: &Self| Some(keys.at(cell)?.1.object()?.ids()?.are_due(keys.now, time));
+            // `None` once the key has no ids.
+            let are_due = |keys: &Self| {
+                let (_, content) = keys.at(cell)?;
+                Some(content.object()?.ids()?.are_due(keys.now, time))
+            };
             if are_due(self) == Some(true) {
                 let now = self.now;
                 self.change(cell, &mut |object| object.forget_ids(now, is_over));
@@ -111,17 +117,18 @@ impl Object {
         excluded.as_integer().map_or(0, i64::saturating_neg)
     }
 
-    /// Appends a stock with its refunds in Redis's format, and returns its mark. Returns `None` without refunds.
+    /// Appends a stock with its refunds as RDB, and returns the type byte. Returns `None` if there
+    /// are no refunds.
     pub(super) fn put_refunded(&self, bytes: &mut Vec<u8>, history: &History) -> Option<u8> {
-        self.ids().filter(|ids| ids.excludes())?;
+        if !self.ids()?.excludes() {
+            return None;
+        }
         let fields = Fields::of(self.visible_part()?)?;
 
         let refunded = fields.pairs(history).map(|(field, value)| {
             let units = parse_integer(&value).map(|units| units.saturating_add(self.refund(field)));
-            (
-                field,
-                units.map_or(value, |units| units.to_string().into_bytes().into()),
-            )
+            let value = units.map_or(value, |units| units.to_string().into_bytes().into());
+            (field, value)
         });
         Some(fields.put_pairs(bytes, &refunded.collect::<Vec<_>>()))
     }
@@ -132,12 +139,14 @@ impl Object {
             .with_expired()
             .filter_map(Self::part)
             .flat_map(Fields::counters);
+
         let strings: Vec<_> = self
             .strings()
             .cloned()
             .chain(shares.map(|(_, share)| share.into_owned()))
             .collect();
         let sum_of = |dot| oldest_sum_with(dot, (0..).zip(&strings));
+
         self.change_all_parts(|part| {
             if let Some(ids) = Ids::of_mut(part) {
                 ids.forget(now, is_over, &sum_of);

@@ -1,4 +1,4 @@
-//! Increments of counters. Most counters need no object, and their increments take a short path.
+//! Increments of counters. Most counters need no object, and their increments take a fast path.
 //!
 //! Increments of this site are *pending* until the frame is sealed. Only then do they get a number, so
 //! several increments of one counter become one change.
@@ -14,8 +14,8 @@ use crate::number::Number;
 use crate::types::counter::partial_sum::{INCARNATIONS, PackedSum, PartialSum};
 use crate::types::{Change, Target};
 
-/// Number of counters with pending increments among which one is searched.
-const LATEST: usize = 1024;
+/// How many of the latest pending counters a search looks at.
+const MAX_SEARCHED: usize = 1024;
 
 impl Keyspace {
     /// Adds to a counter without an object, and returns the sum. Returns `None` if it needs the slow path.
@@ -24,6 +24,7 @@ impl Keyspace {
         if self.me >= INCARNATIONS {
             return None;
         }
+
         let new = || {
             let last = Dot::new(self.me, Dot::PENDING);
             PackedSum::new(PartialSum {
@@ -32,12 +33,14 @@ impl Keyspace {
                 total: by,
             })
         };
+
         let Some(cell) = self.find(key) else {
             let cell = self.insert(key, Short::Here(new()?));
             self.count_of(key).alive += 1;
             self.pending.push((cell, 0));
             return Some(by);
         };
+
         let partials = self.contents.partials_mut(self.table.at_mut(cell)?)?;
         let sum = partials
             .iter()
@@ -49,10 +52,13 @@ impl Keyspace {
             .find(|partial| partial.incarnation() == self.me)
         else {
             // More writers can be earlier incarnations of this site. The general path folds their increments.
-            let is_new = partials.len() == 1 && self.add_partial(cell, new()?);
-            self.pending.extend(is_new.then_some((cell, 0)));
-            return is_new.then_some(sum);
+            if partials.len() != 1 || !self.add_partial(cell, new()?) {
+                return None;
+            }
+            self.pending.push((cell, 0));
+            return Some(sum);
         };
+
         let before = own.total();
         let was_pending = own.is_pending();
         own.set(Dot::PENDING, before.checked_add(by)?)?;
@@ -70,6 +76,7 @@ impl Keyspace {
         let Some(Content::Counter(partials)) = self.contents.get(short) else {
             return false;
         };
+
         let mut partials: SmallVec<[PackedSum; 4]> =
             partials.iter().copied().chain([partial]).collect();
         partials.sort_by_key(PackedSum::incarnation);
@@ -78,7 +85,8 @@ impl Keyspace {
         true
     }
 
-    /// Adds to any counter. The value must be a number, and the sum must fit. Frames have the `format`.
+    /// Adds to any counter. The value must be a number, and the sum must fit. `format` is that of
+    /// this site's frames.
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number, history: &History, format: u8) {
         let me = self.me;
         let cell = self.find_or_insert(key);
@@ -90,6 +98,7 @@ impl Keyspace {
             history,
             seed: self.seed,
         };
+
         self.change(cell, &mut |object| {
             let dot = Dot::new(me, Dot::PENDING);
             object.begin(dot, env);
@@ -103,20 +112,20 @@ impl Keyspace {
                 .increment(dot, total.clone(), by, object.expiries.mark_of(me));
             is_expiring = object.expiry() != NEVER;
         });
+
         if is_expiring && !was_pending {
             self.written.push(cell);
         }
+
         // This site's own sum can need more than 64 bits, even if the value and the increment do not.
         match (before.as_integer(), total.as_integer()) {
             (Some(before), Some(_)) if !was_pending => self.pending.push((cell, before)),
             _ if !was_pending => self.fractions.push((cell, before)),
             // The counter can be anywhere in the list. Moving all of them takes less time than many searches.
             (Some(_), None) => {
-                self.fractions.extend(
-                    self.pending
-                        .drain(..)
-                        .map(|(cell, before)| (cell, before.into())),
-                );
+                let pending = self.pending.drain(..);
+                self.fractions
+                    .extend(pending.map(|(cell, before)| (cell, before.into())));
             }
             _ => {}
         }
@@ -135,6 +144,7 @@ impl Keyspace {
                 self.table
                     .prefetch(pending[at..].iter().take(PREFETCHED).map(|(cell, _)| *cell));
             }
+
             if let Some((name, short)) = self.table.entry_mut(cell)
                 && let Some(partials) = self.contents.partials_mut(short)
                 && let Some(own) = partials
@@ -151,6 +161,8 @@ impl Keyspace {
                 writer.push(&name, total, before);
             }
         }
+
+        // Keep the allocation for the next frame.
         pending.clear();
         self.pending = pending;
     }
@@ -161,14 +173,16 @@ impl Keyspace {
         let Some(cell) = self.find(key).filter(|cell| self.is_pending(*cell)) else {
             return SmallVec::new();
         };
+
         // Most keys are changed again soon after an increment.
-        if let Some(at) = latest(&self.pending, cell) {
+        if let Some(at) = find_recent(&self.pending, cell) {
             let (cell, before) = self.pending.swap_remove(at);
             return SmallVec::from([(cell, before.into())]);
         }
-        if let Some(at) = latest(&self.fractions, cell) {
+        if let Some(at) = find_recent(&self.fractions, cell) {
             return SmallVec::from([self.fractions.swap_remove(at)]);
         }
+
         let whole = self
             .pending
             .drain(..)
@@ -205,9 +219,11 @@ impl Keyspace {
         let (name, short) = self.table.entry_mut(cell)?;
         let name = name.to_vec();
         let dot = Dot::new(self.me, number);
+
         if let Some(object) = self.contents.object_mut(*short) {
             return Some((name, object.scalar.number_increments(dot)?));
         }
+
         let object = self.contents.expand(short)?;
         let total = object.scalar.number_increments(dot);
         self.contents.compact(short);
@@ -224,6 +240,7 @@ impl Keyspace {
         if self.set_partial(increment, author.dot).is_some() {
             return;
         }
+
         let total = increment.total.into();
         let change = Change::Increment {
             at: Target::key(increment.key),
@@ -240,13 +257,17 @@ impl Keyspace {
             last: dot,
             total: increment.total,
         })?;
+
         let Some(cell) = self.find(increment.key) else {
-            // Otherwise the beginning of the sum was removed.
-            return (increment.before == 0).then(|| {
-                self.insert(increment.key, Short::Here(new));
-                self.count_of(increment.key).alive += 1;
-            });
+            // A sum that does not start at 0 had its start removed, which needs an object.
+            if increment.before != 0 {
+                return None;
+            }
+            self.insert(increment.key, Short::Here(new));
+            self.count_of(increment.key).alive += 1;
+            return Some(());
         };
+
         let partials = self.contents.partials_mut(self.table.at_mut(cell)?)?;
         match partials
             .iter_mut()
@@ -260,14 +281,15 @@ impl Keyspace {
                 None
             }
             Some(partial) => partial.set(dot.number(), increment.total),
-            None => (increment.before == 0 && self.add_partial(cell, new)).then_some(()),
+            None if increment.before == 0 => self.add_partial(cell, new).then_some(()),
+            None => None,
         }
     }
 }
 
 /// Returns the index of a cell, if it is among the latest.
-fn latest<T>(cells: &[(u32, T)], cell: u32) -> Option<usize> {
-    let skipped = cells.len().saturating_sub(LATEST);
+fn find_recent<T>(cells: &[(u32, T)], cell: u32) -> Option<usize> {
+    let skipped = cells.len().saturating_sub(MAX_SEARCHED);
     cells[skipped..]
         .iter()
         .rposition(|(pending, _)| *pending == cell)
@@ -276,20 +298,24 @@ fn latest<T>(cells: &[(u32, T)], cell: u32) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::LATEST;
+    use super::MAX_SEARCHED;
     use crate::testing::{old_store, say};
 
     #[test]
     fn removing_counters_in_the_frame_that_increments_them_takes_linear_time() {
-        const MANY: usize = 3 * LATEST;
+        const MANY: usize = 3 * MAX_SEARCHED;
         let mut store = old_store("s");
-        (0..MANY).for_each(|key| _ = say(&mut store, &format!("INCR {key}")));
+        for key in 0..MANY {
+            say(&mut store, &format!("INCR {key}"));
+        }
+
         let mut searched = 0;
         for key in 0..MANY {
             // A search begins at the latest increments, and those of this key are the oldest.
             searched += store.keys.pending.len();
             say(&mut store, &format!("DEL {key}"));
         }
+
         assert!(
             searched <= 2 * MANY,
             "{searched} pending increments were looked at for {MANY} counters"

@@ -1,9 +1,9 @@
 //! All keys of a store, and what changes do to them. The keyspace makes no changes of its own.
 //!
-//! - `content.rs`: the compact forms of a key's content. `object.rs`: the general form.
+//! - `content.rs`: the compact encodings of a key's content. `object.rs`: the general encoding.
 //! - `expired.rs`: hidden values beside newer ones.
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: counters whose increments have ids.
-//! - `increments.rs`, `plain.rs`: the short paths of counters and of strings.
+//! - `increments.rs`, `plain.rs`: the fast paths of counters and of strings.
 //! - `edited.rs`: the strings with logged edits.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
 
@@ -50,7 +50,7 @@ const MAX_COUNTED: usize = 1000;
 /// The number of keys that are prefetched at a time.
 pub const PREFETCHED: usize = 32;
 
-/// The number of keys at one place.
+/// The key counts of one namespace. A namespace holds the keys of one database.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Count {
     /// Keys that have a value.
@@ -78,13 +78,13 @@ pub struct Keyspace {
     me: Incarnation,
     /// Keys in which only this site can remove what others have left.
     leftovers: Vec<Vec<u8>>,
-    /// Fields, each after its key, that have notes on expiries and no value.
+    /// The `[key, field]` pairs that have expiry metadata and no value.
     emptied_fields: Vec<[Vec<u8>; 2]>,
     /// The cells of the keys with an expiry that this site has written to in the open frame.
     written: Vec<u32>,
-    /// The numbers of keys at each place.
+    /// The key counts of each namespace.
     counts: [Count; DATABASES],
-    /// The cells of the names at each place.
+    /// The cells of the keys in each namespace.
     cells: [Cells; DATABASES],
     now: u64,
     /// The latest expiry that has passed, with its cell. It lags while many keys are still to be counted.
@@ -98,7 +98,8 @@ pub struct Keyspace {
     /// The latest expiry that a key has had beside a concurrent one which never comes.
     latest_overridden: u64,
     fields: FieldIndex,
-    /// The keys in which fields have expired, each with their number, until the store reports them.
+    /// The keys in which fields have expired, with the number of those fields, until the store
+    /// reports them.
     expired_fields: Vec<(Vec<u8>, usize)>,
     with_ids: CountersWithIds,
     edited: EditedStrings,
@@ -106,10 +107,11 @@ pub struct Keyspace {
     disputed: BTreeSet<u32>,
     /// The cells of the counters with own increments that are in no frame yet, and the sums before these.
     pending: Vec<(u32, i64)>,
-    /// The cells and earlier sums of counters with pending increments whose sum is no integer of 64 bits.
+    /// Like `pending`, for the counters whose sum is not a 64-bit integer.
     fractions: Vec<(u32, Number)>,
-    /// The cells of the keys of the next commands, and that of the current one.
+    /// The prefetched cells of the keys of the next commands.
     ahead: Vec<u32>,
+    /// The likely cell of the current command's key, which is tried before the index.
     expected: u32,
     seed: u64,
     lazy_free: LazyFree,
@@ -155,12 +157,12 @@ impl Keyspace {
         self.counts.iter().map(Count::visible).sum()
     }
 
-    /// Returns the numbers of keys at a place.
-    pub(crate) fn count_at(&self, place: u8) -> Count {
-        self.counts[usize::from(place)]
+    /// Returns the key counts of a namespace.
+    pub(crate) fn count_at(&self, namespace: u8) -> Count {
+        self.counts[usize::from(namespace)]
     }
 
-    /// Returns the numbers of keys at the place of a name.
+    /// Returns the key counts of the namespace that a stored name belongs to.
     fn count_of(&mut self, name: &[u8]) -> &mut Count {
         &mut self.counts[usize::from(place_of(name))]
     }
@@ -169,21 +171,23 @@ impl Keyspace {
     pub(crate) fn set_time(&mut self, now: u64) {
         let is_set_back = now < self.now;
         if is_set_back {
+            // Keys that expired after `now` become visible again.
             self.count_hidden(usize::MAX);
             let mut counts = self.counts;
-            self.due(now, self.now)
-                .for_each(|name| counts[usize::from(place_of(name))].hidden -= 1);
+            for name in self.due(now, self.now) {
+                counts[usize::from(place_of(name))].hidden -= 1;
+            }
             self.counts = counts;
             self.counted = (now, u32::MAX);
         }
+
         self.now = now;
         self.count_hidden(MAX_COUNTED);
+
         if is_set_back {
-            self.fields
-                .hiding()
-                .clone()
-                .into_iter()
-                .for_each(|cell| self.hide_fields(cell));
+            for cell in self.fields.hiding().clone() {
+                self.hide_fields(cell);
+            }
         }
         while let Some(cell) = self.fields.due(now) {
             self.hide_fields(cell);
@@ -196,15 +200,17 @@ impl Keyspace {
         let Self { now, seed, .. } = *self;
         let mut count = 0;
         self.change(cell, &mut |object| count = object.hide_fields(now, seed));
-        if let Some((name, _)) = self
-            .at(cell)
-            .filter(|(_, content)| count > 0 && content.expiry() > now)
+
+        if count > 0
+            && let Some((name, content)) = self.at(cell)
+            && content.expiry() > now
         {
             self.expired_fields.push((name.to_vec(), count));
         }
     }
 
-    /// Takes the keys in which fields have expired since the last call, each with their number.
+    /// Takes the keys in which fields have expired since the last call, with the number of those
+    /// fields.
     #[inline]
     pub(crate) fn take_expired_fields(&mut self) -> Vec<(Vec<u8>, usize)> {
         std::mem::take(&mut self.expired_fields)
@@ -221,6 +227,7 @@ impl Keyspace {
         let mut due = self
             .expiries
             .range((Bound::Excluded(last), Bound::Included(end)));
+
         let mut counts = self.counts;
         let mut expired = 0;
         for next in self.prefetching(due.by_ref().take(max)) {
@@ -230,6 +237,7 @@ impl Keyspace {
             }
             last = next;
         }
+
         self.counted = if due.next().is_some() { last } else { end };
         self.counts = counts;
         self.expired += expired;
@@ -240,7 +248,7 @@ impl Keyspace {
         self.expiries.len()
     }
 
-    /// Returns the time from which on keys count as expired.
+    /// Returns the time against which expiries are checked.
     pub(crate) const fn now(&self) -> u64 {
         self.now
     }
@@ -254,9 +262,10 @@ impl Keyspace {
         &self.table
     }
 
-    /// Returns the cells of the names at a place, so that a command need not look at other databases.
-    pub(crate) fn cells_at(&self, place: u8) -> &Cells {
-        &self.cells[usize::from(place)]
+    /// Returns the cells of the keys in a namespace, so that a command need not look at other
+    /// databases.
+    pub(crate) fn cells_at(&self, namespace: u8) -> &Cells {
+        &self.cells[usize::from(namespace)]
     }
 
     /// Returns all keys in the order of their cells, expired ones included.
@@ -266,6 +275,7 @@ impl Keyspace {
             .filter_map(|(name, short)| Some((name, self.contents.get(short)?)))
     }
 
+    /// Returns the key at a cell, with its content.
     pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], Content<'_>)> {
         let (name, short) = self.table.at(cell)?;
         Some((name, self.contents.get(short)?))
@@ -295,7 +305,7 @@ impl Keyspace {
     /// Loads the content at some cells into the cache, and the members in `names`, if any.
     ///
     /// Reaching a value takes several dependent reads of memory. Each loop makes one of them for all keys, so
-    /// the processor waits for many cache misses at the same time.
+    /// the CPU waits for many cache misses at the same time.
     fn prefetch(&self, cells: &[u32], names: &[[&[u8]; 2]]) {
         let mut objects = SmallVec::<[&Object; PREFETCHED]>::new();
         let mut parts = SmallVec::<[_; PREFETCHED]>::new();
@@ -310,6 +320,7 @@ impl Keyspace {
                 }
             }
         }
+
         black_box(
             objects
                 .iter()
@@ -371,6 +382,8 @@ impl Keyspace {
         cell
     }
 
+    /// Applies a change to its key. Tries the fast paths of plain strings and single collections
+    /// first.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History) {
         let key = change.key();
         let cell = if let Some(cell) = self.find(key) {
@@ -378,7 +391,8 @@ impl Keyspace {
         } else if let Some(string) = plain::create(change, author, history) {
             let new = self.contents.insert_object(string);
             self.insert(key, new);
-            return self.count_of(key).alive += 1;
+            self.count_of(key).alive += 1;
+            return;
         } else {
             let new = match change.part() {
                 Some(Kind::Hash) => Fields::default().insert_into(&mut self.contents),
@@ -389,17 +403,14 @@ impl Keyspace {
             };
             self.insert(key, new)
         };
+
         let Some((_, &short)) = self.table.at(cell) else {
             return;
         };
         let applied = match self.contents.object_mut(short) {
             Some(object) => plain::apply(object, change, author, history).map(|changed| {
-                self.recount(
-                    cell,
-                    place_of(key),
-                    (true, changed.old_expiry),
-                    changed.visibility(),
-                );
+                let before = (true, changed.old_expiry);
+                self.recount(cell, place_of(key), before, changed.visibility());
                 if changed.new_expiry.is_none() {
                     self.remove(cell);
                 }
@@ -424,6 +435,7 @@ impl Keyspace {
             seed: self.seed,
         };
         let Self { now, me, .. } = *self;
+
         let mut has_leftovers = false;
         let mut emptied = None;
         let mut is_moved = false;
@@ -435,8 +447,10 @@ impl Keyspace {
             if is_large && author.has_seen_all(history) {
                 object.parts.remove_large(&mut lazy_free);
             }
+
             let has_cells = object.all_parts().any(|part| part.end() > 1);
             is_moved = object.apply(change, author, env) && has_cells && !object.is_empty();
+
             if author.dot.incarnation() != me {
                 // Without times, no expiry hides only a part of a key.
                 let passed = if history.times.latest() == 0 {
@@ -451,35 +465,35 @@ impl Keyspace {
                         .is_some_and(|it: &Fields| it.is_emptied(field))
                 });
             } else if author.dot.number() == history.known(me) {
-                // The change is being made, and not applied again.
+                // The change is new, not replayed.
                 is_expiring = change.writes() && object.expiry() != NEVER;
             }
         });
         self.lazy_free = lazy_free;
+
         if matches!(change, Change::Edit { .. }) {
             self.limit_edits(cell, author.dot, history);
         }
         if is_moved {
-            self.moves.note(cell);
+            self.moves.record(cell);
         }
         if has_leftovers {
             self.leftovers.push(change.key().to_vec());
         }
-        self.emptied_fields
-            .extend(emptied.map(|field| [change.key().to_vec(), field.to_vec()]));
+        if let Some(field) = emptied {
+            self.emptied_fields
+                .push([change.key().to_vec(), field.to_vec()]);
+        }
         if is_expiring && self.written.last() != Some(&cell) {
             self.written.push(cell);
         }
-        if matches!(
-            change,
-            Change::Part {
-                change: AnyChange::State(_),
-                ..
-            }
-        ) && self
-            .at(cell)
-            .and_then(|(_, content)| content.part())
-            .is_some_and(Generations::is_disputed)
+
+        if let Change::Part {
+            change: AnyChange::State(_),
+            ..
+        } = change
+            && let Some((_, content)) = self.at(cell)
+            && content.part().is_some_and(Generations::is_disputed)
         {
             self.disputed.insert(cell);
         }
@@ -500,7 +514,7 @@ impl Keyspace {
         &mut self.leftovers
     }
 
-    /// Takes the fields, each after its key, in which other sites may have left only this site's expiry.
+    /// Takes the `[key, field]` pairs in which other sites may have left only this site's expiry.
     pub(crate) fn take_emptied_fields(&mut self) -> Vec<[Vec<u8>; 2]> {
         std::mem::take(&mut self.emptied_fields)
     }
@@ -520,6 +534,7 @@ impl Keyspace {
             mark: 0,
             seed: self.seed,
         };
+
         let (was_visible, part): (_, &dyn Part) = if let Some(field) = change.field() {
             let fields = self
                 .contents
@@ -569,6 +584,7 @@ impl Keyspace {
             }
             (was_visible, set)
         };
+
         let is_visible = part.is_visible();
         let is_empty = part.is_empty();
         if was_visible != is_visible {
@@ -594,27 +610,31 @@ impl Keyspace {
         let Some((name, short)) = self.table.entry_mut(cell) else {
             return;
         };
-        let place = place_of(name);
+        let namespace = place_of(name);
         let Some(object) = self.contents.expand(short) else {
             return;
         };
+
         let before = (object.kind().is_some(), object.expiry());
         let cleanup_time = object.cleanup_time();
         let field_times = object.field_times();
         let backlog = object.edit_backlog();
+
         change(object);
         self.edited.update(cell, backlog, object.edit_backlog());
+
         object.hide_fields(self.now, self.seed);
         let new_times = object.field_times();
         if field_times != new_times {
             if field_times.needs_table() && !new_times.needs_table() && object.compact_fields() {
-                self.moves.note(cell);
+                self.moves.record(cell);
             }
             self.fields.update(cell, field_times, new_times);
-            let count = &mut self.counts[usize::from(place)].with_expiring_fields;
+            let count = &mut self.counts[usize::from(namespace)].with_expiring_fields;
             *count = *count + usize::from(new_times.next.is_some())
                 - usize::from(field_times.next.is_some());
         }
+
         let new_cleanup_time = object.cleanup_time();
         if cleanup_time != new_cleanup_time {
             self.mixed.remove(&(cleanup_time, cell));
@@ -622,7 +642,8 @@ impl Keyspace {
                 self.mixed.insert((new_cleanup_time, cell));
             }
         }
-        self.with_ids.note(cell, object);
+        self.with_ids.record(cell, object);
+
         let after = (object.kind().is_some(), object.expiry());
         if after.1 == NEVER {
             self.latest_overridden = self.latest_overridden.max(object.expiries.latest_end());
@@ -632,33 +653,29 @@ impl Keyspace {
         } else {
             self.contents.compact(short);
         }
-        self.recount(cell, place, before, after);
+        self.recount(cell, namespace, before, after);
     }
 
     /// Updates the counts and the index of expiries. Each pair is whether the key has a value, and its expiry.
     #[inline]
-    fn recount(&mut self, cell: u32, place: u8, before: (bool, u64), after: (bool, u64)) {
+    fn recount(&mut self, cell: u32, namespace: u8, before: (bool, u64), after: (bool, u64)) {
         if before == after {
             return;
         }
-        let [old, new] = [before, after].map(|(is_alive, expiry)| {
-            [
-                is_alive,
-                is_alive && (expiry, cell) <= self.counted,
-                expiry != NEVER,
-            ]
-            .map(usize::from)
-        });
-        let Count {
-            alive,
-            hidden,
-            expiring,
-            ..
-        } = &mut self.counts[usize::from(place)];
-        for (index, count) in [alive, hidden, expiring].into_iter().enumerate() {
-            *count = *count + new[index] - old[index];
-        }
-        let (old, new) = (before.1, after.1);
+
+        let counts_for = |(is_alive, expiry): (bool, u64)| {
+            let is_hidden = is_alive && (expiry, cell) <= self.counted;
+            [is_alive, is_hidden, expiry != NEVER].map(usize::from)
+        };
+        let [was_alive, was_hidden, was_expiring] = counts_for(before);
+        let [is_alive, is_hidden, is_expiring] = counts_for(after);
+        let count = &mut self.counts[usize::from(namespace)];
+        count.alive = count.alive + is_alive - was_alive;
+        count.hidden = count.hidden + is_hidden - was_hidden;
+        count.expiring = count.expiring + is_expiring - was_expiring;
+
+        let (_, old) = before;
+        let (_, new) = after;
         if old != new && old != NEVER {
             self.expiries.remove(&(old, cell));
         }
@@ -688,11 +705,13 @@ impl Keyspace {
             uses,
             ..Self::new(self.seed, self.me)
         };
+
         if let Some(content) = self.content(RESERVED) {
             new.restore(RESERVED, |object| {
                 *object = content.to_object().into_owned();
             });
         }
+
         let mut old = std::mem::replace(self, new);
         self.lazy_free = old.take_lazy_free();
         self.leftovers = std::mem::take(&mut old.leftovers);
@@ -717,6 +736,7 @@ impl Keyspace {
             Content::Object(object) => !object.parts.is_empty(),
             _ => true,
         };
+
         if let Some(cell) = self.find(key)
             && self.at(cell).is_some_and(|(_, content)| has_parts(content))
         {
@@ -732,14 +752,11 @@ impl Keyspace {
         if let Some((_, Content::Object(object))) = self.at(cell)
             && let Some(expiry) = plain::expiry_of(object)
         {
-            self.recount(
-                cell,
-                place_of(key),
-                (object.kind().is_some(), expiry),
-                (false, NEVER),
-            );
+            let before = (object.kind().is_some(), expiry);
+            self.recount(cell, place_of(key), before, (false, NEVER));
             return self.remove(cell);
         }
+
         let mut lazy_free = self.take_lazy_free();
         self.change(cell, &mut |object| {
             std::mem::take(object).parts.remove_large(&mut lazy_free);
@@ -750,19 +767,20 @@ impl Keyspace {
     /// Returns all keys that are visible now and not at another time, or the reverse, and maybe some others.
     pub(crate) fn depending_on_time(&self, time: u64) -> Vec<Vec<u8>> {
         let mut names = self.expired(time.min(self.now), time.max(self.now));
-        let hiding = self
-            .fields
-            .hiding()
-            .iter()
-            .filter(|_| time < self.now)
-            .filter_map(|cell| self.at(*cell));
+
+        // A hash whose fields have all expired is visible again at an earlier time.
+        if time < self.now {
+            let hiding = self
+                .fields
+                .hiding()
+                .iter()
+                .filter_map(|cell| self.at(*cell));
+            let hidden = hiding.filter(|(_, hash)| !hash.is_alive());
+            names.extend(hidden.map(|(name, _)| name.to_vec()));
+        }
+
         let due = self.fields.all_due(time).filter_map(|cell| self.at(cell));
-        names.extend(
-            hiding
-                .filter(|(_, hash)| !hash.is_alive())
-                .chain(due)
-                .map(|(name, _)| name.to_vec()),
-        );
+        names.extend(due.map(|(name, _)| name.to_vec()));
         names
     }
 
@@ -777,8 +795,8 @@ impl Keyspace {
             .map(|(name, _)| name)
     }
 
-    /// Returns the keys with an expiry up to `until`, in the order of their places, beginning after `after`.
-    /// List 0 has those that the expiry hides, and list 1 those with newer values.
+    /// Returns the keys with an expiry up to `until`, in the order of (expiry, cell), starting after
+    /// `after`. List 0 has those that the expiry hides, and list 1 those with newer values.
     pub(crate) fn hiding(
         &self,
         list: usize,
@@ -790,15 +808,16 @@ impl Keyspace {
         } else {
             &self.mixed
         };
-        let places = list.range((Bound::Excluded(after), Bound::Unbounded));
-        self.prefetching(places.take_while(move |(expiry, _)| *expiry <= until))
-            .filter_map(|place| {
-                let (name, content) = self.at(place.1)?;
-                Some((place, name, content.object()?))
+        let entries = list.range((Bound::Excluded(after), Bound::Unbounded));
+        self.prefetching(entries.take_while(move |(expiry, _)| *expiry <= until))
+            .filter_map(|entry| {
+                let (name, content) = self.at(entry.1)?;
+                Some((entry, name, content.object()?))
             })
     }
 
-    /// Returns the cells of the keys that expire next, from a time in the future on.
+    /// Returns the cells of the keys that expire more than `ahead` milliseconds from now, soonest
+    /// first.
     pub(crate) fn next_to_expire(&self, ahead: u64) -> impl Iterator<Item = u32> {
         let from = self.now.saturating_add(ahead).saturating_add(1);
         self.expiries.range((from, 0)..).map(|(_, cell)| *cell)
@@ -806,11 +825,9 @@ impl Keyspace {
 
     /// Returns the expiry and the cell of the key that expires after another one, or of the first.
     pub(crate) fn expiring_after(&self, other: Option<(u64, u32)>) -> Option<(u64, u32)> {
+        let start = other.map_or(Bound::Unbounded, Bound::Excluded);
         self.expiries
-            .range((
-                other.map_or(Bound::Unbounded, Bound::Excluded),
-                Bound::Unbounded,
-            ))
+            .range((start, Bound::Unbounded))
             .next()
             .copied()
     }
@@ -839,11 +856,12 @@ impl Keyspace {
         self.table.len()
     }
 
-    /// Returns the end of the cells in which keys can be.
+    /// Returns one more than the highest cell in use.
     pub fn end(&self) -> u32 {
         u32::try_from(self.table.end()).unwrap_or(u32::MAX)
     }
 
+    /// Returns the number of keys whose expiry has passed, since the last reset.
     pub(crate) const fn count_expired(&self) -> u64 {
         self.expired
     }

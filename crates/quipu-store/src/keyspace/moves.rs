@@ -11,8 +11,8 @@ pub(crate) struct Moves {
 }
 
 impl Moves {
-    /// Notes that entries of the key at a cell have moved.
-    pub(super) fn note(&mut self, cell: u32) {
+    /// Records that entries of the key at a cell have moved.
+    pub(super) fn record(&mut self, cell: u32) {
         self.count += 1;
         self.latest.insert(cell, self.count);
     }
@@ -21,6 +21,7 @@ impl Moves {
         self.latest.remove(&cell);
     }
 
+    /// Returns the number of moves in all keys.
     pub(crate) const fn count(&self) -> u64 {
         self.count
     }

@@ -61,7 +61,7 @@ pub(crate) struct ObjectSnapshot<'a> {
 pub(crate) struct PartsSnapshot<'a> {
     #[serde(borrow)]
     pub(crate) parts: Vec<AnySnapshot<'a>>,
-    /// The times at which the expiries began, if they do not follow from the rest.
+    /// The start times of the expiries, if they cannot be derived from the rest.
     pub(crate) sinces: Vec<u64>,
     /// The values that are set aside.
     #[serde(borrow)]
@@ -89,7 +89,7 @@ impl Object {
         }
     }
 
-    /// Returns the compact form, if there is only a counter that has one.
+    /// Returns the compact encoding, if there is only a counter that has one.
     #[inline]
     pub(crate) fn partials(&self) -> Option<PartialSums> {
         let is_alone = self.expiries.is_empty() && self.parts.is_empty() && self.expired.is_none();
@@ -113,11 +113,8 @@ impl Object {
     /// Returns all types that have a value. Readers see the first.
     pub(crate) fn kinds(&self) -> impl Iterator<Item = Kind> {
         let parts = self.parts.iter().filter(|part| part.is_visible());
-        self.scalar
-            .is_alive()
-            .then_some(Kind::String)
-            .into_iter()
-            .chain(parts.map(AnyPart::kind))
+        let string = self.scalar.is_alive().then_some(Kind::String);
+        string.into_iter().chain(parts.map(AnyPart::kind))
     }
 
     #[inline]
@@ -162,7 +159,8 @@ impl Object {
             && self.expired.is_none()
     }
 
-    /// Reads each cache line of the object. The result depends on them.
+    /// Prefetches the object by reading each of its cache lines. The result depends on the bytes
+    /// read, so that the reads are not optimized away.
     #[inline]
     pub(super) fn touch(&self) -> bool {
         self.scalar.is_empty()
@@ -215,7 +213,7 @@ impl Object {
         })
     }
 
-    /// The content without anything that depends on the site: equal for sites that know the same changes.
+    /// Describes the content without site-local details. Equal for sites that know the same changes.
     #[cfg(test)]
     pub(crate) fn dump(&self, history: &History) -> String {
         let parts: Vec<_> = self
@@ -223,6 +221,7 @@ impl Object {
             .iter()
             .map(|part| (part.kind(), part.dump(history)))
             .collect();
+
         let expiry = |one: &Expiry| {
             (
                 history.id(one.dot.incarnation()),
@@ -233,6 +232,7 @@ impl Object {
         };
         let mut expiries: Vec<_> = self.expiries.iter().map(expiry).collect();
         expiries.sort_unstable();
+
         let expired = self
             .expired
             .as_ref()
@@ -246,24 +246,28 @@ impl Object {
 
 /// Changes.
 impl Object {
-    /// Applies a change. Returns true if earlier entries may be in other cells now.
+    /// Applies a change. Returns true if existing entries may have moved to other cells.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) -> bool {
         self.scalar.expect_change(author.dot, env.history);
         self.scalar.check_old_bits(change, author, env.history);
         if change.writes() {
             self.begin(author.dot, env);
         }
+
         let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
         self.apply_to_values(change, author, env);
+
+        // Removing a mark makes the values after it count with their rounded times, so the split
+        // into hidden and visible values must be redone.
         let marks = self
             .expired
-            .as_ref()
-            .map(|_| self.expiries.marks_besides(author.dot));
+            .is_some()
+            .then(|| self.expiries.marks_besides(author.dot));
         self.apply_to_expiries(change, author, env.history);
         if marks.is_some_and(|marks| self.expiries.marks_besides(author.dot) < marks) {
-            // The values after a removed mark now count with their rounded times.
             self.join_expired(env.seed);
         }
+
         self.tidy();
         if change.is_of_expiries() || self.expired.is_some() && !self.has_value() {
             is_moved |= self.arrange(env);
@@ -321,8 +325,9 @@ impl Object {
                 share,
                 sale: sale @ IdChange { total, .. },
             } => {
-                let extend =
-                    |it: &mut Scalar| it.increment(author.dot, total.clone(), &Number::ZERO, mark);
+                let extend = |scalar: &mut Scalar| {
+                    scalar.increment(author.dot, total.clone(), &Number::ZERO, mark);
+                };
                 self.change_scalar_dyn(&Target::field(key, share), env, &extend);
                 self.apply_to_parts(&AnyChange::Ids(sale.clone()), author, mark, env);
             }
@@ -349,8 +354,8 @@ impl Object {
                 });
             }
             Change::Edit { time, edit, .. } => {
-                self.edit_string(author.dot, env, &|it| {
-                    it.edit(author.dot, *time, edit, env.history);
+                self.edit_string(author.dot, env, &|scalar| {
+                    scalar.edit(author.dot, *time, edit, env.history);
                 });
             }
             Change::Value {
@@ -380,21 +385,19 @@ impl Object {
         let written = self.expiries.written(env.history);
         let until = self.hidden_until();
         let is_old = |dot: Dot| written.at(dot) < until;
+
         let older = self
             .expired
             .as_mut()
             .map(|expired| (&mut expired.content.parts, &is_old as _));
         let Env { history, seed } = env;
-        self.parts.apply(
-            older,
-            change,
-            &ApplyContext {
-                author,
-                history,
-                mark,
-                seed,
-            },
-        );
+        let cx = ApplyContext {
+            author,
+            history,
+            mark,
+            seed,
+        };
+        self.parts.apply(older, change, &cx);
     }
 
     fn apply_free(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
@@ -408,12 +411,14 @@ impl Object {
         else {
             return;
         };
+
         let is_marked = |dot: Dot| {
             let (incarnation, number) = env.history.wire_id(dot);
             marks
                 .iter()
                 .any(|(marked, mark)| *marked == incarnation && *mark < number)
         };
+
         let is_old = |dot: Dot| (*from..*until).contains(&env.history.time(dot)) && !is_marked(dot);
         self.free(&is_old, author, increments, env);
     }
@@ -431,6 +436,7 @@ impl Object {
                 .get_mut::<Fields>(env.seed)
                 .write(fields, time, author, env.seed);
         }
+
         for (field, value) in fields {
             let at = Target::field(&[], field);
             self.change_scalar_dyn(&at, env, &|scalar| scalar.write(author, time, value, &[]));
@@ -468,15 +474,12 @@ impl Object {
             }
             Change::Clear { at, .. } if at.field.is_none() => self.expiries.clear(author, &[]),
             Change::Expire { expiry, .. } => {
-                self.expiries.replace(
-                    author,
-                    Expiry {
-                        dot,
-                        since: history.time(dot),
-                        until: *expiry,
-                    },
-                    &[],
-                );
+                let expiry = Expiry {
+                    dot,
+                    since: history.time(dot),
+                    until: *expiry,
+                };
+                self.expiries.replace(author, expiry, &[]);
             }
             Change::Expiry {
                 since,
@@ -484,15 +487,12 @@ impl Object {
                 keeps,
                 ..
             } => {
-                self.expiries.replace(
-                    author,
-                    Expiry {
-                        dot,
-                        since: *since,
-                        until: *until,
-                    },
-                    keeps,
-                );
+                let expiry = Expiry {
+                    dot,
+                    since: *since,
+                    until: *until,
+                };
+                self.expiries.replace(author, expiry, keeps);
             }
             Change::Retain { since, until, .. } => self.expiries.retain(author, *since, *until),
             Change::Free { keeps, .. } => self.expiries.clear(author, keeps),
@@ -501,10 +501,11 @@ impl Object {
     }
 }
 
-/// Returns how much of a key the next chunk of a snapshot takes: the cells of all parts from `from` on, and
-/// everything else, which has the size `rest`, with the first of them. Returns the end of these cells, or
-/// `None` if nothing follows, and the approximate size, which is about `room` bytes. There is at least one
-/// cell.
+/// Returns how much of a key goes into the next chunk of a snapshot.
+///
+/// The chunk takes the cells of all parts from `from` on, until it has about `room` bytes, and at
+/// least one cell. The first chunk also takes the rest of the key, whose size is `rest`. Returns
+/// the cell at which the next chunk starts, if there is one, and the approximate size.
 pub(crate) fn chunk_of<'a>(
     parts: &(impl Iterator<Item = &'a dyn Part> + Clone),
     rest: usize,
@@ -513,6 +514,7 @@ pub(crate) fn chunk_of<'a>(
 ) -> (Option<u32>, usize) {
     let end = parts.clone().map(Container::end).max().unwrap_or(0);
     let end = u32::try_from(end).unwrap_or(u32::MAX);
+
     let mut until = from;
     let mut size = if from == 0 { rest } else { 0 };
     while until < end && (until == from || size < room) {
@@ -565,14 +567,14 @@ impl Object {
         let newer = self.parts.iter().filter(|part| part.kind() > Kind::Hll);
         let parts: Vec<_> = newer.map(|part| part.snapshot(cells.clone())).collect();
         let is_first = cells.start == 0;
-        let follows = |one: &Expiry| one.since == self.default_since(one.dot, history);
-        let has_sinces = is_first && !self.expiries.iter().all(follows);
-        let sinces: Vec<_> = self
-            .expiries
-            .iter()
-            .filter(|_| has_sinces)
-            .map(|one| one.since)
-            .collect();
+
+        let is_derived = |one: &Expiry| one.since == self.default_since(one.dot, history);
+        let sinces = if is_first && !self.expiries.iter().all(is_derived) {
+            self.expiries.iter().map(|one| one.since).collect()
+        } else {
+            Vec::new()
+        };
+
         let expired = self.expired.as_ref().map(|expired| {
             let scalar = if is_first {
                 Cow::Borrowed(&expired.content.scalar)
@@ -586,13 +588,16 @@ impl Object {
                 .map(|part| part.snapshot(cells.clone()));
             (scalar, parts.collect())
         });
-        let mut strings = self
-            .strings()
-            .filter(|_| is_first)
-            .map(Scalar::bits_snapshot);
-        let bits = std::array::from_fn(|_| strings.next().flatten());
-        let mut strings = self.strings().filter(|_| is_first).map(Scalar::edits);
-        let edits = std::array::from_fn(|_| strings.next().flatten().map(Cow::Borrowed));
+
+        let mut bits = [None, None];
+        let mut edits = [None, None];
+        if is_first {
+            for (at, string) in self.strings().enumerate() {
+                bits[at] = string.bits_snapshot();
+                edits[at] = string.edits().map(Cow::Borrowed);
+            }
+        }
+
         let is_plain = bits == [None, None] && edits == [None, None];
         let is_empty = parts.is_empty() && sinces.is_empty() && expired.is_none() && is_plain;
         (!is_empty).then_some(PartsSnapshot {
@@ -623,6 +628,7 @@ impl Object {
             self.scalar = scalar.into_owned();
             self.scalar.rename(name);
         }
+
         let sinces = more.as_ref().map_or(&[][..], |more| &more.sinces);
         for (at, (dot, until)) in expiries.into_iter().enumerate() {
             let dot = name(dot);
@@ -632,12 +638,14 @@ impl Object {
                 .unwrap_or_else(|| self.default_since(dot, env.history));
             self.expiries.add(Expiry { dot, since, until });
         }
+
         let fields = (!fields.is_empty()).then_some(AnySnapshot::Hash(fields));
         let members = (!members.is_empty()).then_some(AnySnapshot::Set(members));
         let hlls = (!hlls.is_empty()).then_some(AnySnapshot::Hll(hlls));
         for part in fields.into_iter().chain(members).chain(hlls) {
             self.parts.restore(part, name, env.seed);
         }
+
         if let Some(PartsSnapshot {
             parts,
             expired,
@@ -651,6 +659,7 @@ impl Object {
             for part in parts {
                 self.parts.restore(part, name, env.seed);
             }
+
             if let Some((scalar, parts)) = expired {
                 let mut old = Self {
                     scalar: scalar.into_owned(),
@@ -666,8 +675,9 @@ impl Object {
                 self.expired.get_or_insert_default();
             }
         }
+
         if self.join_expired(env.seed) {
-            // Chunks are made at different times, so all values are arranged anew.
+            // Chunks are made at different times, so recompute which values are set aside.
             self.arrange(env);
         }
         self.tidy();
@@ -677,20 +687,23 @@ impl Object {
     pub(crate) fn merge(&mut self, mut other: Self, sides: &Sides, env: Env<'_>) {
         self.join_expired(env.seed);
         other.join_expired(env.seed);
+
         self.scalar = self.scalar.merged(&other.scalar, sides);
         self.parts =
             std::mem::take(&mut self.parts).merged(other.parts, sides, (env.history, env.seed));
-        let ours = std::mem::take(&mut self.expiries);
-        let [ours, theirs] =
-            [ours, other.expiries].map(|all| all.iter().copied().collect::<Vec<Expiry>>());
+
+        let ours: Vec<Expiry> = std::mem::take(&mut self.expiries).iter().copied().collect();
+        let theirs: Vec<Expiry> = other.expiries.iter().copied().collect();
         for expiry in sides.merge(&ours, &theirs, |expiry| expiry.dot) {
             self.expiries.add(expiry);
         }
+
         self.arrange(env);
         self.tidy();
     }
 
-    /// Returns when an expiry began, unless a snapshot says that: the time of the write that set it.
+    /// Returns the default start of an expiry, which snapshots omit: the time of the write that set
+    /// it.
     fn default_since(&self, dot: Dot, history: &History) -> u64 {
         let rounded = history.time(dot);
         if rounded == 0 {

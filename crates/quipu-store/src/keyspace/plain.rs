@@ -1,4 +1,4 @@
-//! The short path of plain strings, which are most keys of a cache.
+//! The fast path of plain strings, which are most keys of a cache.
 //!
 //! A *plain* string has one written value, one expiry, and nothing else. A change whose author had seen both
 //! simply replaces or removes them. The result is that of [`Object::apply`], which takes several times as long.
@@ -28,11 +28,8 @@ impl Changed {
 /// Returns the expiry of a plain string, or `None` for any other object.
 #[inline]
 pub(super) fn expiry_of(object: &Object) -> Option<u64> {
-    object
-        .expiries
-        .only()
-        .filter(|_| object.is_written_string())
-        .map(|expiry| expiry.until)
+    let expiry = object.expiries.only()?;
+    object.is_written_string().then_some(expiry.until)
 }
 
 /// Returns true for a plain string that was written before its expiry, and has expired by a time.
@@ -57,6 +54,7 @@ pub(super) fn create(
     else {
         return None;
     };
+
     let write = ScalarWrite {
         dot: author.dot,
         at: *time & !RANKED,
@@ -81,11 +79,13 @@ pub(super) fn apply(
     history: &History,
 ) -> Option<Changed> {
     let old_expiry = expiry_of(object)?;
-    let (write, expiry) = (object.scalar.whole_mut()?, object.expiries.only_mut()?);
+    let write = object.scalar.whole_mut()?;
+    let expiry = object.expiries.only_mut()?;
     if !is_seen(author, write.dot) || !is_seen(author, expiry.dot) {
         return None;
     }
-    // Otherwise the expiry may separate older values from newer ones.
+
+    // An expiry before some write may separate older values from newer ones: the general path.
     let follows_all_writes = |until| until > history.times.latest();
     let new_expiry = match change {
         Change::Write {
@@ -95,7 +95,8 @@ pub(super) fn apply(
             keeps_expiry: false,
             ..
         } if follows_all_writes(old_expiry) => {
-            (write.dot, write.at) = (author.dot, *time & !RANKED);
+            write.dot = author.dot;
+            write.at = *time & !RANKED;
             write.value.set(value);
             *expiry = Expiry::of_write(author.dot, *time, history);
             Some(NEVER)
@@ -142,12 +143,13 @@ mod tests {
     use crate::testing::id;
 
     fn random_change(rng: &mut fastrand::Rng) -> Change<'static> {
-        let (key, at) = (Bytes::new(b"k"), Target::key(b"k"));
+        let key = Bytes::new(b"k");
         let at = if rng.u8(..10) == 0 {
             Target::field(key, b"f")
         } else {
-            at
+            Target::key(key)
         };
+
         let [since, until, kept] = [(); 3].map(|()| rng.u64(..8) * 500);
         let keeps = if rng.u8(..5) == 0 {
             vec![kept]
@@ -155,6 +157,7 @@ mod tests {
             Vec::new()
         };
         let value = Bytes::new(&b"value"[rng.usize(..3)..]);
+
         match rng.u8(..10) {
             0..4 => Change::Write {
                 at,
@@ -198,8 +201,8 @@ mod tests {
     }
 
     #[test]
-    fn the_short_path_has_the_result_of_the_general_one() {
-        let mut short_paths = 0;
+    fn the_fast_path_has_the_result_of_the_general_one() {
+        let mut fast_paths = 0;
         for seed in 0..5000 {
             let rng = &mut fastrand::Rng::with_seed(seed);
             let mut history = History::new(id("paris", 1));
@@ -214,24 +217,21 @@ mod tests {
                     dot,
                     seen: &[number - rng.u64(1..=number.min(2)); 2],
                 };
+
                 let change = random_change(rng);
-                let mut short = object.clone();
-                let short = if object.is_empty() {
+                let mut fast = object.clone();
+                let fast = if object.is_empty() {
                     create(&change, &author, &history)
                 } else {
-                    apply(&mut short, &change, &author, &history).map(
-                        |Changed {
-                             old_expiry,
-                             new_expiry,
-                         }| {
-                            assert_eq!(old_expiry, object.expiry(), "seed {seed}");
-                            assert!(
-                                new_expiry.is_none_or(|new| new == short.expiry()),
-                                "seed {seed}"
-                            );
-                            new_expiry.map(|_| short).unwrap_or_default()
-                        },
-                    )
+                    apply(&mut fast, &change, &author, &history).map(|changed| {
+                        assert_eq!(changed.old_expiry, object.expiry(), "seed {seed}");
+                        let new_expiry = changed.new_expiry;
+                        assert!(
+                            new_expiry.is_none_or(|new| new == fast.expiry()),
+                            "seed {seed}"
+                        );
+                        new_expiry.map(|_| fast).unwrap_or_default()
+                    })
                 };
                 object.apply(
                     &change,
@@ -241,16 +241,18 @@ mod tests {
                         seed,
                     },
                 );
-                if let Some(short) = short {
+
+                if let Some(fast) = fast {
                     assert_eq!(
-                        short.dump(&history),
+                        fast.dump(&history),
                         object.dump(&history),
                         "seed {seed}: {change:?}"
                     );
-                    short_paths += 1;
+                    fast_paths += 1;
                 }
             }
         }
-        assert!(short_paths > 4000, "{short_paths}");
+
+        assert!(fast_paths > 4000, "{fast_paths}");
     }
 }

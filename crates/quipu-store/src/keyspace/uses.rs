@@ -1,50 +1,51 @@
-//! The time or number of uses of each key. They decide which key goes when memory is full.
+//! LRU and LFU data: the time of each key's last use, or the number of its uses, for eviction.
 //!
-//! Each cell of the table has a stamp of 4 bytes, beside the table, and only while a [measure](Measure) is
-//! chosen. Most commands cost one write to memory then, and nothing otherwise.
+//! While a [measure](Measure) is chosen, each cell of the table has a 4-byte stamp in a separate
+//! array, and most commands cost one more write to memory. Otherwise this costs nothing.
 
 use super::Keyspace;
 
 /// Stamps in a block. A block is allocated when the first of its keys is used.
 const BLOCK: usize = 4096;
 
-/// The unit of times, in milliseconds.
-const UNIT: u64 = 100;
+/// The resolution of time stamps.
+const UNIT_MS: u64 = 100;
 
 /// The stamp when the measure was chosen. Lower ones are for restored keys, idle for up to two years.
-const BEGIN: u32 = 600 * (1 << 20) + 1;
+const START_STAMP: u32 = 600 * (1 << 20) + 1;
 
-/// Other sites hear of a key once in this time, however often it is read.
-const MINUTE: u64 = 60_000;
+/// A key is reported to other sites at most once in this time, however often it is read.
+const MINUTE_MS: u64 = 60_000;
 
-/// Maximum number of keys that other sites hear of at a time. The rest is left out: a hot key comes again.
+/// Maximum number of keys in one report to other sites. The rest is dropped: a hot key is read
+/// again.
 const MAX_RECENTLY_READ: usize = 1000;
 
-/// The count that a new key begins with, so that it is not removed before it can be used again. As in Redis.
-const NEW: u8 = 5;
+/// The count of a new key, so that it is not evicted before it can be used again. As in Redis.
+const INITIAL_COUNT: u8 = 5;
 
 /// The meaning of the stamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Measure {
-    /// There are none.
+    /// No stamps are kept.
     #[default]
     Nothing,
-    /// The time of the last use.
+    /// LRU: the time of the last use.
     Time,
-    /// A count of uses that grows ever more slowly, and falls with time: the algorithm of Redis.
+    /// LFU: a logarithmic count of uses that decays with time, as in Redis.
     Count,
 }
 
 /// The stamps of all cells. 0 stands for a key that was not used since the measure was chosen.
 pub(crate) struct Uses {
     measure: Measure,
-    /// How slowly counts grow, and the minutes after which an unused key's count falls by one. The names are
-    /// those of Redis: `lfu-log-factor` and `lfu-decay-time`.
+    /// `lfu-log-factor`: how slowly counts grow.
     factor: u32,
+    /// `lfu-decay-time`: the minutes after which an unused key's count falls by one.
     decay: u32,
     /// True while commands do not count as uses.
     is_no_touch: bool,
-    began: u64,
+    started_at: u64,
     blocks: Vec<Vec<u32>>,
     /// Keys that were read here, for the first time within a minute.
     recently_read: Vec<Vec<u8>>,
@@ -58,7 +59,7 @@ impl Uses {
             factor: 10,
             decay: 1,
             is_no_touch: false,
-            began: 0,
+            started_at: 0,
             blocks: Vec::new(),
             recently_read: Vec::new(),
             rng: fastrand::Rng::with_seed(seed),
@@ -69,7 +70,7 @@ impl Uses {
     pub(super) fn renewed(&mut self, now: u64) -> Self {
         let rng = self.rng.fork();
         Self {
-            began: now,
+            started_at: now,
             blocks: Vec::new(),
             recently_read: Vec::new(),
             rng,
@@ -88,14 +89,16 @@ impl Uses {
 
     /// Returns the stamp of a key's last use. Without one, it is from just before the measure was chosen.
     fn time(&self, cell: u32) -> u32 {
-        Some(self.stamp(cell))
-            .filter(|stamp| *stamp != 0)
-            .unwrap_or(BEGIN - 1)
+        match self.stamp(cell) {
+            0 => START_STAMP - 1,
+            stamp => stamp,
+        }
     }
 
     fn set(&mut self, cell: u32, stamp: u32) {
         let at = cell as usize / BLOCK;
         let cell = cell as usize % BLOCK;
+
         if at >= self.blocks.len() {
             self.blocks.resize(at + 1, Vec::new());
         }
@@ -106,25 +109,27 @@ impl Uses {
         block[cell] = stamp;
     }
 
-    /// Returns the time since the measure was chosen, in a unit of some milliseconds.
+    /// Returns the time since the measure was chosen, in units of `unit` milliseconds.
     fn age(&self, now: u64, unit: u64) -> u32 {
-        u32::try_from(now.saturating_sub(self.began) / unit).unwrap_or(u32::MAX)
+        u32::try_from(now.saturating_sub(self.started_at) / unit).unwrap_or(u32::MAX)
     }
 
+    /// Returns the stamp of a time.
     fn time_at(&self, now: u64) -> u32 {
-        self.age(now, UNIT).saturating_add(BEGIN)
+        self.age(now, UNIT_MS).saturating_add(START_STAMP)
     }
 
-    fn note(&mut self, cell: u32, now: u64) {
+    /// Records a use of the key at a cell.
+    fn record(&mut self, cell: u32, now: u64) {
         let stamp = match self.measure {
             Measure::Nothing => return,
             Measure::Time => self.time_at(now),
             Measure::Count => {
                 let count = self.count(cell, now);
-                let slowness = u32::from(count.saturating_sub(NEW)) * self.factor + 1;
-                // The command that makes a key does not count.
-                let grows = self.stamp(cell) != 0 && self.rng.u32(..slowness) == 0;
-                self.counted(count.saturating_add(grows.into()), now)
+                let odds = u32::from(count.saturating_sub(INITIAL_COUNT)) * self.factor + 1;
+                // The command that creates a key does not count.
+                let grows = self.stamp(cell) != 0 && self.rng.u32(..odds) == 0;
+                self.count_stamp(count.saturating_add(grows.into()), now)
             }
         };
         self.set(cell, stamp);
@@ -139,28 +144,30 @@ impl Uses {
     }
 
     /// Returns the stamp of a count at a time.
-    fn counted(&self, count: u8, now: u64) -> u32 {
+    fn count_stamp(&self, count: u8, now: u64) -> u32 {
         // The stamp of a count is never 0, because its time begins with 1.
-        self.age(now, MINUTE).saturating_add(1) << 8 | u32::from(count)
+        self.age(now, MINUTE_MS).saturating_add(1) << 8 | u32::from(count)
     }
 
-    /// Returns the count of a key, which has fallen since its last use.
+    /// Returns the count of a key, decayed since its last use.
     fn count(&self, cell: u32, now: u64) -> u8 {
         let [count, ..] = self.stamp(cell).to_le_bytes();
         let (count, since) = match self.stamp(cell) >> 8 {
-            0 => (NEW, 0),
+            0 => (INITIAL_COUNT, 0),
             since => (count, since - 1),
         };
-        let falls = self
-            .age(now, MINUTE)
+
+        let decrements = self
+            .age(now, MINUTE_MS)
             .saturating_sub(since)
             .checked_div(self.decay)
             .unwrap_or(0);
-        count.saturating_sub(u8::try_from(falls).unwrap_or(u8::MAX))
+        count.saturating_sub(u8::try_from(decrements).unwrap_or(u8::MAX))
     }
 }
 
 impl Keyspace {
+    /// Returns true if uses of keys are recorded.
     #[inline]
     pub(crate) fn notes_uses(&self) -> bool {
         self.uses.measure != Measure::Nothing
@@ -170,7 +177,7 @@ impl Keyspace {
         self.uses.measure == Measure::Count
     }
 
-    /// Chooses what is noted. All keys begin anew.
+    /// Chooses what is recorded. A change of the measure resets all stamps.
     pub(crate) fn measure_uses(&mut self, measure: Measure) {
         if measure != self.uses.measure {
             self.uses = Uses {
@@ -182,46 +189,46 @@ impl Keyspace {
 
     pub(crate) fn note_use(&mut self, key: &[u8]) {
         if let Some(cell) = self.find(key) {
-            self.uses.note(cell, self.now);
+            self.uses.record(cell, self.now);
         }
     }
 
-    /// Gives a restored key its idle time in seconds, or its count. Times are noted from then on.
+    /// Gives a restored key its idle time in seconds, or its count. An idle time turns on the
+    /// recording of times.
     pub(crate) fn restore_uses(&mut self, key: &[u8], idle: Option<u64>, count: Option<u8>) {
         let Some(cell) = self.find(key) else { return };
         match (self.counts_uses(), idle, count) {
-            (true, _, Some(count)) => self.uses.set(cell, self.uses.counted(count, self.now)),
+            (true, _, Some(count)) => self.uses.set(cell, self.uses.count_stamp(count, self.now)),
             (false, Some(idle), _) => {
                 self.measure_uses(Measure::Time);
-                let idle = u32::try_from(idle.saturating_mul(1000 / UNIT)).unwrap_or(u32::MAX);
-                self.uses.set(
-                    cell,
-                    self.uses.time_at(self.now).saturating_sub(idle).max(1),
-                );
+                let idle = u32::try_from(idle.saturating_mul(1000 / UNIT_MS)).unwrap_or(u32::MAX);
+                let stamp = self.uses.time_at(self.now).saturating_sub(idle).max(1);
+                self.uses.set(cell, stamp);
             }
-            _ => self.uses.note(cell, self.now),
+            _ => self.uses.record(cell, self.now),
         }
     }
 
-    /// Notes that a key was read, which other sites do not know otherwise.
+    /// Records a read of a key, and queues the key for the next report to other sites.
     pub(crate) fn note_read(&mut self, key: &[u8]) {
         let Some(cell) = self.find(key) else { return };
         let before = self.uses.stamp(cell);
-        self.uses.note(cell, self.now);
+        self.uses.record(cell, self.now);
+
         let is_new = self.uses.minute_of(before) != self.uses.minute_of(self.uses.stamp(cell));
         if is_new && self.uses.recently_read.len() < MAX_RECENTLY_READ {
             self.uses.recently_read.push(key.to_vec());
         }
     }
 
-    /// Takes the keys read here lately, each with its count, so that other sites do not evict them first.
+    /// Takes the keys read here recently, each with its count, so that other sites do not evict them first.
     pub fn take_read(&mut self) -> Vec<(Vec<u8>, u8)> {
         let keys = std::mem::take(&mut self.uses.recently_read);
         let counts: Vec<u8> = keys.iter().map(|key| self.frequency(key)).collect();
         keys.into_iter().zip(counts).collect()
     }
 
-    /// Notes that keys were read at another site, which has [taken](Self::take_read) them with these counts.
+    /// Records that keys were read at another site, which has [taken](Self::take_read) them with these counts.
     pub fn note_read_elsewhere(&mut self, keys: &[(impl AsRef<[u8]>, u8)]) {
         for (key, count) in keys {
             let Some(cell) = self.find(key.as_ref()) else {
@@ -229,14 +236,14 @@ impl Keyspace {
             };
             if self.counts_uses() {
                 let count = self.uses.count(cell, self.now).max(*count);
-                self.uses.set(cell, self.uses.counted(count, self.now));
+                self.uses.set(cell, self.uses.count_stamp(count, self.now));
             } else {
-                self.uses.note(cell, self.now);
+                self.uses.record(cell, self.now);
             }
         }
     }
 
-    /// Returns the rank of a cell among those that can be removed: the lowest goes first.
+    /// Returns the eviction rank of a cell. The lowest is evicted first.
     pub(crate) fn rank(&self, cell: u32) -> u32 {
         match self.uses.measure {
             Measure::Count => self.uses.count(cell, self.now).into(),
@@ -246,15 +253,18 @@ impl Keyspace {
 
     /// Returns the milliseconds since a key was last used, or since the time began to count.
     pub(crate) fn idle(&self, key: &[u8]) -> u64 {
-        let stamp = self.find(key).map_or(BEGIN, |cell| self.uses.time(cell));
+        let stamp = self
+            .find(key)
+            .map_or(START_STAMP, |cell| self.uses.time(cell));
         let now = self.uses.time_at(self.now);
         if self.uses.measure == Measure::Time {
-            u64::from(now.saturating_sub(stamp)) * UNIT
+            u64::from(now.saturating_sub(stamp)) * UNIT_MS
         } else {
             0
         }
     }
 
+    /// Returns the LFU count of a key, as `OBJECT FREQ` does.
     pub(crate) fn frequency(&self, key: &[u8]) -> u8 {
         self.find(key)
             .map_or(0, |cell| self.uses.count(cell, self.now))

@@ -1,17 +1,18 @@
-//! The chain: the incarnation that writes all decisions of an elected home, whichever site is the leader.
+//! The Raft group of an elected home. Its leaders write all decisions as one incarnation.
 
 use std::fmt;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
 
-/// The site name of the elected home, and of its chain. No real site has it.
+/// The site name of the elected home, and of its Raft group. No real site has it.
 pub const ELECTED: &str = "(elected)";
 
-/// The state of a chain. Each change of it repeats all fields, and the greatest state wins.
+/// The state of a Raft group. Each change of it repeats all fields, and the greatest state wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Chain {
-    /// The incarnation as which every leader writes. A later chain has a greater one, and replaces this one.
+    /// The incarnation that every leader writes as. A later group has a greater one, and replaces
+    /// this one.
     pub id: ReplicaId,
     /// The number of states before this one.
     pub(crate) revision: u64,
@@ -39,7 +40,7 @@ pub struct Voter {
 pub struct Term(pub u64);
 
 impl Term {
-    /// Returns the following term, or `None` after the last one, which only a damaged message can name.
+    /// Returns the following term, or `None` after the last one, which only a corrupt message can name.
     pub fn next(self) -> Option<Self> {
         self.0.checked_add(1).map(Self)
     }
@@ -51,7 +52,7 @@ impl fmt::Display for Term {
     }
 }
 
-/// The place of an entry in a chain. The more up-to-date of two logs ends at the greater position.
+/// The position of an entry in the Raft log. The more up-to-date of two logs ends at the greater position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     /// The term of the leader that has made the entry.

@@ -80,7 +80,7 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         change: AnyChange<'a>,
     },
-    /// Writes a value that begins as an earlier one and then has these bytes from `from` on. It replaces
+    /// Writes a value that is `base` with `bytes` written at the offset `from`. It replaces
     /// everything that the author had seen under the key, except the expiry. Format 5.
     Patch {
         key: &'a Bytes,
@@ -98,9 +98,9 @@ pub(crate) enum Change<'a> {
         of: (ReplicaId, u64),
         value: &'a Bytes,
     },
-    /// Hides the values that were written before `until`, and replaces the expiries that the author had seen,
-    /// except those at the times in `keeps`. `since` is since when the author's expiries have kept the key
-    /// alive. If that is not before `until`, this is a mark: the author writes to a key after its expiry.
+    /// Hides the values written before `until`, and replaces the expiries that the author had seen,
+    /// except those at the times in `keeps`. The author's expiries have kept the key alive since
+    /// `since`. If that is not before `until`, this is a *mark*: the author writes to an expired key.
     Expiry {
         key: &'a Bytes,
         since: u64,
@@ -121,7 +121,7 @@ pub(crate) enum Change<'a> {
     },
     /// Removes everything that the author had seen, except the [reserved](crate::RESERVED) key. Since format 5.
     Flush,
-    /// Names the site that decides about the keys with a prefix. Since format 5.
+    /// Sets the home of the keys with a prefix. Since format 5.
     Home { prefix: &'a Bytes, home: Home },
     /// The result of a request that another incarnation has sent to the author, which is a home. An empty
     /// reply means that the request never runs. The incarnation has the results of all its requests before
@@ -178,7 +178,7 @@ pub(crate) enum Change<'a> {
         #[serde(borrow, deserialize_with = "super::small_vec")]
         fields: Few<(&'a Bytes, &'a Bytes)>,
     },
-    /// Begins the chain of an elected home, or notes its term and its voters. Since format 6.
+    /// Starts the Raft group of an elected home, or records its term and its voters. Since format 6.
     Chain(Chain),
     /// Changes the expiries of a hash field, or its value apart from them. Since format 7.
     Field {
@@ -207,7 +207,7 @@ pub(crate) enum Change<'a> {
     Watched { key: &'a Bytes },
 }
 
-/// The site that decides about the keys with a prefix.
+/// The site that runs the coordinated commands for the keys with a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Home {
     /// The number of moves of homes, with this one. Of two concurrent moves, the higher epoch wins.
@@ -243,8 +243,8 @@ pub(crate) enum Base {
 }
 
 impl Base {
-    /// Returns the change that wrote the value. If its incarnation is unknown, the bytes are damaged, and the
-    /// patch itself stands for a value that nobody has.
+    /// Returns the change that wrote the value. An unknown incarnation means corrupt bytes. The
+    /// patch's own dot is then returned, which names a value that no site has.
     pub(crate) fn dot(self, author: Dot, history: &History) -> Option<Dot> {
         let (incarnation, number) = match self {
             Self::Empty => return None,
@@ -284,12 +284,10 @@ pub(crate) type FreedIncrements<'a> = (Option<&'a Bytes>, (ReplicaId, u64), Numb
 pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, history: &History) -> Vec<FieldSum<'a>> {
     let known = seen.iter().filter_map(|(field, sum)| {
         let incarnation = history.find(sum.incarnation)?;
+        let total = sum.total.clone();
         Some((
             field.map(|field| &field[..]),
-            SeenSum {
-                incarnation,
-                total: sum.total.clone(),
-            },
+            SeenSum { incarnation, total },
         ))
     });
     let mut sums: Vec<_> = known.collect();
@@ -316,64 +314,54 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(
-            self,
-            Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. }
-        ) {
-            7
-        } else if matches!(
-            self,
+        match self {
+            Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. } => 7,
             Self::Series { .. }
-                | Self::Mode { .. }
-                | Self::Event { .. }
-                | Self::UntimedExpiry { .. }
-                | Self::WriteFields { .. }
-                | Self::Retain { .. }
-                | Self::Chain(_)
-                | Self::Part {
-                    change: AnyChange::State(_),
-                    ..
-                }
-        ) {
-            6
-        } else if matches!(
-            self,
+            | Self::Mode { .. }
+            | Self::Event { .. }
+            | Self::UntimedExpiry { .. }
+            | Self::WriteFields { .. }
+            | Self::Retain { .. }
+            | Self::Chain(_)
+            | Self::Part {
+                change: AnyChange::State(_),
+                ..
+            } => 6,
             Self::Part { .. }
-                | Self::Patch { .. }
-                | Self::Value { .. }
-                | Self::Expiry { .. }
-                | Self::Free { .. }
-                | Self::Flush
-                | Self::Home { .. }
-                | Self::Result { .. }
-                | Self::Bit { .. }
-        ) {
-            5
-        } else {
-            OLDEST
+            | Self::Patch { .. }
+            | Self::Value { .. }
+            | Self::Expiry { .. }
+            | Self::Free { .. }
+            | Self::Flush
+            | Self::Home { .. }
+            | Self::Result { .. }
+            | Self::Bit { .. } => 5,
+            _ => OLDEST,
         }
     }
 
     /// Returns true if the change can add a value. Removals and expiries add none.
     pub(crate) fn writes(&self) -> bool {
-        use Change::{Add, Hll, Increment, Part, Patch, Write};
         match self {
-            Part { change, .. } => change.adds(),
-            Self::WriteFields { .. }
+            Self::Part { change, .. } => change.adds(),
+            Self::Bit { digit, .. } => *digit != Digit::Zero,
+            Self::Increment { .. }
+            | Self::Write { .. }
+            | Self::Add { .. }
+            | Self::Hll { .. }
+            | Self::Patch { .. }
+            | Self::WriteFields { .. }
             | Self::Field {
                 change: FieldChange::Write { .. },
                 ..
             }
             | Self::Edit { .. }
             | Self::Sale { .. } => true,
-            Self::Bit { digit, .. } => *digit != Digit::Zero,
-            _ => matches!(
-                self,
-                Increment { .. } | Write { .. } | Add { .. } | Hll { .. } | Patch { .. }
-            ),
+            _ => false,
         }
     }
 
+    /// Returns the hash field whose value changes.
     pub(crate) fn field(&self) -> Option<&[u8]> {
         match self {
             Self::Increment { at, .. }
@@ -448,6 +436,7 @@ impl Change<'_> {
         }
     }
 
+    /// Returns true if the change can affect the expiries of its key.
     pub(crate) const fn is_of_expiries(&self) -> bool {
         match self {
             Self::Write {
@@ -478,6 +467,7 @@ impl Change<'_> {
         matches!(self, Self::Clear { at, .. } | Self::Write { at, .. } if at.field.is_none())
     }
 
+    /// Returns the key that changes: empty for a flush, and the reserved key for metadata.
     #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         match self {

@@ -1,16 +1,16 @@
 //! The expiries of a key. A field of a hash follows the same rules.
 //!
-//! An expiry hides the values that were written before it. It does not hide later ones, so a key can have
-//! values of both kinds. Four rules decide whether an expiry counts:
+//! An expiry hides the values that were written before it. It does not hide later ones, so a key
+//! can have values of both kinds. Four rules decide whether an expiry counts:
 //!
-//! - Of concurrent expiries the latest counts: one that has passed does not hide what another one had
-//!   prolonged before. `SET` and `PERSIST` give a key an expiry that never comes.
-//! - The TTL of the `SET` that wins is an exception. A *ranked* expiry has the time of the write for which it
-//!   was set, and overrules the longer ones that were set for earlier values.
-//! - A *mark* is an expiry that was set when it had already passed. With it a site says that it writes to a
-//!   key that has expired, and since when. Otherwise rounded times could make the new value seem too old.
-//! - A *retained* expiry repeats the one that the author of a write saw, so that a concurrent removal cannot
-//!   leave the written value without it. It never prolongs an expiry that a client has set.
+//! - Of concurrent expiries the latest counts: an expiry does not hide values whose TTL another one
+//!   had extended in time. `SET` and `PERSIST` give a key the expiry [`NEVER`].
+//! - The TTL of the `SET` that wins is an exception. A *ranked* expiry has the time of the write
+//!   for which it was set, and overrules the longer ones that were set for earlier values.
+//! - A *mark* is an expiry that had already passed when it was set. It records that a site writes
+//!   to an expired key, and since when. Otherwise rounded times could make the new value seem old.
+//! - A *retained* expiry repeats the one that the author of a write saw, so that a concurrent
+//!   removal cannot leave the written value without it. It never extends a TTL that a client set.
 //!
 //! Changes of format 4 have no times. They count as older than any expiry, and their expiries as set at the
 //! same time. The latest expiry then hides everything, as in the releases that write this format.
@@ -74,7 +74,7 @@ impl WriteTimes<'_> {
 }
 
 impl Expiry {
-    /// Returns the expiry of a string that was written at a time. It never comes.
+    /// Returns the expiry [`NEVER`] of a string that was written at `time`.
     #[inline]
     pub(crate) fn of_write(dot: Dot, time: u64, history: &History) -> Self {
         let since = if time & RANKED == 0 {
@@ -118,12 +118,14 @@ impl Expiry {
         self.since & !(RETAINED | RANKED)
     }
 
+    /// Returns true if this expiry is ranked, and cancels the longer one of an earlier value.
     const fn overrules(&self, other: &Self) -> bool {
         let is_longer = other.start() < self.until && self.until < other.until;
         self.is_ranked() && is_longer && !other.is_retained() && other.rank() < self.rank()
     }
 
-    const fn prolongs(&self, other: &Self) -> bool {
+    /// Returns true if this expiry was set before `other` had passed, and ends later.
+    const fn extends(&self, other: &Self) -> bool {
         self.start() < other.until
             && other.until < self.until
             && (other.is_retained() || !self.is_retained())
@@ -139,7 +141,7 @@ impl Expiries {
         self.0.iter()
     }
 
-    /// Reads the last expiry.
+    /// Prefetches the expiries by reading the last one.
     #[inline]
     pub(crate) fn touch(&self) -> u64 {
         self.0.last().map_or(0, |expiry| expiry.until)
@@ -192,7 +194,7 @@ impl Expiries {
             .unwrap_or(0)
     }
 
-    /// Returns the latest expiry that comes and is not held, even if it does not count, or 0.
+    /// Returns the latest finite expiry that is not held, even if it does not count, or 0.
     #[inline]
     pub(crate) fn latest_end(&self) -> u64 {
         self.0
@@ -203,23 +205,24 @@ impl Expiries {
             .unwrap_or(0)
     }
 
-    /// Returns the expiries that no other one had prolonged before.
+    /// Returns the expiries that count: those that no other one had extended in time.
     fn counting(&self) -> impl Iterator<Item = u64> {
-        let is_prolonged = |one: &Expiry| {
+        let is_extended = |one: &Expiry| {
             self.0
                 .iter()
-                .any(|other| other.prolongs(one) && !self.is_overruled(other))
+                .any(|other| other.extends(one) && !self.is_overruled(other))
         };
-        // A mark repeats an expiry that somebody may have replaced.
+
+        // A mark only repeats an expiry, which another site may have replaced.
         let set = self
             .in_force()
             .filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
-        set.filter(move |expiry| !is_prolonged(expiry))
+        set.filter(move |expiry| !is_extended(expiry))
             .map(|expiry| expiry.until)
     }
 
-    /// Returns all expiries except those of values that have lost. No change keeps those, because they would
-    /// outlive the winner's.
+    /// Returns all expiries except the overruled ones. No change keeps those, because they would
+    /// outlive the winning value's expiry.
     pub(crate) fn in_force(&self) -> impl Iterator<Item = &Expiry> {
         self.0.iter().filter(|expiry| !self.is_overruled(expiry))
     }
@@ -234,15 +237,20 @@ impl Expiries {
         ahead.map(|expiry| expiry.start().max(passed)).min()
     }
 
-    /// Returns the passed expiries that can still hide something, if `passed` is the last of them: the first,
-    /// because other sites may know only that one, and the last of each incarnation. Its author may have
-    /// replaced any other one by now. Another site may have prolonged all later ones, so the first expiry
-    /// after each value stays, too. `has` returns true if a value was written in a range of times. It is only
-    /// called for expiries that would not stay otherwise.
+    /// Returns the passed expiries that can still hide something. `passed` is the last one.
+    ///
+    /// These are:
+    /// - the first, because other sites may know only that one;
+    /// - the last of each incarnation, because its author may have replaced any other by now;
+    /// - the first after each value, because another site may have extended all later ones.
+    ///
+    /// `has` returns true if a value was written in a range of times. It is only called for
+    /// expiries that would not stay otherwise.
     pub(crate) fn kept(&self, passed: u64, has: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
         if passed == 0 && self.0.iter().all(|expiry| expiry.until > 0) {
             return Vec::new();
         }
+
         let is_set = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;
         let is_last = |one: &&Expiry| {
             let mut others = self.0.iter().filter(is_set);
@@ -250,6 +258,7 @@ impl Expiries {
                 other.dot.incarnation() == one.dot.incarnation() && other.until > one.until
             })
         };
+
         let first = self
             .0
             .iter()
@@ -267,6 +276,7 @@ impl Expiries {
             .chain(last)
             .chain((passed > 0).then_some(passed))
             .collect();
+
         let mut before = 0;
         let mut set: Vec<_> = self
             .0
@@ -281,6 +291,7 @@ impl Expiries {
             }
             before = until;
         }
+
         kept.sort_unstable();
         kept.dedup();
         kept
@@ -293,8 +304,9 @@ impl Expiries {
     /// Returns the times of the values under the key.
     pub(crate) fn written<'a>(&self, history: &'a History) -> WriteTimes<'a> {
         let mut marks = SmallVec::<[(Dot, u64); 2]>::new();
-        self.marks()
-            .for_each(|mark| marks.push((mark.dot, mark.since)));
+        for mark in self.marks() {
+            marks.push((mark.dot, mark.since));
+        }
         marks.sort();
         for at in 1..marks.len() {
             if marks[at].0.incarnation() == marks[at - 1].0.incarnation() {
@@ -314,11 +326,8 @@ impl Expiries {
 
     /// Returns a time after which no value under the key was written.
     pub(crate) fn latest(&self, history: &History) -> u64 {
-        self.marks()
-            .map(|mark| mark.since)
-            .max()
-            .unwrap_or(0)
-            .max(history.times.latest())
+        let latest_mark = self.marks().map(|mark| mark.since).max().unwrap_or(0);
+        latest_mark.max(history.times.latest())
     }
 
     /// Returns the number of the incarnation's latest mark, or 0. Increments before it are in an earlier sum.
@@ -351,6 +360,7 @@ impl Expiries {
         if self.0.is_empty() {
             return;
         }
+
         let first = keeps.iter().copied().min().unwrap_or(NEVER);
         self.0.retain(|expiry| {
             let is_kept =
@@ -388,8 +398,8 @@ impl Expiries {
     }
 }
 
-/// The decisions of an author. `passed` is the last expiry that has passed, and `kept` are [those](Self::kept)
-/// that can still hide something.
+/// Building the changes of an author. `passed` is the last expiry that has passed, and `kept` are
+/// [those](Self::kept) that can still hide something.
 impl Expiries {
     /// Returns the change that sets an expiry. It is ranked if it has the `rank` of a write.
     pub(crate) fn new_expiry(
@@ -402,6 +412,7 @@ impl Expiries {
     ) -> NewExpiry {
         // Another site's clock can be ahead.
         let until = until.max(passed + 1);
+
         let since = match rank.filter(|rank| clock(*rank) < until) {
             Some(rank) => RANKED | (rank + passed.saturating_sub(clock(rank))),
             None => now
@@ -441,8 +452,9 @@ impl Expiries {
             .0
             .iter()
             .map(|expiry| expiry.until)
-            .filter(|it| *it <= now && *it > interval(now));
+            .filter(|until| *until <= now && *until > interval(now));
         let latest = recent.max().unwrap_or(0).max(passed);
+
         if latest == 0
             || self
                 .marks_after(latest)
@@ -454,7 +466,7 @@ impl Expiries {
         // An expiry that was retained for hidden values does not apply to the new ones.
         let ahead = self
             .in_force()
-            .filter(|it| it.until > passed && (!it.is_retained() || is_visible()));
+            .filter(|expiry| expiry.until > passed && (!expiry.is_retained() || is_visible()));
         let keeps = ahead.map(|expiry| expiry.until).chain(kept()).collect();
         Some(NewExpiry {
             since: now.max(passed),
@@ -493,7 +505,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expiry_counts_unless_another_one_had_prolonged_the_key_before() {
+    fn an_expiry_counts_unless_another_one_had_extended_the_ttl_before() {
         for (all, next, last) in [
             (&[][..], NEVER, 0),
             (&[(0, 100)], 100, 100),
@@ -503,7 +515,7 @@ mod tests {
             (&[(0, 100), (50, NEVER)], NEVER, 0),
             (&[(0, 100), (150, NEVER)], 100, 100),
             (&[(0, 100), (100, 100)], 100, 100),
-            // A retained expiry prolongs only another retained one.
+            // A retained expiry extends only another retained one.
             (&[(0, 100), (RETAINED, 500)], 100, 500),
             (&[(0, 500), (RETAINED, 100)], 500, 500),
             (&[(RETAINED, 100), (RETAINED, 500)], 500, 500),
@@ -517,7 +529,9 @@ mod tests {
             let all = expiries(all);
             assert_eq!((all.next(0), all.last(1000)), (next, last));
         }
+
         assert_eq!(expiries(&[(0, 100), (100, 500)]).next(100), 500);
+
         let all = expiries(&[(0, 100), (100, 200), (200, 300)]);
         assert_eq!(all.kept(300, |_| false), [100, 300]);
         assert_eq!(all.kept(300, |times| times.contains(&150)), [100, 200, 300]);

@@ -57,7 +57,7 @@ pub(crate) use zset::SortedSet;
 
 /// Passes the list of types to a macro: each with its content, and the name that `TYPE` replies with.
 ///
-/// Readers see the first type that has a value. A type's place is stored, so a new one goes to the end.
+/// Readers see the first type that has a value. A type's index is stored, so a new one goes to the end.
 macro_rules! with_types {
     ($generate:path) => {
         $generate! {
@@ -93,7 +93,9 @@ fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
 #[inline]
 fn distinct_names<'a>(names: impl Iterator<Item = &'a [u8]>) -> Few<&'a [u8]> {
     let mut all = Few::new();
-    names.for_each(|name| all.push(name));
+    for name in names {
+        all.push(name);
+    }
     if all.len() > 1 {
         distinct(all.into_vec()).into()
     } else {
@@ -109,7 +111,7 @@ fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
     usize::try_from(sum * len as u128 / samples.max(1)).unwrap_or(usize::MAX)
 }
 
-/// Adds texts after their number, in the encoding of Redis.
+/// Appends a count and that many strings, as RDB.
 fn put_texts<'a>(bytes: &mut Vec<u8>, texts: impl Iterator<Item = &'a [u8]>) {
     let texts: Vec<_> = texts.collect();
     put_number(bytes, texts.len() as u64);
@@ -133,7 +135,7 @@ fn overlap((first, last): (u64, Dot), (other_first, other_last): (u64, Dot)) -> 
 /// A list that most often has one item, and then needs no allocation. It is encoded like a `Vec`.
 pub(crate) type Few<T> = SmallVec<[T; 1]>;
 
-/// Returns names or values in the form in which changes hold them.
+/// Returns names or values as changes hold them.
 #[inline]
 fn as_bytes<'a>(texts: &[&'a [u8]]) -> Few<&'a Bytes> {
     match texts {
@@ -142,7 +144,7 @@ fn as_bytes<'a>(texts: &[&'a [u8]]) -> Few<&'a Bytes> {
     }
 }
 
-/// Decodes a [`Few`]. Its own decoder would reserve as much memory as damaged bytes announce.
+/// Decodes a [`Few`]. Its own decoder would reserve as much memory as a corrupt length claims.
 fn small_vec<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result<Few<T>, D::Error> {
     struct FewVisitor<T>(PhantomData<T>);
 
@@ -165,7 +167,7 @@ fn small_vec<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result
     input.deserialize_seq(FewVisitor(PhantomData))
 }
 
-/// The circumstances in which a change is applied.
+/// The context in which a change is applied.
 pub(crate) struct ApplyContext<'a> {
     pub(crate) author: &'a Author<'a>,
     pub(crate) history: &'a History,
@@ -180,7 +182,7 @@ pub(crate) struct ApplyContext<'a> {
 /// Sites apply changes in causal order, and concurrent ones in any order. The content must be the same for
 /// every order. A restored store can apply a change twice. All later changes then follow, too.
 pub(crate) trait Part: Container {
-    /// A change of the content. Frames contain it, so existing forms never change their encoding.
+    /// A change of the content. Frames contain it, so existing variants never change their encoding.
     type Change<'a>: Serialize + Deserialize<'a>
     where
         Self: Sized;
@@ -213,7 +215,8 @@ pub(crate) trait Part: Container {
         true
     }
 
-    /// Removes what the author had seen. `seen` has others' increments among it, by field.
+    /// Removes what the author had seen. `seen` has the sums of other incarnations that it had
+    /// seen, by field.
     fn clear(&mut self, author: &Author<'_>, seen: &[FieldSum<'_>]);
 
     /// Returns true if something can be left when an author who had seen everything clears the part.
@@ -229,11 +232,11 @@ pub(crate) trait Part: Container {
     /// Drops the content that others have removed, and that only `incarnation` can drop.
     fn drop_leftovers(&mut self, _incarnation: Incarnation) {}
 
-    /// Returns the representation that Redis would choose with its default settings.
+    /// Returns the `OBJECT ENCODING` that Redis would choose with its default settings.
     fn encoding(&self, history: &History) -> &'static str;
 
-    /// Adds the content in the simplest encoding of Redis 7.0, for `DUMP` and `SAVE`, and returns the mark of
-    /// that encoding. The default, for a type that Redis lacks, is an empty string.
+    /// Appends the content in the simplest RDB encoding of Redis 7.0, for `DUMP` and `SAVE`, and
+    /// returns the type byte. The default, for a type that Redis lacks, is an empty string.
     fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
         put_text(bytes, b"");
         mark::STRING

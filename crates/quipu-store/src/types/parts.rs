@@ -33,6 +33,7 @@ impl Parts {
         self.0.is_empty()
     }
 
+    /// Returns the type of the only part, or `None` if there is not exactly one.
     pub(crate) fn only(&self) -> Option<Kind> {
         if let [part] = &self.0[..] {
             Some(part.kind())
@@ -66,7 +67,7 @@ impl Parts {
         T::of_mut(&mut self.0[at]).expect("the part was found by its type")
     }
 
-    /// Removes all large parts of which nothing has to be left.
+    /// Moves the large parts that leave no traces to `lazy_free`.
     pub(crate) fn remove_large(&mut self, lazy_free: &mut LazyFree) {
         for part in std::mem::take(&mut self.0) {
             if part.is_large() && !part.leaves_traces() {
@@ -77,10 +78,12 @@ impl Parts {
         }
     }
 
+    /// Returns the part of one type. Unlike [`Self::get_mut`], does not create it.
     pub(crate) fn find_mut<T: Typed>(&mut self) -> Option<&mut T> {
         self.0.iter_mut().find_map(T::of_mut)
     }
 
+    /// Removes and returns the content for which `is_old` is true.
     pub(crate) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
         let mut older = Self::default();
         for mut part in std::mem::take(&mut self.0) {
@@ -115,7 +118,7 @@ impl Parts {
     }
 }
 
-/// Makes these items from the list of types:
+/// Generates these items from the list of types:
 ///
 /// | item | content |
 /// |---|---|
@@ -150,6 +153,7 @@ macro_rules! types {
         }
 
         impl AnyChange<'_> {
+            /// Returns true if the change can add a value.
             pub(crate) fn adds(&self) -> bool {
                 match self {
                     $($(#[$only])* Self::$kind(change) => <$content as Part>::adds(change),)*

@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::string::Scalar;
-use super::string::expiry::update_notes;
+use super::string::expiry::update_annotations;
 use crate::causal::{Dot, History, Sides};
 use crate::collections::{Block, Container, Either, Table};
 
@@ -19,9 +19,9 @@ pub(crate) enum ScalarMap<T> {
     Large(Box<T>),
 }
 
-/// The large form of a [`ScalarMap`].
+/// The large encoding of a [`ScalarMap`].
 pub(crate) trait ScalarTable {
-    /// The form in which the table stores a scalar.
+    /// The encoding of a scalar in the table.
     type Entry: Clone;
 
     fn new(seed: u64) -> Self;
@@ -72,6 +72,7 @@ impl<T> Default for ScalarMap<T> {
 }
 
 impl<T: ScalarTable> ScalarMap<T> {
+    /// Returns the table, unless the map is a block.
     pub(crate) fn table(&self) -> Option<&Table<T::Entry>> {
         if let Self::Large(large) = self {
             Some(large.table())
@@ -80,7 +81,8 @@ impl<T: ScalarTable> ScalarMap<T> {
         }
     }
 
-    /// Reads the block, or the entry at a cell with `read`, so that it is cached. The result depends on it.
+    /// Prefetches the block, or the entry at a cell by calling `read`. The result depends on the
+    /// bytes read, so that the reads are not optimized away.
     #[inline]
     pub(crate) fn touch(&self, cell: u32, read: impl FnOnce(&T::Entry) -> u64) -> u64 {
         match self {
@@ -99,7 +101,7 @@ impl<T: ScalarTable> ScalarMap<T> {
 
     pub(crate) fn has_increments(&self) -> bool {
         match self {
-            Self::Small(block) => block.entries().any(|entry| entry.form > 1),
+            Self::Small(block) => block.entries().any(|entry| entry.encoding > 1),
             Self::Large(large) => large.has_increments(),
         }
     }
@@ -139,11 +141,12 @@ impl<T: ScalarTable> ScalarMap<T> {
     fn large_mut(&mut self, seed: u64) -> &mut T {
         if let Self::Small(block) = self {
             let mut large = T::new(seed);
-            block
-                .iter()
-                .for_each(|(name, scalar)| large.change(name, |known| *known = scalar));
+            for (name, scalar) in block.iter() {
+                large.change(name, |known| *known = scalar);
+            }
             *self = Self::Large(Box::new(large));
         }
+
         let Self::Large(large) = self else {
             unreachable!("the table was just made")
         };
@@ -206,26 +209,27 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
 
     fn join(&mut self, other: Self) {
         let large = self.large_mut(0);
-        other
-            .iter()
-            .for_each(|(name, scalar)| large.change(name, |known| known.join(scalar.into_owned())));
+        for (name, scalar) in other.iter() {
+            large.change(name, |known| known.join(scalar.into_owned()));
+        }
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64) {
         let ours = std::mem::take(self);
         let mut pairs: BTreeMap<&[u8], [Cow<'_, Scalar>; 2]> = BTreeMap::new();
         for (side, map) in [&ours, other].into_iter().enumerate() {
-            map.iter()
-                .for_each(|(name, scalar)| pairs.entry(name).or_default()[side] = scalar);
+            for (name, scalar) in map.iter() {
+                pairs.entry(name).or_default()[side] = scalar;
+            }
         }
+
         let large = self.large_mut(seed);
-        let merged = pairs.iter().map(|(name, [ours, theirs])| {
+        for (name, [ours, theirs]) in &pairs {
             let mut scalar = ours.merged(theirs, sides);
-            update_notes(&mut scalar, history);
-            (name, scalar)
-        });
-        for (name, scalar) in merged.filter(|(_, scalar)| !scalar.is_empty()) {
-            large.change(name, |known| *known = scalar);
+            update_annotations(&mut scalar, history);
+            if !scalar.is_empty() {
+                large.change(name, |known| *known = scalar);
+            }
         }
         self.compact();
     }
@@ -262,11 +266,8 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
         let entry = |(name, scalar)| (Bytes::new(name), scalar);
         match self {
-            Self::Small(_) => self
-                .iter()
-                .filter(|_| cells.contains(&0))
-                .map(entry)
-                .collect(),
+            Self::Small(_) if cells.contains(&0) => self.iter().map(entry).collect(),
+            Self::Small(_) => Vec::new(),
             Self::Large(large) => large.scalars(cells).map(entry).collect(),
         }
     }

@@ -1,15 +1,15 @@
 //! The ids of increments that count once.
 //!
 //! `QUIPU.INCRBY` makes an ordinary increment of a counter. Its id is remembered beside the counter, and a
-//! known id does not count again. Two sites can count the same id before they hear from each other. All sites
-//! then exclude the same increments from the sum:
+//! known id does not count again. Two sites can count the same id concurrently. All sites then
+//! exclude the same increments from the sum:
 //!
 //! - Of several increments with one id, only the first by the names of their incarnations counts.
 //! - If a removal has taken one of them, no other counts: the event was in the counter at its removal.
 //!
-//! Ids are remembered when the counter is removed or expires. They are forgotten once their time is over and
-//! every other site has seen them: nobody can then count them without knowing that. Forgetting does not
-//! change the sum, so each site does it by itself.
+//! Ids outlive the removal or expiry of the counter. They are forgotten once their retention time
+//! is over and every other site has seen them, so that no site can count them unawares. Forgetting
+//! does not change the sum, so each site does it independently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -25,9 +25,9 @@ use crate::types::string::mark;
 use crate::types::{ApplyContext, ENTRY, Part};
 
 /// Maximum number of ids of a key that are examined at a time.
-const EXAMINED: u32 = 10_000;
+const MAX_EXAMINED: u32 = 10_000;
 
-/// The beginning of the hash of an id. So an id takes little memory, however long it is.
+/// A prefix of the hash of an id, so that an id of any length takes little memory.
 pub(crate) type Digest = [u8; 16];
 
 /// An increment with an id.
@@ -90,20 +90,24 @@ impl Ids {
 
     /// Returns the sum of the counter's excluded increments. `sum_of` returns the sum with an increment.
     pub(crate) fn excluded(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
-        self.totals
-            .iter()
-            .fold(Number::ZERO, |all, (&incarnation, total)| {
-                let own = self
-                    .excluded
-                    .range(Dot::new(incarnation, 1)..=Dot::new(incarnation, Dot::PENDING));
-                let sum = |(dot, _): (&Dot, &i64)| sum_of(*dot);
-                let first = own.clone().next().and_then(sum);
-                if first.is_some() && first == own.clone().next_back().and_then(sum) {
-                    return all.plus(total);
-                }
-                own.filter(|one| sum(*one).is_some())
-                    .fold(all, |all, (_, by)| all.plus(&(*by).into()))
-            })
+        let mut all = Number::ZERO;
+        for (&incarnation, total) in &self.totals {
+            let dots = Dot::new(incarnation, 1)..=Dot::new(incarnation, Dot::PENDING);
+            let own = self.excluded.range(dots);
+            let sum = |(dot, _): (&Dot, &i64)| sum_of(*dot);
+
+            // If the first and the last belong to the same sum, all do, and the cached total applies.
+            let first = own.clone().next().and_then(sum);
+            if first.is_some() && first == own.clone().next_back().and_then(sum) {
+                all = all.plus(total);
+                continue;
+            }
+
+            for (_, by) in own.filter(|one| sum(*one).is_some()) {
+                all = all.plus(&(*by).into());
+            }
+        }
+        all
     }
 
     /// Returns true if some increments do not count.
@@ -120,37 +124,38 @@ impl Ids {
     pub(crate) fn forget(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let from = self.examined.0;
         let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
-        let until = from.saturating_add(EXAMINED).min(end);
+        let until = from.saturating_add(MAX_EXAMINED).min(end);
         for cell in from..until {
-            if self
-                .table
-                .at(cell)
-                .is_some_and(|(_, all)| all.iter().all(|one| is_over(one.dot)))
+            if let Some((_, increments)) = self.table.at(cell)
+                && increments.iter().all(|one| is_over(one.dot))
             {
                 self.table.remove(cell);
                 self.several.remove(&cell);
             }
         }
+
         self.examined = if until < end {
             (until, self.examined.1)
         } else {
             (0, now)
         };
         if until == end {
-            self.unite_excluded(is_over, sum_of);
+            self.coalesce_excluded(is_over, sum_of);
         }
     }
 
-    /// Unites old excluded increments of one sum. A removal takes all or none. Drops removed ones.
-    fn unite_excluded(&mut self, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
+    /// Coalesces the old excluded increments of each sum, since a removal takes all of them or
+    /// none. Drops those that are removed.
+    fn coalesce_excluded(&mut self, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let mut last = None;
         for (dot, mut by) in std::mem::take(&mut self.excluded) {
-            let sum = sum_of(dot).filter(|_| is_over(dot));
+            let sum = if is_over(dot) { sum_of(dot) } else { None };
             if is_over(dot) && sum.is_none() {
                 continue;
             }
-            if let Some((before, place)) = last
-                && sum == Some(place)
+
+            if let Some((before, previous_sum)) = last
+                && sum == Some(previous_sum)
                 && let Some(both) = self
                     .excluded
                     .get(&before)
@@ -160,16 +165,16 @@ impl Ids {
                 by = both;
             }
             self.excluded.insert(dot, by);
-            last = sum.map(|place| (dot, place));
+            last = sum.map(|sum| (dot, sum));
         }
         self.retain_excluded(|_, _| true);
     }
 
-    /// Drops the excluded increments for which `keeps` is false, and adds up the others anew.
-    fn retain_excluded(&mut self, keeps: impl Fn(&Self, Dot) -> bool) {
+    /// Drops the excluded increments for which `keep` is false, and recomputes the totals.
+    fn retain_excluded(&mut self, keep: impl Fn(&Self, Dot) -> bool) {
         self.totals.clear();
         for (dot, by) in std::mem::take(&mut self.excluded) {
-            if keeps(self, dot) {
+            if keep(self, dot) {
                 self.add_excluded(dot, by);
             }
         }
@@ -202,18 +207,19 @@ impl Ids {
         let Some((_, increments)) = self.table.at(cell) else {
             return;
         };
-        let (removed, there): (IdIncrements, IdIncrements) = increments
+
+        let (removed, present): (IdIncrements, IdIncrements) = increments
             .iter()
             .copied()
             .partition(|increment| self.is_removed(increment.dot));
         let is_excluded =
             |one: &&Counted| !removed.is_empty() || first.is_some_and(|first| first != one.dot);
-        there
-            .iter()
-            .filter(is_excluded)
-            .for_each(|one| self.add_excluded(one.dot, one.by));
+        for one in present.iter().filter(is_excluded) {
+            self.add_excluded(one.dot, one.by);
+        }
     }
 
+    /// Adds the increments of an id that are not known yet, and returns its cell.
     fn add(&mut self, id: &[u8], increments: &[Counted]) -> u32 {
         let cell = self.table.find_or_insert(id, IdIncrements::new);
         if let Some(known) = self.table.at_mut(cell) {
@@ -245,6 +251,7 @@ impl Part for Ids {
             dot: author.dot,
             by: change.by,
         };
+
         if let Some(known) = self
             .table
             .find(&change.id)
@@ -258,6 +265,7 @@ impl Part for Ids {
                         && known.dot.incarnation() == increment.dot.incarnation()
             });
         }
+
         let cell = self.add(&change.id, &[increment]);
         if self.several.contains(&cell) {
             self.exclude(cell, self.first_at(cell, history));
@@ -269,8 +277,10 @@ impl Part for Ids {
             .zip(author.seen)
             .filter(|(of, seen)| *of != author.dot.incarnation() && **seen > 0);
         let seen = seen.map(|(of, seen)| Dot::new(of, *seen));
-        seen.chain([author.dot])
-            .for_each(|dot| mark(&mut self.removed, dot));
+        for dot in seen.chain([author.dot]) {
+            mark(&mut self.removed, dot);
+        }
+
         self.retain_excluded(|ids, dot| !ids.is_removed(dot));
         for cell in self.several.iter().copied().collect::<Vec<_>>() {
             self.exclude(cell, None);
@@ -343,18 +353,16 @@ impl Container for Ids {
         if self.table.len() < other.table.len() {
             std::mem::swap(self, &mut other);
         }
-        other
-            .table
-            .iter()
-            .for_each(|(id, increments)| _ = self.add(id, increments));
-        other
-            .excluded
-            .into_iter()
-            .for_each(|(dot, by)| self.add_excluded(dot, by));
-        other
-            .removed
-            .into_iter()
-            .for_each(|dot| mark(&mut self.removed, dot));
+
+        for (id, increments) in other.table.iter() {
+            self.add(id, increments);
+        }
+        for (dot, by) in other.excluded {
+            self.add_excluded(dot, by);
+        }
+        for dot in other.removed {
+            mark(&mut self.removed, dot);
+        }
     }
 
     fn is_empty(&self) -> bool {
@@ -383,6 +391,7 @@ impl Container for Ids {
                 increments: increments.clone(),
             })
         });
+
         let (excluded, removed) = if cells.start == 0 {
             (self.excluded.clone(), self.removed.clone())
         } else {
@@ -397,24 +406,24 @@ impl Container for Ids {
 
     fn restore(&mut self, snapshot: IdsSnapshot, name: &impl Fn(Dot) -> Dot) {
         for IdSnapshot { id, mut increments } in snapshot.ids {
-            increments
-                .iter_mut()
-                .for_each(|increment| increment.dot = name(increment.dot));
+            for increment in &mut increments {
+                increment.dot = name(increment.dot);
+            }
             self.add(&id, &increments);
         }
-        snapshot
-            .excluded
-            .into_iter()
-            .for_each(|(dot, by)| self.add_excluded(name(dot), by));
-        snapshot
-            .removed
-            .into_iter()
-            .for_each(|dot| mark(&mut self.removed, name(dot)));
+
+        for (dot, by) in snapshot.excluded {
+            self.add_excluded(name(dot), by);
+        }
+        for dot in snapshot.removed {
+            mark(&mut self.removed, name(dot));
+        }
     }
 
     /// An id that both stores have counted counts once.
     fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64) {
         let mut all = Self::new(seed);
+
         let new = other
             .table
             .iter()
@@ -427,11 +436,13 @@ impl Container for Ids {
                 all.add(id, &increments);
             }
         }
-        self.removed
-            .iter()
-            .chain(&other.removed)
-            .for_each(|dot| mark(&mut all.removed, *dot));
-        // Each store can have united old exclusions differently, so only one supplies those that both know.
+
+        for dot in self.removed.iter().chain(&other.removed) {
+            mark(&mut all.removed, *dot);
+        }
+
+        // Each store may have coalesced old exclusions differently, so take those that both know
+        // from one side only.
         let new = other
             .excluded
             .iter()
@@ -441,6 +452,7 @@ impl Container for Ids {
                 all.add_excluded(*dot, *by);
             }
         }
+
         for cell in all.several.clone() {
             all.exclude(cell, all.first_at(cell, history));
         }

@@ -1,4 +1,4 @@
-//! The increments that one incarnation has made on a counter, in little memory.
+//! The compact encoding of the increments that one incarnation has made on a counter.
 
 use crate::causal::{Dot, Incarnation};
 
@@ -13,13 +13,13 @@ pub(crate) struct PartialSum {
     pub(crate) total: i64,
 }
 
-/// The encoded form of a [`PartialSum`], or of the sum of several ended incarnations of a site: 17 bytes
-/// without alignment. Sums beyond 2^39, numbers beyond 2^40 and incarnations from [`INCARNATIONS`] on do not
-/// fit. The general form of a counter holds them.
+/// An encoded [`PartialSum`], or the sum of several ended incarnations of a site: 17 bytes without
+/// alignment. Sums beyond 2^39, numbers beyond 2^40 and incarnations from [`INCARNATIONS`] on do
+/// not fit, and need the general encoding of a counter.
 #[derive(Clone, Copy)]
 pub(crate) struct PackedSum {
-    /// The high byte of the incarnation, plus one. The value 0 is left to enums that contain this. The sum of
-    /// several incarnations has the first bit set.
+    /// The high byte of the incarnation, plus one, which leaves 0 as a niche for enums. The top bit
+    /// is set in the sum of several incarnations.
     high: std::num::NonZeroU8,
     low: u8,
     total: [u8; 5],
@@ -27,7 +27,7 @@ pub(crate) struct PackedSum {
     last: [u8; 5],
 }
 
-/// The first incarnation without an encoded form.
+/// The first incarnation that does not fit into a [`PackedSum`].
 pub(crate) const INCARNATIONS: Incarnation = 0x7f00;
 
 /// The bit of an incarnation that marks the sum of several incarnations.
@@ -40,17 +40,18 @@ impl PackedSum {
     /// Encodes a partial sum. Returns `None` if it does not fit.
     #[inline]
     pub(crate) fn new(partial: PartialSum) -> Option<Self> {
-        let [high, low] = Some(partial.last.incarnation())
-            .filter(|incarnation| *incarnation < INCARNATIONS)?
-            .to_be_bytes();
-        let high = std::num::NonZeroU8::new(high + 1)?;
-        let (first, last) = (narrow(partial.first)?, narrow(partial.last.number())?);
+        let incarnation = partial.last.incarnation();
+        if incarnation >= INCARNATIONS {
+            return None;
+        }
+
+        let [high, low] = incarnation.to_be_bytes();
         Some(Self {
-            high,
+            high: std::num::NonZeroU8::new(high + 1)?,
             low,
             total: narrow_total(partial.total)?,
-            first,
-            last,
+            first: narrow(partial.first)?,
+            last: narrow(partial.last.number())?,
         })
     }
 
@@ -78,6 +79,7 @@ impl PackedSum {
 
     #[inline]
     pub(crate) const fn total(&self) -> i64 {
+        // Sign-extends from 40 bits.
         (number(self.total) << 24).cast_signed() >> 24
     }
 
@@ -103,7 +105,9 @@ impl PackedSum {
     /// Sets the sum and the number of the last increment. Returns `None`, unchanged, if they do not fit.
     #[inline]
     pub(crate) fn set(&mut self, number: u64, total: i64) -> Option<()> {
-        (self.last, self.total) = (narrow(number)?, narrow_total(total)?);
+        let last = narrow(number)?;
+        self.total = narrow_total(total)?;
+        self.last = last;
         Some(())
     }
 
@@ -117,11 +121,13 @@ impl PackedSum {
     }
 }
 
+/// Encodes a change number in 40 bits, if it fits.
 #[inline]
 fn narrow(number: u64) -> Option<[u8; 5]> {
     (number < PENDING || number == Dot::PENDING).then(|| low_bytes(number))
 }
 
+/// Decodes what [`narrow`] wrote.
 #[inline]
 const fn wide(bytes: [u8; 5]) -> u64 {
     let number = number(bytes);
@@ -132,6 +138,7 @@ const fn wide(bytes: [u8; 5]) -> u64 {
     }
 }
 
+/// Encodes a signed sum in 40 bits, if it fits.
 #[inline]
 fn narrow_total(total: i64) -> Option<[u8; 5]> {
     (total << 24 >> 24 == total).then(|| low_bytes(total.cast_unsigned()))
@@ -156,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partials_come_back_as_they_were_or_do_not_fit() {
+    fn partial_sums_round_trip_or_do_not_fit() {
         for (incarnation, number, total) in [
             (0, 1, 0),
             (INCARNATIONS - 1, PENDING - 1, (1 << 39) - 1),
@@ -175,6 +182,7 @@ mod tests {
                 (incarnation, false)
             );
             assert_eq!(packed.is_pending(), number == Dot::PENDING);
+
             let folded = PackedSum::folded(partial.last, total).unwrap();
             assert_eq!(
                 (folded.last(), folded.total(), folded.is_folded()),
@@ -182,6 +190,7 @@ mod tests {
             );
             assert!(folded.incarnation() >= INCARNATIONS);
         }
+
         for (incarnation, number, total) in [
             (INCARNATIONS, 1, 0),
             (0, PENDING, 0),

@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
-use super::string::expiry::{Timing, mark_of, open_increments, shown, timing, update_notes};
+use super::string::expiry::{Timing, mark_of, open_increments, shown, timing, update_annotations};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, History, Incarnation, NEVER, real_expiry};
@@ -25,8 +25,11 @@ use crate::types::string::Visible;
 use schedule::Schedule;
 pub(crate) use schedule::{FieldTimes, Place};
 
-/// Maximum number of fields, and length of a name or value, of a hash that Redis stores as a listpack.
-const SMALL: (usize, usize) = (512, 64);
+/// Maximum number of fields of a hash that Redis stores as a listpack.
+const MAX_LISTPACK_ENTRIES: usize = 512;
+
+/// Maximum length of a name or value in such a hash.
+const MAX_LISTPACK_VALUE: usize = 64;
 
 /// The fields of a hash. A field without a value is kept while its increments are needed.
 pub(crate) type Fields = ScalarMap<FieldTable>;
@@ -51,10 +54,9 @@ impl Fields {
             mark,
             seed,
         } = *cx;
-        let is_done = if let Self::Small(block) = self {
-            packed::apply(block, field, change, author)
-        } else {
-            false
+        let is_done = match self {
+            Self::Small(block) => packed::apply(block, field, change, author),
+            Self::Large(_) => false,
         };
         if !is_done {
             self.change(field, seed, |scalar| {
@@ -63,7 +65,8 @@ impl Fields {
         }
     }
 
-    /// Writes values in place of those that the author had seen. It had seen no increments of others there.
+    /// Writes values in place of those that the author had seen. The author must have seen no
+    /// increments of other incarnations in these fields.
     pub(crate) fn write(
         &mut self,
         fields: &[(&Bytes, &Bytes)],
@@ -76,6 +79,7 @@ impl Fields {
         {
             return;
         }
+
         for (field, value) in fields {
             if let Self::Small(block) = self
                 && packed::write_value(block, field, time, value, author)
@@ -91,20 +95,25 @@ impl Fields {
     #[inline]
     pub(crate) fn has_plain(&self, field: &[u8]) -> Option<bool> {
         let is_plain = match self {
-            Self::Small(block) => block.find(field).ok().map(|entry| entry.form < 2),
+            Self::Small(block) => block.find(field).ok().map(|entry| entry.encoding < 2),
             Self::Large(large) => large
                 .table
                 .get(field)
                 .map(|scalar| scalar.is_one_write() && scalar.is_alive()),
         };
-        is_plain.map_or(Some(false), |is_plain| is_plain.then_some(true))
+        match is_plain {
+            None => Some(false),
+            Some(true) => Some(true),
+            Some(false) => None,
+        }
     }
 
+    /// Returns a field as readers see it.
     #[inline]
     pub(crate) fn visible(&self, field: &[u8], history: &History) -> Visible<'_> {
         match self {
             Self::Small(block) => block.find(field).map_or(Visible::Nothing, |entry| {
-                packed::visible(entry.form, entry.value)
+                packed::visible(entry.encoding, entry.value)
             }),
             Self::Large(large) => {
                 let is_hidden = |scalar| {
@@ -123,7 +132,7 @@ impl Fields {
     pub(crate) fn counter(&self, field: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
             Self::Small(block) => {
-                let entry = block.find(field).ok().filter(|entry| entry.form > 1)?;
+                let entry = block.find(field).ok().filter(|entry| entry.encoding > 1)?;
                 Some(Cow::Owned(block.value(&entry)))
             }
             Self::Large(large) if large.incremented == 0 => None,
@@ -142,6 +151,7 @@ impl Fields {
         }
     }
 
+    /// Returns true if a field may have several sums. Always true for a table.
     pub(crate) fn has_several_sums(&self, field: &[u8]) -> bool {
         if let Self::Small(block) = self {
             packed::sums_in(block, field) > 1
@@ -150,6 +160,7 @@ impl Fields {
         }
     }
 
+    /// Returns the sum of an incarnation in a field.
     pub(crate) fn increments_of(
         &self,
         field: &[u8],
@@ -169,7 +180,7 @@ impl Fields {
             .flatten()
     }
 
-    /// Appends fields with these values in Redis's format, and returns the mark of their type.
+    /// Appends fields with these values as RDB, and returns the type byte.
     pub(crate) fn put_pairs(&self, bytes: &mut Vec<u8>, pairs: &[(&[u8], Cow<'_, [u8]>)]) -> u8 {
         let expiry = |name| {
             self.expiry(name)
@@ -177,6 +188,7 @@ impl Fields {
                 .map(real_expiry)
         };
         let first = pairs.iter().filter_map(|(name, _)| expiry(name)).min();
+
         bytes.extend(first.into_iter().flat_map(u64::to_le_bytes));
         put_number(bytes, pairs.len() as u64);
         for (name, value) in pairs {
@@ -200,7 +212,7 @@ impl Fields {
             Self::Small(block) => Either::Small(
                 block
                     .parts()
-                    .map(|(name, form, value)| (name, packed::text(form, value))),
+                    .map(|(name, encoding, value)| (name, packed::text(encoding, value))),
             ),
             Self::Large(large) => Either::Large(large.alive.from(0).filter_map(|cell| {
                 let (name, scalar) = large.table.at(cell)?;
@@ -215,7 +227,7 @@ impl Fields {
             Self::Small(block) => block
                 .entries()
                 .nth(index)
-                .map(|entry| (entry.name, packed::visible(entry.form, entry.value)))?,
+                .map(|entry| (entry.name, packed::visible(entry.encoding, entry.value)))?,
             Self::Large(large) => {
                 let (name, scalar) = large.table.at(large.alive.nth(index)?)?;
                 (name, shown(scalar, history))
@@ -245,34 +257,35 @@ impl Fields {
         }
     }
 
-    /// Returns the [expiry](Timing::until) of a field with notes, even if it has passed.
+    /// Returns the [expiry](Timing::until) of a field with expiry metadata, even if it has passed.
     pub(crate) fn expiry(&self, field: &[u8]) -> Option<u64> {
         match self {
             Self::Small(block) if block.may_have_flagged() => block
                 .find(field)
                 .ok()
-                .and_then(|entry| packed::expiry(entry.form, entry.value)),
-            _ => self
-                .schedule()
-                .and_then(|_| Some(timing(self.table()?.get(field)?)?.until)),
+                .and_then(|entry| packed::expiry(entry.encoding, entry.value)),
+            Self::Large(large) if large.schedule.is_some() => {
+                Some(timing(large.table.get(field)?)?.until)
+            }
+            _ => None,
         }
     }
 
-    /// Returns true if a field has notes and no value.
+    /// Returns true if a field has expiry metadata and no value.
     pub(crate) fn is_emptied(&self, field: &[u8]) -> bool {
         self.expiry(field) == Some(0) && self.scalar(field).is_some_and(|scalar| !scalar.is_alive())
     }
 
-    /// Returns the fields of a table in the order of their expiries, from a place on.
+    /// Returns the fields of a table in the order of their expiries, starting at `from`.
     pub(crate) fn by_expiry(&self, from: Place) -> impl Iterator<Item = (Place, &[u8], &Scalar)> {
-        let places = self
+        let entries = self
             .schedule()
             .into_iter()
             .flat_map(move |schedule| schedule.from(from));
-        places.filter_map(|place| {
+        entries.filter_map(|entry| {
             self.table()?
-                .at(place.1)
-                .map(|(name, scalar)| (place, name, scalar))
+                .at(entry.1)
+                .map(|(name, scalar)| (entry, name, scalar))
         })
     }
 
@@ -283,7 +296,7 @@ impl Fields {
                 let first = expiries_in(block).min();
                 let next = first.filter(|until| *until != NEVER);
                 FieldTimes {
-                    has_notes: first.is_some(),
+                    has_annotations: first.is_some(),
                     next,
                     ..FieldTimes::default()
                 }
@@ -301,6 +314,7 @@ impl Fields {
         {
             self.expand(seed);
         }
+
         let Self::Large(large) = self else { return 0 };
         large
             .schedule
@@ -318,7 +332,7 @@ impl Fields {
     }
 }
 
-/// Applies a change to a field that can have expiries. `mark` is the author's latest one on the key.
+/// Applies a change to a field that can have expiries. `mark` is the author's latest mark on the key.
 pub(crate) fn apply_to_field(
     field: &mut Scalar,
     change: &Change<'_>,
@@ -329,20 +343,18 @@ pub(crate) fn apply_to_field(
     match change {
         Change::Field { change, .. } => return change.apply_to(field, author, history),
         Change::UntimedExpiry { expiry, .. } => expiry.add_to(field, author),
-        _ => field.apply(
-            change,
-            author,
-            history,
-            mark.max(mark_of(field, author.dot.incarnation())),
-        ),
+        _ => {
+            let mark = mark.max(mark_of(field, author.dot.incarnation()));
+            field.apply(change, author, history, mark);
+        }
     }
-    update_notes(field, history);
+    update_annotations(field, history);
 }
 
 fn expiries_in(block: &Block<Scalar>) -> impl Iterator<Item = u64> {
     block
         .parts()
-        .filter_map(|(_, form, value)| packed::expiry(form, value))
+        .filter_map(|(_, encoding, value)| packed::expiry(encoding, value))
 }
 
 fn has_passed(timing: Option<Timing>, now: u64) -> bool {
@@ -398,10 +410,16 @@ impl ScalarTable for FieldTable {
         let Some(scalar) = self.table.at_mut(cell) else {
             return;
         };
+
         let now = self.schedule.as_deref().map_or(0, Schedule::now);
-        let old_expiry = self.schedule.as_ref().and_then(|_| timing(scalar));
+        let old_expiry = if self.schedule.is_some() {
+            timing(scalar)
+        } else {
+            None
+        };
         let was_alive = scalar.is_alive() && !has_passed(old_expiry, now);
         let was_incremented = scalar.has_increments();
+
         change(scalar);
         let expiry = timing(scalar);
         if expiry != old_expiry {
@@ -410,6 +428,7 @@ impl ScalarTable for FieldTable {
                 .replace(cell, old_expiry, expiry);
             self.schedule.take_if(|schedule| schedule.is_empty());
         }
+
         match (was_alive, scalar.is_alive() && !has_passed(expiry, now)) {
             (false, true) => self.alive.insert(cell),
             (true, false) => self.alive.remove(cell),
@@ -442,11 +461,10 @@ impl Part for Fields {
     }
 
     fn encoding(&self, history: &History) -> &'static str {
-        let (max, longest) = SMALL;
-        let is_small = self.len() <= max
-            && self
-                .pairs(history)
-                .all(|(name, value)| name.len().max(value.len()) <= longest);
+        let fits = |(name, value): (&[u8], Cow<'_, [u8]>)| {
+            name.len().max(value.len()) <= MAX_LISTPACK_VALUE
+        };
+        let is_small = self.len() <= MAX_LISTPACK_ENTRIES && self.pairs(history).all(fits);
         match is_small {
             true if self.has_expiries() => "listpackex",
             true => "listpack",

@@ -9,22 +9,23 @@ use crate::causal::{HELD, NEVER};
 use crate::collections::Cells;
 use crate::types::string::expiry::Timing;
 
-/// The expiry of a field, and its cell. A field with something to clean up also has a place at the time 0.
+/// The expiry of a field, and its cell. A field with something to clean up also has an entry at
+/// time 0.
 pub(crate) type Place = (u64, u32);
 
 /// The fields of a hash that store an expiry.
 #[derive(Clone, Default)]
 pub(super) struct Schedule {
-    places: BTreeSet<Place>,
+    entries: BTreeSet<Place>,
     /// The time up to which expired fields are hidden.
     now: u64,
 }
 
-/// The facts about the expiries of a hash's fields by which the keyspace finds the hash.
+/// A summary of the expiries of a hash's fields, by which the keyspace indexes the hash.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct FieldTimes {
-    /// True if some field has notes on expiries.
-    pub(crate) has_notes: bool,
+    /// True if some field has expiry metadata.
+    pub(crate) has_annotations: bool,
     /// The time at which the next field expires.
     pub(crate) next: Option<u64>,
     /// True if some field has expired content that is not removed yet.
@@ -41,19 +42,18 @@ impl FieldTimes {
 }
 
 impl Schedule {
-    /// Notes that the expiry of the field at a cell has changed.
+    /// Records that the expiry of the field at a cell has changed.
     pub(super) fn replace(&mut self, cell: u32, old: Option<Timing>, new: Option<Timing>) {
-        let places = |timing: Timing| {
-            [
-                Some((timing.until, cell)),
-                (timing.cleanup > 0).then_some((0, cell)),
-            ]
+        let entries_of = |timing: Timing| {
+            let cleanup = (timing.cleanup > 0).then_some((0, cell));
+            [Some((timing.until, cell)), cleanup]
         };
-        for place in old.into_iter().flat_map(places).flatten() {
-            self.places.remove(&place);
+
+        for entry in old.into_iter().flat_map(entries_of).flatten() {
+            self.entries.remove(&entry);
         }
-        self.places
-            .extend(new.into_iter().flat_map(places).flatten());
+        self.entries
+            .extend(new.into_iter().flat_map(entries_of).flatten());
     }
 
     /// Takes the fields that have expired by `now` out of `visible`, and returns their number. If the clock was
@@ -64,11 +64,20 @@ impl Schedule {
         let cells = between
             .take_while(|(until, _)| *until <= before.max(now))
             .map(|(_, cell)| cell);
+
         if now < before {
-            cells.for_each(|cell| visible.insert(cell));
+            for cell in cells {
+                visible.insert(cell);
+            }
             return 0;
         }
-        cells.map(|cell| visible.remove(cell)).count()
+
+        let mut count = 0;
+        for cell in cells {
+            visible.remove(cell);
+            count += 1;
+        }
+        count
     }
 
     pub(super) const fn now(&self) -> u64 {
@@ -76,12 +85,12 @@ impl Schedule {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.entries.is_empty()
     }
 
-    /// Returns the fields from a place on.
-    pub(super) fn from(&self, place: Place) -> impl Iterator<Item = Place> {
-        self.places.range(place..).copied()
+    /// Returns the entries from `entry` on.
+    pub(super) fn from(&self, entry: Place) -> impl Iterator<Item = Place> {
+        self.entries.range(entry..).copied()
     }
 
     pub(super) fn times(&self) -> FieldTimes {
@@ -92,7 +101,7 @@ impl Schedule {
                 .filter(|until| *until != NEVER)
         };
         FieldTimes {
-            has_notes: true,
+            has_annotations: true,
             next: first(self.now.saturating_add(1)),
             has_hidden: first(0).is_some_and(|until| until <= self.now),
             has_held: first(HELD).is_some(),

@@ -23,17 +23,20 @@ use crate::collections::Container;
 pub(crate) type Hll = HyperLogLog<14>;
 
 /// Size of a share in a snapshot, in bytes.
-const SHARE: usize = 12_288;
+const SHARE_SIZE: usize = 12_288;
 
 /// Bits of a hash after those that select the register.
-const BITS: u32 = 50;
+const RANK_BITS: u32 = 50;
 
+/// Returns an HLL with the register ranks of a dump.
 pub(crate) fn hll_of(ranks: &[u8]) -> Hll {
     let mut hll = Hll::default();
     for (register, rank) in (0..).zip(ranks).filter(|(_, rank)| **rank > 0) {
         // A hash that raises the register to this rank.
-        let first = BITS.checked_sub((*rank).into()).map_or(0, |bit| 1 << bit);
-        hll.add_hash(register << BITS | first);
+        let first = RANK_BITS
+            .checked_sub((*rank).into())
+            .map_or(0, |bit| 1 << bit);
+        hll.add_hash(register << RANK_BITS | first);
     }
     hll
 }
@@ -62,7 +65,8 @@ impl HllShare {
         self.last.number() > self.removed
     }
 
-    /// Returns what remains after the removals of a store that knows at most as many additions of this share.
+    /// Returns this share with the removals of another store, which knows no more of its additions.
+    /// Returns `None` if that store has dropped it.
     fn merged(&self, other: &HllShares, known: &Known) -> Option<Self> {
         // After a flush, a share begins with the first addition that the flush had not seen.
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
@@ -71,7 +75,8 @@ impl HllShare {
                 removed: self.removed.max(same.removed),
                 ..self.clone()
             }),
-            None => (!known.has(self.last)).then(|| self.clone()),
+            None if known.has(self.last) => None,
+            None => Some(self.clone()),
         }
     }
 }
@@ -84,7 +89,7 @@ impl HllShares {
         }
     }
 
-    /// Returns the shares for a change, and drops the cached estimate.
+    /// Returns the shares for writing, and drops the cached estimate.
     fn shares_mut(&mut self) -> &mut Vec<HllShare> {
         self.count.take();
         &mut self.shares
@@ -114,12 +119,12 @@ impl HllShares {
         }
     }
 
+    /// Returns the union of all shares that are not removed.
     pub(crate) fn union(&self) -> Hll {
         let mut union = Hll::default();
-        self.shares
-            .iter()
-            .filter(|share| share.is_alive())
-            .for_each(|share| union.join(&share.registers));
+        for share in self.shares.iter().filter(|share| share.is_alive()) {
+            union.join(&share.registers);
+        }
         union
     }
 
@@ -131,14 +136,14 @@ impl HllShares {
         }
     }
 
-    /// Returns the union in the form of Redis.
+    /// Returns the union in Redis's encoding.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         write_hll(&self.union().ranks().collect::<Vec<_>>())
     }
 
     /// Returns true if elements were added before format 5, with another hash.
     pub(crate) fn has_earlier_hash(&self, history: &History) -> bool {
-        // Changes have had times since then.
+        // Only changes before format 5 have no time.
         self.shares.iter().any(|share| {
             share.is_alive() && history.time(Dot::new(share.last.incarnation(), share.first)) == 0
         })
@@ -258,7 +263,7 @@ impl Container for HllShares {
 
     fn size_at(&self, cell: u32) -> usize {
         if cell == 0 {
-            SHARE * self.shares.len()
+            SHARE_SIZE * self.shares.len()
         } else {
             0
         }
@@ -282,6 +287,7 @@ impl Container for HllShares {
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
+        // Take each incarnation's shares from the store that knows more of its changes.
         let is_behind = |share: &&HllShare| is_behind(share.last, sides);
         let ours = self.shares.iter().filter(|share| !is_behind(share));
         let ours = ours.filter_map(|share| share.merged(other, &sides.theirs));

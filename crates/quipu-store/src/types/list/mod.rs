@@ -19,7 +19,7 @@ use crate::causal::{Author, History};
 use crate::collections::{Element, Sequence, Write};
 use position::{ListPosition, Step, mark_of};
 
-/// Elements that are added together. They take memory for a moment.
+/// The number of elements that a push adds at a time. Limits the temporary memory.
 const BATCH: usize = 1024;
 
 /// The elements of a list.
@@ -50,7 +50,8 @@ pub(crate) type Spans = Few<(ListPosition, Option<ListPosition>)>;
 
 /// Reading.
 impl List {
-    /// Returns the index and position of each element with a value among the first `max`, or the last ones.
+    /// Returns the index and position of each element equal to `value`, among the first `max`
+    /// elements, or the last `max` if `is_back`.
     pub(crate) fn search(
         &self,
         value: &[u8],
@@ -58,30 +59,30 @@ impl List {
         max: usize,
     ) -> impl Iterator<Item = (usize, ListPosition)> {
         let len = if is_back { self.len() } else { 0 };
-        let (mut forwards, mut backwards) = (self.elements(0), self.back());
-        (0..max)
-            .map_while(move |number| {
-                let element = if is_back {
-                    backwards.next()
-                } else {
-                    forwards.next()
-                }?;
-                let index = if is_back { len - 1 - number } else { number };
-                Some(
-                    element
-                        .has_value(value)
-                        .then(|| (index, element.position())),
-                )
-            })
-            .flatten()
+        let mut forwards = self.elements(0);
+        let mut backwards = self.back();
+        let indexed = (0..max).map_while(move |number| {
+            if is_back {
+                let element = backwards.next()?;
+                Some((len - 1 - number, element))
+            } else {
+                Some((number, forwards.next()?))
+            }
+        });
+
+        indexed
+            .filter(|(_, element)| element.has_value(value))
+            .map(|(index, element)| (index, element.position()))
     }
 
+    /// Returns the values in a range of indexes.
     pub(crate) fn range(&self, range: Range<usize>) -> impl Iterator<Item = &[u8]> {
         self.elements(range.start)
             .take(range.len())
             .map(Element::value)
     }
 
+    /// Returns the position of the element at an index.
     pub(crate) fn position(&self, index: usize) -> Option<ListPosition> {
         self.elements(index)
             .next()
@@ -133,6 +134,7 @@ impl Part for List {
                     number,
                     index: 0,
                 };
+
                 if let [value] = values[..] {
                     return self.add(&[Element::Simple {
                         incarnation,
@@ -140,6 +142,7 @@ impl Part for List {
                         value,
                     }]);
                 }
+
                 let mut elements = (0..).zip(values).map(|(index, value)| Element::Simple {
                     incarnation,
                     at: Step { index, ..step },
@@ -181,6 +184,7 @@ impl Part for List {
             (self, older)
         };
         here.apply(change, cx);
+
         match change {
             ListChange::Push { .. } => {}
             ListChange::Put { values, .. } => {

@@ -11,6 +11,8 @@ use crate::causal::Incarnation;
 use crate::collections::{SimplePosition, Write};
 use crate::varint::{read, unzigzag, write, zigzag};
 
+// The encodings of a position in a chunk.
+
 /// The position is that of the previous element with the next index.
 const SAME: u8 = 0;
 /// The author's next change, at the same time.
@@ -22,8 +24,8 @@ const OTHER: u8 = 3;
 /// The whole position follows.
 const WHOLE: u8 = 4;
 
-/// Distance between the times of steps that have much room between them.
-const ROOM: i64 = 1 << 32;
+/// The gap between the times of two steps, where nothing limits it.
+const GAP: i64 = 1 << 32;
 
 /// One step of a position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -45,7 +47,8 @@ pub(crate) struct ListPosition {
     pub(crate) more: Vec<Step>,
 }
 
-/// Returns a number that separates the authors of steps with the same time and number. All sites agree.
+/// Returns a hash of the author, which breaks ties between steps with the same time and number. All
+/// sites compute the same one.
 pub(crate) fn mark_of(author: ReplicaId) -> u32 {
     let bytes = author
         .node
@@ -75,9 +78,11 @@ impl Step {
             number: outwards * number,
             index: 0,
         };
+
         let Some(end) = end else {
             return new(outwards * now);
         };
+
         let is_beyond = |step: &Self| if is_head { *step < end } else { *step > end };
         let next = new(end.time.saturating_add(outwards));
         [outwards * now, end.time]
@@ -127,6 +132,7 @@ impl SimplePosition for Step {
             write(bytes, self.index.into());
             return WHOLE;
         };
+
         if self.index > 0 {
             return SAME;
         }
@@ -148,27 +154,32 @@ impl SimplePosition for Step {
     )]
     #[inline(always)]
     fn unpack(
-        form: u8,
+        encoding: u8,
         previous: &mut Self::Last,
         rest: &mut &[u8],
     ) -> Option<(Incarnation, Self)> {
-        if form == WHOLE {
-            let whole;
-            (whole, *rest) = unpack_whole(rest)?;
+        if encoding == WHOLE {
+            let (whole, after) = unpack_whole(rest)?;
+            *rest = after;
             return Some(*previous.insert(whole));
         }
+
         let (incarnation, step) = previous.as_mut()?;
-        match form {
-            NEXT => (step.number, step.index) = (step.number.wrapping_add(1), 0),
+        match encoding {
+            NEXT => {
+                step.number = step.number.wrapping_add(1);
+                step.index = 0;
+            }
             SAME => step.index = step.index.wrapping_add(1),
             LATER | OTHER => {
                 step.time = step.time.wrapping_add(read(rest)?.cast_signed());
-                let changes = if form == LATER {
+                let changes = if encoding == LATER {
                     1
                 } else {
                     unzigzag(read(rest)?)
                 };
-                (step.number, step.index) = (step.number.wrapping_add(changes), 0);
+                step.number = step.number.wrapping_add(changes);
+                step.index = 0;
             }
             _ => return None,
         }
@@ -176,25 +187,21 @@ impl SimplePosition for Step {
     }
 }
 
-/// Decodes a position in the form [`WHOLE`], and returns it with the bytes after it.
+/// Decodes a position with the encoding [`WHOLE`], and returns it with the bytes after it.
 fn unpack_whole(mut bytes: &[u8]) -> Option<((Incarnation, Step), &[u8])> {
     let incarnation = Incarnation::try_from(read(&mut bytes)?).ok()?;
     let author = u32::try_from(read(&mut bytes)?).ok()?;
     let time = unzigzag(read(&mut bytes)?);
     let number = unzigzag(read(&mut bytes)?);
     let index = u32::try_from(read(&mut bytes)?).ok()?;
-    Some((
-        (
-            incarnation,
-            Step {
-                time,
-                author,
-                number,
-                index,
-            },
-        ),
-        bytes,
-    ))
+
+    let step = Step {
+        time,
+        author,
+        number,
+        index,
+    };
+    Some(((incarnation, step), bytes))
 }
 
 /// Returns true if a position can be encoded as a difference to the previous one.
@@ -215,16 +222,16 @@ impl ListPosition {
         let mut path = left.path();
         let other = right.path();
         let last = path.len() - 1;
-        let beginning = other
-            .get(..last)
-            .filter(|beginning| *beginning == &path[..last]);
-        // Without a common beginning, everything that begins like the left one comes before the right one.
-        let room = match beginning.and_then(|_| other.get(last)) {
-            Some(next) => next.time.saturating_sub(path[last].time) / 2,
-            None => ROOM,
+
+        // Without a common prefix, every path that starts like the left one precedes the right one.
+        let has_common_prefix = other.starts_with(&path[..last]);
+        let gap = match other.get(last) {
+            Some(next) if has_common_prefix => next.time.saturating_sub(path[last].time) / 2,
+            _ => GAP,
         };
-        if room > 0 {
-            let time = path[last].time.saturating_add(room);
+
+        if gap > 0 {
+            let time = path[last].time.saturating_add(gap);
             path[last] = Step {
                 time,
                 author,
@@ -232,8 +239,10 @@ impl ListPosition {
                 index: 0,
             };
         } else {
-            let next = other.get(path.len()).filter(|_| other.starts_with(&path));
-            let time = next.map_or(0, |next| next.time.saturating_sub(ROOM));
+            let time = match other.get(path.len()) {
+                Some(next) if other.starts_with(&path) => next.time.saturating_sub(GAP),
+                _ => 0,
+            };
             path.push(Step {
                 time,
                 author,
@@ -241,6 +250,7 @@ impl ListPosition {
                 index: 0,
             });
         }
+
         Self {
             first: path[0],
             more: path.split_off(1),
@@ -268,7 +278,8 @@ mod tests {
     #[test]
     fn a_push_goes_beyond_the_end_whatever_the_clock_says() {
         let mut rng = fastrand::Rng::with_seed(1);
-        let (mut first, mut last): (Option<Step>, Option<Step>) = (None, None);
+        let mut first: Option<Step> = None;
+        let mut last: Option<Step> = None;
         for number in 1..10_000 {
             let now = rng.i64(0..50);
             let author = rng.u32(0..3);
@@ -282,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_a_place_between_any_two_neighbours() {
+    fn there_is_a_position_between_any_two_neighbours() {
         for seed in 0..20 {
             let mut rng = fastrand::Rng::with_seed(seed);
             let step = |time, number| {
@@ -297,7 +308,7 @@ mod tests {
             let mut at = 1;
             for number in 4..2_000 {
                 at = match seed {
-                    // Always at one place, or between the last two.
+                    // Always at one index, or between the last two.
                     0 => 1,
                     1 => 2,
                     2 => (at + usize::from(number % 2 == 0)).min(all.len() - 1),

@@ -17,9 +17,9 @@ use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::{Block, Container, ENTRIES, Either, OVERHEAD, Origin, Packed, Table};
 
 /// Maximum number of members of a set that Redis stores as a list of integers.
-const SMALL: usize = 512;
+const MAX_INTSET_ENTRIES: usize = 512;
 
-/// A dot without alignment, so that a member takes 29 bytes and its part of the index.
+/// The first addition of a member, as bytes. Without alignment, a table entry takes 29 bytes.
 type First = [u8; size_of::<Dot>()];
 
 /// The members of a set, each with the additions that keep it in the set.
@@ -50,7 +50,8 @@ pub(crate) struct Member<'a> {
     additions: Additions,
 }
 
-/// A member's additions in a [block](Block). Form 0 is one by the origin's incarnation, form 1 a list.
+/// A member's additions in a [block](Block). Encoding 0 is a single addition by the origin's
+/// incarnation, and encoding 1 a list.
 impl Packed for Additions {
     fn origin(&self) -> Origin {
         Origin {
@@ -70,16 +71,19 @@ impl Packed for Additions {
                 Some(0)
             }
             _ => {
-                self.iter().for_each(|dot| origin.pack(*dot, bytes));
+                for dot in self {
+                    origin.pack(*dot, bytes);
+                }
                 Some(1)
             }
         }
     }
 
-    fn unpack(form: u8, mut bytes: &[u8], origin: &Origin) -> Self {
-        if form == 0 {
+    fn unpack(encoding: u8, mut bytes: &[u8], origin: &Origin) -> Self {
+        if encoding == 0 {
             return Self::from_buf([origin.take_number(&mut bytes)]);
         }
+
         let mut additions = Self::new();
         while !bytes.is_empty() {
             additions.push(origin.take(&mut bytes));
@@ -100,6 +104,7 @@ impl Members {
         if members.len() > ENTRIES {
             self.large_mut(seed);
         }
+
         for member in members {
             let add = |additions: &mut Additions| {
                 additions.retain(|dot| !author.has_seen(*dot));
@@ -121,24 +126,22 @@ impl Members {
         for member in members {
             match self {
                 Self::Large(large) => {
-                    large
-                        .table
-                        .find(member)
-                        .into_iter()
-                        .for_each(|cell| large.remove_at(author, cell));
+                    if let Some(cell) = large.table.find(member) {
+                        large.remove_at(author, cell);
+                    }
                 }
                 Self::Small(block) => {
                     if let Ok(entry) = block.find(member) {
                         let mut additions = block.value(&entry);
                         additions.retain(|dot| !author.has_seen(*dot));
-                        block.put(entry.place, member, &additions);
+                        block.put(entry.span, member, &additions);
                     }
                 }
             }
         }
     }
 
-    /// Returns the table of the members. If there is none yet, it is made.
+    /// Returns the table of the members. A block is converted first.
     fn large_mut(&mut self, seed: u64) -> &mut MemberTable {
         if let Self::Small(block) = self {
             let mut large = MemberTable {
@@ -146,16 +149,20 @@ impl Members {
                 more: BTreeSet::new(),
             };
             for (member, additions) in block.iter() {
-                additions.iter().for_each(|dot| large.insert(member, *dot));
+                for dot in additions {
+                    large.insert(member, dot);
+                }
             }
             *self = Self::Large(Box::new(large));
         }
+
         let Self::Large(large) = self else {
             unreachable!("the table was just made")
         };
         large
     }
 
+    /// Returns the table of the members, unless they are in a block.
     pub(crate) fn table(&self) -> Option<&Table<First>> {
         if let Self::Large(large) = self {
             Some(&large.table)
@@ -164,7 +171,8 @@ impl Members {
         }
     }
 
-    /// Reads the block, or the member at a cell, so that it is cached. The result depends on it.
+    /// Prefetches the block, or the member at a cell. The result depends on the bytes read, so that
+    /// the reads are not optimized away.
     #[inline]
     pub(crate) fn touch(&self, cell: u32) -> u64 {
         match self {
@@ -231,7 +239,7 @@ impl Members {
 impl MemberTable {
     fn add(&mut self, author: &Author<'_>, member: &[u8]) {
         let cell = self.table.find_or_insert(member, || author.dot.to_bytes());
-        self.forget_more(author, cell);
+        self.remove_seen_more(author, cell);
         let Some(first) = self.table.at_mut(cell) else {
             return;
         };
@@ -239,6 +247,7 @@ impl MemberTable {
         if known == author.dot {
             return;
         }
+
         if author.has_seen(known) {
             *first = author.dot.to_bytes();
         } else {
@@ -247,7 +256,7 @@ impl MemberTable {
     }
 
     fn remove_at(&mut self, author: &Author<'_>, cell: u32) {
-        self.forget_more(author, cell);
+        self.remove_seen_more(author, cell);
         let next = self.more_of(cell).next();
         let Some(first) = self.table.at_mut(cell) else {
             return;
@@ -255,6 +264,7 @@ impl MemberTable {
         if !author.has_seen(Dot::from_bytes(*first)) {
             return;
         }
+
         if let Some(next) = next {
             *first = next.to_bytes();
             self.more.remove(&(cell, next));
@@ -263,7 +273,8 @@ impl MemberTable {
         }
     }
 
-    fn forget_more(&mut self, author: &Author<'_>, cell: u32) {
+    /// Removes the further additions of the member at a cell that the author had seen.
+    fn remove_seen_more(&mut self, author: &Author<'_>, cell: u32) {
         if self.more.is_empty() {
             return;
         }
@@ -306,7 +317,7 @@ impl MemberTable {
             .map(|(cell, name, _)| (name, self.additions_at(cell)))
     }
 
-    /// Removes everything that the author had seen. Usually that is all, which takes little time.
+    /// Removes everything that the author had seen. Usually that is everything, which is fast.
     fn clear(&mut self, author: &Author<'_>) {
         let has_seen = |first: &First| author.has_seen(Dot::from_bytes(*first));
         if self.table.iter().all(|(_, first)| has_seen(first))
@@ -316,6 +327,7 @@ impl MemberTable {
             self.more.clear();
             return;
         }
+
         for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
             if self.table.at(cell).is_some() {
                 self.remove_at(author, cell);
@@ -323,20 +335,26 @@ impl MemberTable {
         }
     }
 
+    /// Moves the additions for which `is_old` is true to `older`.
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, older: &mut Self) {
         for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
             let Some((name, first)) = self.table.at(cell) else {
                 continue;
             };
+
             let all = std::iter::once(Dot::from_bytes(*first)).chain(self.more_of(cell));
             let (old, new): (Additions, Additions) = all.partition(|dot| is_old(*dot));
-            old.iter().for_each(|dot| older.insert(name, *dot));
             if old.is_empty() {
                 continue;
             }
-            old.iter()
-                .chain(&new)
-                .for_each(|dot| _ = self.more.remove(&(cell, *dot)));
+            for dot in &old {
+                older.insert(name, *dot);
+            }
+
+            // Store the remaining additions anew.
+            for dot in old.iter().chain(&new) {
+                self.more.remove(&(cell, *dot));
+            }
             if let (Some((first, more)), Some(known)) = (new.split_first(), self.table.at_mut(cell))
             {
                 *known = first.to_bytes();
@@ -365,7 +383,7 @@ impl Part for Members {
     }
 
     fn encoding(&self, _: &History) -> &'static str {
-        let is_small = self.len() <= SMALL
+        let is_small = self.len() <= MAX_INTSET_ENTRIES
             && self
                 .names()
                 .all(|name| crate::number::parse_integer(name).is_some());
@@ -388,13 +406,10 @@ impl Part for Members {
     fn dump(&self, history: &History) -> String {
         let dots =
             |additions: Additions| super::sorted(additions.iter().map(|dot| history.wire_id(*dot)));
-        format!(
-            "{:?}",
-            super::sorted(
-                self.iter()
-                    .map(|(name, found)| (Bytes::new(name), dots(found)))
-            )
-        )
+        let members = self
+            .iter()
+            .map(|(name, found)| (Bytes::new(name), dots(found)));
+        format!("{:?}", super::sorted(members))
     }
 }
 
@@ -426,9 +441,9 @@ impl Container for Members {
     fn join(&mut self, other: Self) {
         let large = self.large_mut(0);
         for (name, additions) in other.iter() {
-            additions
-                .into_iter()
-                .for_each(|dot| large.insert(name, dot));
+            for dot in additions {
+                large.insert(name, dot);
+            }
         }
     }
 
@@ -473,11 +488,8 @@ impl Container for Members {
             additions,
         };
         match self {
-            Self::Small(block) => block
-                .iter()
-                .filter(|_| cells.contains(&0))
-                .map(member)
-                .collect(),
+            Self::Small(block) if cells.contains(&0) => block.iter().map(member).collect(),
+            Self::Small(_) => Vec::new(),
             Self::Large(large) => large.range(cells).map(member).collect(),
         }
     }
@@ -495,13 +507,11 @@ impl Container for Members {
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, seed: u64) {
         let ours = std::mem::take(self);
-        for name in ours
-            .names()
-            .chain(other.names().filter(|name| !ours.contains(name)))
-        {
-            for dot in sides.merge(&ours.additions_of(name), &other.additions_of(name), |dot| {
-                *dot
-            }) {
+        let only_theirs = other.names().filter(|name| !ours.contains(name));
+        for name in ours.names().chain(only_theirs) {
+            let our_additions = ours.additions_of(name);
+            let their_additions = other.additions_of(name);
+            for dot in sides.merge(&our_additions, &their_additions, |dot| *dot) {
                 self.add(&Author { dot, seen: &[] }, &[Bytes::new(name)], seed);
             }
         }

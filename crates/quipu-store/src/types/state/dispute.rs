@@ -22,14 +22,14 @@ pub(super) struct Dispute {
 }
 
 impl Dispute {
-    /// Notes a delta or a generation, which may have another content under a known id.
-    pub(super) const fn note_delta(&mut self, differs: bool) {
+    /// Records a delta or a generation, which may have another content under a known id.
+    pub(super) const fn on_delta(&mut self, differs: bool) {
         self.is_open |= differs;
         self.settlements = 0;
     }
 
-    /// Notes a settlement. `is_complete` is true if it lacks no change of this site. Returns true if it wins.
-    pub(super) fn note_settlement(
+    /// Records a settlement. `is_complete` is true if it lacks no change of this site. Returns true if it wins.
+    pub(super) fn on_settlement(
         &mut self,
         round: u64,
         state: &[u8],

@@ -1,8 +1,9 @@
 //! The estimated size of an encoded state, and when a limit justifies measuring it.
 //!
-//! The encoding is compressed, so only encoding the whole state tells its size. Near a limit, that must not happen
-//! for each keystroke. A delta that does not fit by the estimate is therefore *tried* on a copy only if the
-//! estimate may be far too high, and is otherwise refused. The limit holds, but its last 64th may stay unused.
+//! The encoding is compressed, so the size is only known after encoding the whole state. Near a
+//! limit, that must not happen for each keystroke. A delta that does not fit by the estimate gets a
+//! *trial* on a copy only if the estimate may be far too high, and is otherwise rejected. The limit
+//! holds, but its last 64th may stay unused.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -12,7 +13,7 @@ const PRECISION: usize = 64;
 /// A trial is also due once this many characters were deleted, so that a writer can make room.
 const MIN_DELETED: usize = 256;
 
-/// The pause after a trial that ends in a refusal takes a millisecond for this many bytes of the state.
+/// After a trial that rejects its delta, the next one waits 1 ms for this many bytes of the state.
 const BYTES_PER_MILLISECOND: usize = 1000;
 
 /// Number of such trials that can follow each other without a pause.
@@ -38,7 +39,7 @@ pub(super) struct DeltaSize {
     pub(super) deleted: usize,
 }
 
-/// An estimate that a reader can correct: a refused delta changes no key. Keys must be `Sync`, hence the lock.
+/// An estimate that a reader can correct: a rejected delta changes no key. Keys must be `Sync`, hence the lock.
 pub(super) struct EstimateCell(Mutex<SizeEstimate>);
 
 impl SizeEstimate {
@@ -67,8 +68,9 @@ impl SizeEstimate {
         }
     }
 
-    /// Notes a trial that has ended in a refusal. It has changed nothing, so a client could repeat it for ever.
-    pub(super) fn with_refusal(self, now: u64) -> Self {
+    /// Records a trial that rejected its delta. Such a trial changes nothing, so a client could
+    /// repeat it forever without this rate limit.
+    pub(super) fn with_rejection(self, now: u64) -> Self {
         let earliest = now.saturating_sub(BURST * self.pause());
         Self {
             next_trial: self

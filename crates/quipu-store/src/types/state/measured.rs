@@ -26,7 +26,7 @@ pub(super) struct MeasuredState {
 }
 
 impl MeasuredState {
-    /// Decodes a change or a part of a snapshot. Its author has checked it, so only damage makes this fail.
+    /// Decodes a change or a part of a snapshot. Its author has checked it, so only corruption makes this fail.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let estimate = EstimateCell::new(SizeEstimate::new(bytes.len()));
         Some(Self {
@@ -46,7 +46,8 @@ impl MeasuredState {
         self.growth += delta.bytes;
         if self.growth > estimate.measured().max(MIN_GROWTH) {
             self.state.drop_deleted_text();
-            (estimate, self.growth) = (estimate.with_measurement(self.state.encode().len()), 0);
+            estimate = estimate.with_measurement(self.state.encode().len());
+            self.growth = 0;
         }
         self.estimate.set(estimate);
     }
@@ -68,14 +69,15 @@ impl MeasuredState {
         self.overlaps(other) && merged(self, other) != merged(other, self)
     }
 
-    /// Does the same for a delta. Texts choose between two contents by themselves, so their deltas need no comparison.
+    /// [`Self::disputes`] for a delta. Texts resolve such conflicts themselves, so their deltas
+    /// need no comparison.
     pub(super) fn disputes_delta(&self, delta: &Self) -> bool {
         self.state.characters_deleted_by(&delta.state).is_none() && self.disputes(delta)
     }
 
     /// Returns true if this state knows some change of another one.
     pub(super) fn overlaps(&self, other: &Self) -> bool {
-        !matches!(self.state.news(&other.state), Ok(Some(news)) if news == other.state)
+        !matches!(self.state.news(&other.state), Ok(Some(delta)) if delta == other.state)
     }
 
     pub(super) fn includes(&self, other: &Self) -> bool {
@@ -97,9 +99,9 @@ impl MeasuredState {
         self.estimate.get().size()
     }
 
-    /// Returns the size after joining a delta of `length` bytes, if that exceeds `limit`. It can be an
-    /// [estimate](SizeEstimate). Otherwise the caller must join the delta. One that is found not to make the state
-    /// larger fits, so that a full state can shrink.
+    /// Returns the size after joining a delta of `length` bytes, if that exceeds `limit`. It can be
+    /// an [estimate](SizeEstimate). If the result is `None`, the caller must join the delta. A
+    /// delta that does not make the state larger always fits, so that a full state can shrink.
     pub(super) fn excess(
         &self,
         delta: &AnyState,
@@ -120,12 +122,13 @@ impl MeasuredState {
         joined.merge(delta);
         let size = encode_for_readers(joined).len();
 
-        let current =
-            (size > limit).then(|| estimate.exact().unwrap_or_else(|| self.encode().len()));
-        if let Some(current) = current.filter(|current| size > *current) {
-            self.estimate
-                .set(estimate.with_measurement(current).with_refusal(now));
-            return Some(size);
+        if size > limit {
+            let current = estimate.exact().unwrap_or_else(|| self.encode().len());
+            if size > current {
+                self.estimate
+                    .set(estimate.with_measurement(current).with_rejection(now));
+                return Some(size);
+            }
         }
 
         // The join adds the length again.
@@ -158,6 +161,6 @@ impl Serialize for MeasuredState {
 impl<'de> Deserialize<'de> for MeasuredState {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Self::decode(<&Bytes>::deserialize(deserializer)?)
-            .ok_or_else(|| D::Error::custom("damaged state"))
+            .ok_or_else(|| D::Error::custom("corrupt state"))
     }
 }

@@ -38,7 +38,7 @@ use dispute::Dispute;
 use measured::MeasuredState;
 use recent::RecentDeltas;
 
-/// The beginning of the string as which `DUMP` and `SAVE` write a state, because Redis has no such type.
+/// The prefix of the string as which `DUMP` and `SAVE` write a state, because Redis has no such type.
 const DUMP_PREFIX: &[u8] = b"QUIPU.STATE\0";
 
 /// The generations of the state under one key.
@@ -94,17 +94,18 @@ impl Generations {
     }
 
     fn of(all: Vec<Generation>, mut dispute: Dispute) -> Self {
-        let union = all
-            .split_first()
-            .filter(|(_, others)| !others.is_empty())
-            .map(|(first, others)| {
+        let union = match &all[..] {
+            [] | [_] => None,
+            [first, others @ ..] => {
                 let mut union = first.content.clone();
                 for other in others {
-                    dispute.note_delta(union.disputes(&other.content));
+                    dispute.on_delta(union.disputes(&other.content));
                     union.merge(&other.content);
                 }
-                union
-            });
+                Some(union)
+            }
+        };
+
         Self {
             all,
             union,
@@ -118,6 +119,7 @@ impl Generations {
         if new.is_empty() {
             return;
         }
+
         let mut all = std::mem::take(&mut self.all);
         for generation in new {
             match all
@@ -147,12 +149,15 @@ impl Generations {
         let Some(delta) = self.decode_for(bytes, author) else {
             return;
         };
-        self.dispute.note_delta(
-            self.visible()
-                .is_some_and(|visible| visible.disputes_delta(&delta)),
-        );
-        self.seen_by(author)
-            .for_each(|content| content.merge(&delta));
+
+        let differs = self
+            .visible()
+            .is_some_and(|visible| visible.disputes_delta(&delta));
+        self.dispute.on_delta(differs);
+
+        for content in self.seen_by(author) {
+            content.merge(&delta);
+        }
         if let Some(recent) = self.recent.get_mut() {
             recent.push(bytes);
         }
@@ -162,10 +167,12 @@ impl Generations {
         let (Some(state), Some(visible)) = (self.decode_for(bytes, author), self.visible()) else {
             return;
         };
-        let (differs, is_complete) = (visible.disputes(&state), state.includes(visible));
+
+        let differs = visible.disputes(&state);
+        let is_complete = state.includes(visible);
         let wins = self
             .dispute
-            .note_settlement(round, bytes, differs, is_complete);
+            .on_settlement(round, bytes, differs, is_complete);
 
         for content in self.seen_by(author) {
             if wins {
@@ -179,9 +186,10 @@ impl Generations {
 
     /// Decodes a delta, unless the generations that its author had seen are all removed.
     fn decode_for(&self, bytes: &[u8], author: &Author<'_>) -> Option<MeasuredState> {
-        self.has(&|created| is_seen(created, author))
-            .then(|| MeasuredState::decode(bytes))
-            .flatten()
+        if !self.has(&|created| is_seen(created, author)) {
+            return None;
+        }
+        MeasuredState::decode(bytes)
     }
 
     /// Returns the states into which a delta of an author is joined.
@@ -304,6 +312,7 @@ impl Container for Generations {
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
+        // Drop the generations that the other store has removed, then add its live ones.
         self.take(&|created| sides.theirs.has(created) && !other.has(&|dot| dot == created));
         let is_alive = |created: Dot| !sides.ours.has(created) || self.has(&|dot| dot == created);
         let theirs = other

@@ -1,8 +1,9 @@
 //! The latest deltas of a state, for readers that follow it.
 //!
-//! A version would do as a reader's position, but computing one takes linear time, and a text answers each
-//! with all its deletions. A *cursor* names a place in the deltas that this site has applied. It is a hash of
-//! those deltas and a random start, so it is unknown to other sites, and readers cannot derive earlier ones.
+//! A version could serve as a reader's position, but computing one takes linear time, and a text's
+//! delta for a version contains all its deletions. A *cursor* instead names a position in the deltas
+//! that this site has applied. It is a hash of those deltas and a random start, so other sites do
+//! not know it, and readers cannot derive earlier ones.
 
 use std::collections::VecDeque;
 
@@ -38,6 +39,7 @@ impl RecentDeltas {
         self.deltas.push_back((self.cursor, delta.into()));
         self.size += delta.len();
         self.cursor = xxh3_64_with_seed(delta, self.cursor);
+
         while (self.deltas.len() > MAX_DELTAS || self.size > MAX_BYTES)
             && let Some((_, oldest)) = self.deltas.pop_front()
         {

@@ -1,7 +1,8 @@
 //! The entries of a stream by the incarnations that added them.
 //!
-//! The place of a [group](super::groups) is a number for each incarnation. These summaries answer questions
-//! about a place without a walk over the entries. They follow from the entries, and are never stored or sent.
+//! The cursor of a [group](super::groups) is a number for each incarnation. These summaries answer
+//! queries about a cursor without a walk over the entries. They are derived from the entries, and
+//! never stored or sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -45,7 +46,7 @@ struct LagIndex {
     shared: BTreeSet<Id>,
 }
 
-/// Returns a change as an id, so that the changes of an incarnation are neighbours.
+/// Encodes a change as an id, so that the changes of an incarnation are adjacent in an [`IdSet`].
 fn key(incarnation: Incarnation, number: u64) -> Id {
     Id {
         ms: incarnation.into(),
@@ -54,7 +55,7 @@ fn key(incarnation: Incarnation, number: u64) -> Id {
 }
 
 impl Authors {
-    /// Notes a new entry. `is_shared` says that another one has the same id.
+    /// Records a new entry. `is_shared` is true if another entry has the same id.
     pub(super) fn add(&mut self, id: Id, write: &Write<'_>, is_shared: bool) {
         let incarnation = write.dot.incarnation();
         let number = write.dot.number();
@@ -76,6 +77,7 @@ impl Authors {
             };
             self.spans.push(span);
         }
+
         match self.index.get_mut() {
             Some(index) if !is_shared && !index.shared.contains(&id) => {
                 index.dots.extend([key(incarnation, number)]);
@@ -88,9 +90,9 @@ impl Authors {
     pub(super) fn restore(&mut self, entries: &[Element<'_, Added>]) {
         self.drop_index();
         for entry in entries {
-            entry
-                .writes()
-                .for_each(|write| self.add(entry.position(), &write, false));
+            for write in entry.writes() {
+                self.add(entry.position(), &write, false);
+            }
         }
     }
 
@@ -124,34 +126,39 @@ impl LagIndex {
                 keys.push(key(dot.incarnation(), dot.number()));
             }
         }
+
         keys.sort_unstable();
-        keys.chunks(1024)
-            .for_each(|keys| index.dots.extend(keys.iter().copied()));
+        for batch in keys.chunks(1024) {
+            index.dots.extend(batch.iter().copied());
+        }
         index
     }
 }
 
 impl Stream {
-    /// Returns, for each incarnation with an entry after an id, a number before the first one and not before
-    /// any other of its entries.
+    /// Returns a cursor at an id: for each incarnation with an entry after `id`, a change number
+    /// that separates those entries from its earlier ones.
     pub(crate) fn numbers_before(&self, id: Id) -> BTreeMap<Incarnation, u64> {
-        let place = self.arrival_of(id);
+        let start = self.arrival_of(id);
         let late = self
             .late
-            .seek(|late| late.position() <= place)
+            .seek(|late| late.position() <= start)
             .next()
             .map(|late| late.position().number);
+
+        // The bounds decide most incarnations. The others need a walk over the entries.
         let mut numbers = BTreeMap::new();
         let mut searched = BTreeSet::new();
         for span in &self.authors.spans {
-            if span.ids.0 > place.top {
+            if span.ids.0 > start.top {
                 numbers.insert(span.incarnation, span.numbers.0 - 1);
-            } else if span.ids.1 > place.top || late.is_some_and(|late| span.arrival >= late) {
+            } else if span.ids.1 > start.top || late.is_some_and(|late| span.arrival >= late) {
                 searched.insert(span.incarnation);
             }
         }
+
         let mut dots = self
-            .elements_after(place)
+            .elements_after(start)
             .map(|(_, entry)| first_write(&entry).dot);
         while !searched.is_empty()
             && let Some(dot) = dots.next()
@@ -172,10 +179,12 @@ impl Stream {
         if is_near {
             return self.undelivered(group).count();
         }
+
         let index = self
             .authors
             .index
             .get_or_init(|| Box::new(LagIndex::of(&self.entries)));
+
         let later = self
             .authors
             .spans
@@ -191,7 +200,8 @@ impl Stream {
             .iter()
             .filter_map(|id| self.entries.at(id))
             .filter(|entry| !group.has(entry));
-        // A group whose place was set beyond the end skips later entries that came before this place.
+
+        // A group whose cursor was set beyond the end also skips new entries up to that id.
         let skipped = self
             .entries
             .elements(0)

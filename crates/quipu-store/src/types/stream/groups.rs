@@ -1,7 +1,8 @@
 //! The consumer groups of a stream.
 //!
-//! The place of a group is a number for each incarnation: that of its last delivered entry. It is the same at
-//! every site, so a new home continues without a gap, although entries arrived there in another order.
+//! The *cursor* of a group is a number for each incarnation: that of its last delivered entry. It is
+//! the same at every site, so a new home continues without a gap, although entries arrived there in
+//! another order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,27 +19,28 @@ use super::{Stream, first_write};
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::collections::{Container, Element};
 
-/// Most entries that a group's place advances with another site's delivery, besides those delivered.
-const STEPS: usize = 16;
+/// Maximum number of entries, besides the delivered ones, that a group's `next` advances over when
+/// another site's delivery is applied.
+const MAX_EXTRA_STEPS: usize = 16;
 
 #[derive(Clone)]
 pub(crate) struct Group {
     pub(crate) name: Vec<u8>,
-    /// The group's creation time. If two sites concurrently made the group, readers see the later one.
+    /// The group's creation time. If two sites concurrently created the group, readers see the later one.
     pub(crate) birth: u64,
-    /// The change that made it.
+    /// The change that created it.
     pub(super) dot: Dot,
-    /// How often its place was set.
+    /// How often its cursor was set.
     pub(crate) turn: u64,
     /// The number of the last delivered entry of each incarnation.
     pub(super) delivered: Vec<u64>,
-    /// The id after which entries count, if the place was set beyond the end of the stream.
+    /// The id after which entries count, if the cursor was set beyond the end of the stream.
     pub(super) first: Id,
-    /// The highest id that was delivered, or to which the place was set.
+    /// The highest id that was delivered, or to which the cursor was set.
     pub(crate) last: Id,
-    /// The number of entries that were ever added up to the place, if it is known.
+    /// The number of entries that were ever added up to the cursor, if it is known.
     pub(crate) read: Option<u64>,
-    /// Everything that had arrived here up to this place is delivered.
+    /// Everything that arrived at this site up to here is delivered.
     pub(super) next: Arrival,
     pub(super) consumers: BTreeMap<Vec<u8>, GroupConsumer>,
     pub(crate) pending: PendingList,
@@ -68,8 +70,9 @@ pub(super) struct Groups {
 /// A change of a group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum GroupChange<'a> {
-    /// Makes the group, or sets its place. Everything is delivered that the author had seen, or nothing if
-    /// `is_new`, but for some incarnations the progress has the number. Ids up to `first` are skipped.
+    /// Creates the group, or sets its cursor. Everything that the author had seen counts as
+    /// delivered, or nothing if `is_new`. `progress` overrides that for some incarnations. Ids up to
+    /// `first` are skipped.
     Begin {
         is_new: bool,
         first: Id,
@@ -91,7 +94,7 @@ pub(crate) enum GroupChange<'a> {
     Leave(#[serde(borrow)] &'a Bytes),
 }
 
-/// A step of a group's place.
+/// A move of a group's cursor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct GroupProgress {
     pub(crate) turn: u64,
@@ -118,18 +121,19 @@ impl Group {
         }
     }
 
-    /// Returns true if an entry was delivered, or is left out.
+    /// Returns true if an entry was delivered, or is skipped.
     pub(super) fn has(&self, entry: &Element<'_, Added>) -> bool {
         entry.compare(&self.first).is_le() || self.has_dot(entry)
     }
 
-    /// Returns true if the place of the group has passed a change that added an entry.
+    /// Returns true if the cursor of the group has passed a change that added an entry.
     pub(super) fn has_dot(&self, entry: &Element<'_, Added>) -> bool {
         entry
             .writes()
             .any(|write| write.dot.number() <= self.delivered_of(write.dot.incarnation()))
     }
 
+    /// Returns the number of the last delivered entry of an incarnation, or 0.
     pub(super) fn delivered_of(&self, incarnation: Incarnation) -> u64 {
         self.delivered
             .get(usize::from(incarnation))
@@ -145,7 +149,7 @@ impl Group {
             .map(move |(name, consumer)| (&name[..], latest(&consumer.named)))
     }
 
-    /// Notes that a consumer tries to read or claim entries.
+    /// Records that a consumer tries to read or claim entries.
     pub(super) fn note_attempt(&self, consumer: &[u8], now: u64) {
         if let Some(consumer) = self.consumers.get(consumer) {
             consumer.attempt.store(now, Ordering::Relaxed);
@@ -188,21 +192,23 @@ impl Group {
         self.pending.leave(consumer, author);
     }
 
-    /// Moves the place on, unless it was set anew meanwhile. Returns false then.
+    /// Advances the cursor. Returns false and does nothing if the cursor was set anew meanwhile.
     fn advance(&mut self, progress: &GroupProgress, history: &History) -> bool {
         if progress.turn != self.turn {
             return false;
         }
+
         for (incarnation, number) in &progress.numbers {
             if let Some(incarnation) = history.find(*incarnation) {
                 self.deliver(incarnation, *number);
             }
         }
-        (self.last, self.read) = (self.last.max(progress.last), progress.read);
+        self.last = self.last.max(progress.last);
+        self.read = progress.read;
         true
     }
 
-    /// Sets the place, unless a later change has set it.
+    /// Sets the cursor, unless a later change has set it.
     fn begin(
         &mut self,
         (is_new, first, next): (bool, Id, Arrival),
@@ -214,31 +220,34 @@ impl Group {
             return;
         }
         if progress.turn > self.turn {
-            (self.turn, self.delivered, self.last) = (progress.turn, Vec::new(), Id::MIN);
+            self.turn = progress.turn;
+            self.delivered = Vec::new();
+            self.last = Id::MIN;
         }
+
         let numbers = progress
             .numbers
             .iter()
             .filter_map(|(id, last)| Some((history.find(*id)?, *last)));
         let numbers: BTreeMap<Incarnation, u64> = numbers.collect();
         for incarnation in (0..=Incarnation::MAX).take(history.all_known().len()) {
-            let is_own = incarnation == author.dot.incarnation();
-            let seen = if is_own {
+            let default = if is_new {
+                0
+            } else if incarnation == author.dot.incarnation() {
                 author.dot.number()
             } else {
                 author.seen_of(incarnation)
             };
-            let number =
-                numbers
-                    .get(&incarnation)
-                    .copied()
-                    .unwrap_or(if is_new { 0 } else { seen });
+            let number = numbers.get(&incarnation).copied().unwrap_or(default);
             if number > 0 {
                 self.deliver(incarnation, number);
             }
         }
-        (self.last, self.read) = (self.last.max(progress.last), progress.read);
-        (self.first, self.next) = (first, next);
+
+        self.last = self.last.max(progress.last);
+        self.read = progress.read;
+        self.first = first;
+        self.next = next;
     }
 }
 
@@ -258,10 +267,9 @@ impl Groups {
     }
 
     pub(super) fn share(&mut self) {
-        self.by_name
-            .values_mut()
-            .flatten()
-            .for_each(|group| group.pending.share());
+        for group in self.by_name.values_mut().flatten() {
+            group.pending.share();
+        }
     }
 
     fn get(&self, name: &[u8], birth: u64) -> Option<&Group> {
@@ -286,12 +294,12 @@ impl Groups {
         });
     }
 
+    /// Changes a group, if it exists.
     pub(super) fn change(&mut self, name: &[u8], birth: u64, change: impl FnOnce(&mut Group)) {
         self.change_named(name, |named| {
-            _ = named
-                .iter_mut()
-                .find(|group| group.birth == birth)
-                .map(change);
+            if let Some(group) = named.iter_mut().find(|group| group.birth == birth) {
+                change(group);
+            }
         });
     }
 
@@ -305,10 +313,12 @@ impl Groups {
         let Some(named) = self.by_name.get_mut(name) else {
             return;
         };
+
         let consumers = |named: &[Group]| named.last().map_or(0, |group| group.consumers.len());
         self.consumers -= consumers(named);
         change(named);
         self.consumers += consumers(named);
+
         self.end = named
             .iter()
             .map(|group| group.pending.stored().end())
@@ -326,8 +336,8 @@ impl Groups {
         }
     }
 
-    /// Takes the groups out for which `test` is true.
-    pub(super) fn take_out(&mut self, test: &dyn Fn(Dot) -> bool) -> Self {
+    /// Removes and returns the groups whose creation passes `test`.
+    pub(super) fn extract(&mut self, test: &dyn Fn(Dot) -> bool) -> Self {
         let mut taken = Self::default();
         for group in std::mem::take(self).by_name.into_values().flatten() {
             if test(group.dot) {
@@ -346,6 +356,7 @@ impl Stream {
         self.groups.by_name.get(name)?.last()
     }
 
+    /// Returns the groups that readers see.
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Group> {
         self.groups
             .by_name
@@ -357,6 +368,7 @@ impl Stream {
         self.groups.by_name.len()
     }
 
+    /// Returns the number of consumers in the groups that readers see.
     pub(crate) const fn count_consumers(&self) -> usize {
         self.groups.consumers
     }
@@ -381,7 +393,7 @@ impl Stream {
         elements.map(|(_, entry)| (entry.position(), first_write(&entry).dot))
     }
 
-    /// Returns a place up to which a group needs no entry, without a search.
+    /// Returns an arrival up to which a group needs no entry, without a search.
     pub(super) fn start_of(&self, group: &Group) -> Arrival {
         let delivered = if self.authors.are_delivered(group) {
             group.next.max(self.now())
@@ -399,25 +411,26 @@ impl Stream {
         }
     }
 
-    /// Returns the place up to which everything is delivered to a group. Searches `steps` at most.
-    fn place_of(&self, group: &Group, steps: usize) -> Arrival {
+    /// Returns the arrival up to which everything is delivered to a group. Looks at no more than
+    /// `steps` entries.
+    fn delivered_until(&self, group: &Group, steps: usize) -> Arrival {
         let start = self.start_of(group);
         let delivered = self
             .elements_after(start)
             .take(steps)
             .take_while(|(_, entry)| group.has(entry));
-        delivered.last().map_or(start, |(place, _)| place)
+        delivered.last().map_or(start, |(arrival, _)| arrival)
     }
 }
 
 /// The numbers of entries that a group has read and that it lacks, as Redis 7 counts them. They are only
-/// known while no entry was removed beyond the group's place.
+/// known while no entry was removed beyond the group's cursor.
 impl Stream {
     pub(crate) fn first_id(&self) -> Option<Id> {
         self.id_at(0)
     }
 
-    /// Returns true if an entry after an id may have been removed by itself.
+    /// Returns true if an entry after an id may have been removed with `XDEL`.
     fn has_gap_after(&self, id: Id) -> bool {
         self.removed > Id::MIN
             && self.first_id().is_some_and(|first| first <= self.removed)
@@ -426,13 +439,18 @@ impl Stream {
 
     /// Returns the number of entries that were ever added up to an id, if it is known.
     fn count_until(&self, id: Id) -> Option<u64> {
+        if self.added == 0 {
+            return Some(0);
+        }
+
         let last = self.last_id();
-        let Some(first) = self.first_id().filter(|_| self.added > 0) else {
-            return (self.added == 0 || id <= last).then_some(self.added);
+        let Some(first) = self.first_id() else {
+            return (id <= last).then_some(self.added);
         };
         if id == last {
             return Some(self.added);
         }
+
         let before = self.added.saturating_sub(self.len() as u64);
         let is_known = id <= first && (self.removed == Id::MIN || self.removed < first);
         is_known.then_some(before + u64::from(id == first))
@@ -445,10 +463,10 @@ impl Stream {
         } = *group;
         for id in ids {
             if *id > last {
-                let next = read
-                    .filter(|_| !self.has_gap_after(*id))
-                    .map(|read| read + 1);
-                read = next.or_else(|| self.count_until(*id));
+                read = match read {
+                    Some(read) if !self.has_gap_after(*id) => Some(read + 1),
+                    _ => self.count_until(*id),
+                };
                 last = *id;
             } else {
                 // A late entry.
@@ -468,8 +486,11 @@ impl Stream {
         if self.added == 0 {
             return [group.read, Some(0)];
         }
-        let read = group.read.filter(|_| !self.has_gap_after(group.last));
-        let read = read.or_else(|| self.count_until(group.last));
+
+        let read = match group.read {
+            Some(read) if !self.has_gap_after(group.last) => Some(read),
+            _ => self.count_until(group.last),
+        };
         [group.read, read.map(|read| self.added.saturating_sub(read))]
     }
 }
@@ -506,14 +527,16 @@ impl Stream {
                 if progress.turn == 0 && self.groups.get(name, birth).is_none() {
                     self.groups.put(Group::new(name, birth, author.dot));
                 }
-                let next = match () {
-                    () if *is_new || !author.has_seen_all(history) => Arrival::default(),
-                    () if progress.numbers.is_empty() => self.now(),
-                    () => self.arrival_of(progress.last),
+
+                let next = if *is_new || !author.has_seen_all(history) {
+                    Arrival::default()
+                } else if progress.numbers.is_empty() {
+                    self.now()
+                } else {
+                    self.arrival_of(progress.last)
                 };
-                let place = (*is_new, *first, next);
                 self.groups.change(name, birth, |group| {
-                    group.begin(place, progress, author, history);
+                    group.begin((*is_new, *first, next), progress, author, history);
                 });
             }
             GroupChange::Take {
@@ -529,15 +552,16 @@ impl Stream {
                         .as_ref()
                         .is_some_and(|progress| group.advance(progress, history));
                 });
+
                 // This site numbers its change before applying it. It has just walked these entries.
                 let is_own = history.known(author.dot.incarnation()) >= author.dot.number();
                 let steps = if is_own {
                     usize::MAX
                 } else {
-                    entries.len() + STEPS
+                    entries.len() + MAX_EXTRA_STEPS
                 };
-                if let Some(group) = self.groups.get(name, birth).filter(|_| is_moved) {
-                    let next = self.place_of(group, steps);
+                if is_moved && let Some(group) = self.groups.get(name, birth) {
+                    let next = self.delivered_until(group, steps);
                     self.groups.change(name, birth, |group| group.next = next);
                     self.entries.set_bookmark(&next.top);
                 }
@@ -548,7 +572,7 @@ impl Stream {
 
 #[cfg(test)]
 impl Group {
-    /// The content without anything that depends on the site.
+    /// Describes the content without site-local details.
     pub(super) fn dump(&self, history: &History) -> String {
         use crate::collections::chunk::Write;
         use crate::types::sorted;
@@ -566,12 +590,14 @@ impl Group {
             .iter()
             .map(|(name, one)| (name, named(&one.named)))
             .collect();
+
         self.pending.check();
         let write = |write: Write<'_>| (name(write.dot), write.time, write.value.to_vec());
         let pending = self.pending.stored().elements(0);
         let pending: Vec<_> = pending
             .map(|one| (one.position(), sorted(one.writes().map(write))))
             .collect();
+
         let group = (&self.name, self.birth, name(self.dot), self.turn, self.last);
         format!("{group:?} {delivered:?} {consumers:?} {pending:?}")
     }

@@ -40,6 +40,7 @@ impl Id {
         count: u64::MAX,
     };
 
+    /// Returns the id after this one, unless this is the last.
     pub(crate) fn next(self) -> Option<Self> {
         match self.count.checked_add(1) {
             Some(count) => Some(Self { count, ..self }),
@@ -50,6 +51,7 @@ impl Id {
         }
     }
 
+    /// Returns the id before this one, unless this is the first.
     pub(crate) fn previous(self) -> Option<Self> {
         match self.count.checked_sub(1) {
             Some(count) => Some(Self { count, ..self }),
@@ -103,14 +105,17 @@ impl From<Added> for Id {
     }
 }
 
-/// The entries before the next one: the last id, two incarnations' last ones, and the last late arrival.
+/// The delta-encoding state: the last id, the last entries of two incarnations, and the last late
+/// arrival.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Before {
     id: Id,
-    /// The number of each entry, and the mark of its site.
+    /// The two latest incarnations, each with the number of its last entry and its site's mark.
     incarnations: [(Incarnation, u64, u64); 2],
     arrival: u64,
 }
+
+// The flags of an encoded entry.
 
 /// The entry is of the other incarnation than the last one.
 const OTHER: u8 = 1;
@@ -125,7 +130,8 @@ const INCARNATION: u8 = 16;
 /// The entry was late. The difference to the last late arrival follows.
 const LATE: u8 = 32;
 
-/// The combinations that a form can stand for. Others follow the form [`FLAGS`].
+/// The flags that the encodings 0 to 3 stand for. With the encoding [`FLAGS`], a byte of flags
+/// follows.
 const SHORT: [u8; 4] = [0, LATER, OTHER, OTHER | LATER];
 const FLAGS: u8 = 4;
 
@@ -145,8 +151,11 @@ impl Before {
         let sum = |old: u64, difference| old.wrapping_add_signed(unzigzag(difference));
         let (mut incarnation, mut number, mut mark) = self.incarnations[usize::from(has(OTHER))];
         if has(INCARNATION) {
-            (incarnation, number, mark) = (Incarnation::try_from(read(rest)?).ok()?, 0, 0);
+            incarnation = Incarnation::try_from(read(rest)?).ok()?;
+            number = 0;
+            mark = 0;
         }
+
         let ms = if has(LATER) {
             self.id.ms.wrapping_add(read(rest)?)
         } else {
@@ -167,17 +176,18 @@ impl Before {
         } else {
             0
         };
+
         let added = Added {
             id: Id { ms, count },
             number,
             arrival,
         };
-        self.note(incarnation, added);
+        self.record(incarnation, added);
         Some((incarnation, added))
     }
 
     #[inline]
-    fn note(
+    fn record(
         &mut self,
         incarnation: Incarnation,
         Added {
@@ -191,10 +201,12 @@ impl Before {
         } else {
             0
         };
+
         if self.incarnations[0].0 != incarnation {
             self.incarnations[1] = self.incarnations[0];
         }
-        (self.id, self.incarnations[0]) = (id, (incarnation, number, mark));
+        self.incarnations[0] = (incarnation, number, mark);
+        self.id = id;
         if arrival > 0 {
             self.arrival = arrival;
         }
@@ -228,6 +240,7 @@ impl SimplePosition for Added {
             .position(|(other, ..)| *other == incarnation);
         let (_, number, mark) = known.map_or((incarnation, 0, 0), |at| last.incarnations[at]);
         let is_later = self.id.ms != last.id.ms;
+
         let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
         let flags = flag(known == Some(1), OTHER)
             | flag(is_later, LATER)
@@ -239,6 +252,7 @@ impl SimplePosition for Added {
         if short.is_none() {
             bytes.push(flags);
         }
+
         let difference = |new: u64, old: u64| zigzag(new.wrapping_sub(old).cast_signed());
         for (flag, value) in [
             (INCARNATION, incarnation.into()),
@@ -251,20 +265,22 @@ impl SimplePosition for Added {
                 write(bytes, value);
             }
         }
-        last.note(incarnation, self);
+
+        last.record(incarnation, self);
         short
             .and_then(|short| u8::try_from(short).ok())
             .unwrap_or(FLAGS)
     }
 
     #[inline]
-    fn unpack(form: u8, last: &mut Before, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
+    fn unpack(encoding: u8, last: &mut Before, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
         let flags = *SHORT
-            .get(usize::from(form))
+            .get(usize::from(encoding))
             .or_else(|| rest.split_off_first())?;
         if flags & !LATER > 0 {
             return last.unpack(flags, rest);
         }
+
         // The usual entry is the next change of the same author.
         let (incarnation, number, mark) = last.incarnations[0];
         let ms = if flags == LATER {
@@ -281,12 +297,13 @@ impl SimplePosition for Added {
             number: number.wrapping_add(1),
             arrival: 0,
         };
-        last.note(incarnation, added);
+
+        last.record(incarnation, added);
         Some((incarnation, added))
     }
 }
 
-/// The place of a late entry in the order of arrival: after an entry that was newer.
+/// The position of a late entry in the order of arrival: after an entry that was newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Arrival {
     /// The newest id at that time.
@@ -312,31 +329,37 @@ impl SimplePosition for Arrival {
         (self.number, 0)
     }
 
-    /// The form says whether the incarnation and the count follow.
+    /// The encoding says whether the incarnation and the count follow.
     fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8 {
         let (last_incarnation, before) = std::mem::replace(last, (incarnation, self));
         write(bytes, self.top.ms.wrapping_sub(before.top.ms));
         write(bytes, self.number.wrapping_sub(before.number));
-        let mut form = 0;
+
+        let mut encoding = 0;
         if last_incarnation != incarnation {
             write(bytes, incarnation.into());
-            form |= 1;
+            encoding |= 1;
         }
         if before.top.count != self.top.count {
             write(bytes, self.top.count);
-            form |= 2;
+            encoding |= 2;
         }
-        form
+        encoding
     }
 
-    fn unpack(form: u8, last: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
+    fn unpack(
+        encoding: u8,
+        last: &mut Self::Last,
+        rest: &mut &[u8],
+    ) -> Option<(Incarnation, Self)> {
         let (mut incarnation, Self { mut top, number }) = *last;
         top.ms = top.ms.wrapping_add(read(rest)?);
         let number = number.wrapping_add(read(rest)?);
-        if form & 1 > 0 {
+
+        if encoding & 1 > 0 {
             incarnation = Incarnation::try_from(read(rest)?).ok()?;
         }
-        if form & 2 > 0 {
+        if encoding & 2 > 0 {
             top.count = read(rest)?;
         }
         *last = (incarnation, Self { top, number });

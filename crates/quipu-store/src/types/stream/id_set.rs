@@ -15,7 +15,7 @@ impl IdSet {
         self.0.share();
     }
 
-    /// Adds ids. Ascending ones that belong at the same place take little more time than one.
+    /// Adds ids. A sorted run that falls into one gap takes little more time than a single id.
     pub(super) fn extend(&mut self, ids: impl IntoIterator<Item = Id>) {
         let elements = ids.into_iter().map(|at| Element::Simple {
             incarnation: 0,
@@ -41,7 +41,7 @@ impl IdSet {
         self.0.from(&id).map(|element| element.position())
     }
 
-    /// Returns the number of ids from one up to another, which does not count.
+    /// Returns the number of ids in `from..until`.
     pub(super) fn count(&self, from: Id, until: Id) -> usize {
         self.0.count(&from, &until, usize::MAX)
     }
@@ -69,29 +69,30 @@ impl SimplePosition for Id {
     }
 
     fn pack(self, _: Incarnation, last: &mut Self, bytes: &mut Vec<u8>) -> u8 {
-        let mut form = 0;
+        let mut encoding = 0;
         let mut next = last.count.wrapping_add(1);
         if self.ms != last.ms {
             write(bytes, self.ms.wrapping_sub(last.ms));
-            (form, next) = (LATER, 0);
+            encoding = LATER;
+            next = 0;
         }
         if self.count != next {
             write(bytes, self.count.wrapping_sub(next));
-            form |= COUNT;
+            encoding |= COUNT;
         }
         *last = self;
-        form
+        encoding
     }
 
-    fn unpack(form: u8, last: &mut Self, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
+    fn unpack(encoding: u8, last: &mut Self, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
         last.count = last.count.wrapping_add(1);
-        if form & LATER > 0 {
+        if encoding & LATER > 0 {
             *last = Self {
                 ms: last.ms.wrapping_add(read(rest)?),
                 count: 0,
             };
         }
-        if form & COUNT > 0 {
+        if encoding & COUNT > 0 {
             last.count = last.count.wrapping_add(read(rest)?);
         }
         Some((0, *last))

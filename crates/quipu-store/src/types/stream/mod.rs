@@ -8,7 +8,7 @@
 //!
 //! - `id.rs`: ids and arrivals. `names.rs`: the names of fields. `authors.rs`, `id_set.rs`: indexes.
 //! - `groups.rs`, `pending.rs`: consumer groups and their pending entries.
-//! - `snapshot.rs`: snapshots and merges. `portable.rs`: the form for `COPY` and `DUMP`.
+//! - `snapshot.rs`: snapshots and merges. `portable.rs`: the site-independent copy for `COPY` and `DUMP`.
 //! - `writes.rs`, `commands.rs`, `commands/`: `XADD` and its relatives.
 
 mod authors;
@@ -55,7 +55,7 @@ pub(crate) struct Stream {
     lasts: SmallVec<[(Dot, Id); 1]>,
     /// The number of entries that were ever added, as far as this site knows.
     added: u64,
-    /// The highest id that was removed by itself.
+    /// The highest id that was removed with `XDEL`.
     removed: Id,
     authors: Authors,
     groups: Groups,
@@ -63,7 +63,7 @@ pub(crate) struct Stream {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum StreamChange<'a> {
-    /// Adds an entry: names and values by turns.
+    /// Adds an entry: alternating names and values.
     Add {
         id: Id,
         #[serde(borrow)]
@@ -86,7 +86,7 @@ pub(crate) enum StreamChange<'a> {
     },
 }
 
-/// An entry as readers see it: names and values by turns.
+/// An entry as readers see it: alternating names and values.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StreamEntry<'a> {
     pub(crate) id: Id,
@@ -109,6 +109,7 @@ impl Stream {
             .unwrap_or(Id::MIN)
     }
 
+    /// Returns the entries in `from..=until`.
     pub(crate) fn range(&self, from: Id, until: Id) -> impl Iterator<Item = StreamEntry<'_>> {
         let entries = self
             .entries
@@ -117,6 +118,7 @@ impl Stream {
         entries.map(|entry| self.entry(&entry))
     }
 
+    /// Returns the entries in `from..=until`, starting with the last one.
     pub(crate) fn range_back(&self, from: Id, until: Id) -> impl Iterator<Item = StreamEntry<'_>> {
         let entries = self
             .entries
@@ -141,7 +143,7 @@ impl Stream {
         self.entries.at(&id).is_some()
     }
 
-    /// Returns the place of what arrived last.
+    /// Returns the current end of the arrival order.
     pub(crate) const fn now(&self) -> Arrival {
         Arrival {
             top: self.top,
@@ -149,13 +151,14 @@ impl Stream {
         }
     }
 
+    /// Returns the position of an id in the arrival order.
     pub(crate) fn arrival_of(&self, id: Id) -> Arrival {
         let number = self.entries.at(&id).map_or(0, |entry| arrival(&entry));
         self.late_at(number)
             .unwrap_or(Arrival { top: id, number: 0 })
     }
 
-    /// Returns the place of the late entry with an arrival number.
+    /// Returns the position of the late entry with an arrival number.
     fn late_at(&self, number: u64) -> Option<Arrival> {
         let late = self
             .late
@@ -165,55 +168,54 @@ impl Stream {
         (late.number == number).then_some(late)
     }
 
-    pub(crate) fn arrived_after(&self, place: Arrival) -> impl Iterator<Item = StreamEntry<'_>> {
-        self.elements_after(place)
+    /// Returns the entries that arrived after a position, in the order of arrival.
+    pub(crate) fn arrived_after(&self, position: Arrival) -> impl Iterator<Item = StreamEntry<'_>> {
+        self.elements_after(position)
             .map(|(_, entry)| self.entry(&entry))
     }
 
-    /// Returns the elements that arrived after a place, each with its own place, in the order of arrival.
+    /// Returns the elements that arrived after a position, each with its own position, in the order
+    /// of arrival. This merges the entries that arrived in order with the late ones.
     fn elements_after(
         &self,
-        place: Arrival,
+        position: Arrival,
     ) -> impl Iterator<Item = (Arrival, Element<'_, Added>)> {
-        let is_punctual = move |entry: &Element<'_, Added>| {
-            entry.compare(&place.top).is_gt() && arrival(entry) == 0
+        let is_in_order = move |entry: &Element<'_, Added>| {
+            entry.compare(&position.top).is_gt() && arrival(entry) == 0
         };
-        let punctual = self.entries.from(&place.top).filter(is_punctual);
-        let mut punctual = punctual
+        let in_order = self.entries.from(&position.top).filter(is_in_order);
+        let mut in_order = in_order
             .map(|entry| {
-                (
-                    Arrival {
-                        top: entry.position(),
-                        number: 0,
-                    },
-                    entry,
-                )
+                let top = entry.position();
+                (Arrival { top, number: 0 }, entry)
             })
             .peekable();
-        let late = self.late.seek(move |late| late.position() <= place);
+
+        let late = self.late.seek(move |late| late.position() <= position);
         let late = late.flat_map(move |late| {
-            let place = late.position();
+            let position = late.position();
             let ids = late
                 .values()
-                .map(|(_, id)| unpacked(place.top, id))
+                .map(|(_, id)| unpacked(position.top, id))
                 .collect::<SmallVec<[Id; 1]>>();
             ids.into_iter().filter_map(move |id| {
                 let entry = self.entries.at(&id)?;
                 // The record can be that of a removed entry with the same id.
-                (arrival(&entry) == place.number).then_some((place, entry))
+                (arrival(&entry) == position.number).then_some((position, entry))
             })
         });
         let mut late = late.peekable();
-        let mut top = place.top;
+
+        let mut top = position.top;
         std::iter::from_fn(move || {
-            // The search for the next punctual entry can skip many late ones, so it is deferred.
+            // The search for the next in-order entry can skip many late ones, so it is deferred.
             let is_late = late.peek().is_some_and(|(late, _)| {
-                late.top <= top || punctual.peek().is_none_or(|(next, _)| late < next)
+                late.top <= top || in_order.peek().is_none_or(|(next, _)| late < next)
             });
             let next = if is_late {
                 late.next()
             } else {
-                punctual.next()
+                in_order.next()
             }?;
             top = next.0.top;
             Some(next)
@@ -228,6 +230,7 @@ impl Stream {
                 texts: self.names.unpack(value),
             };
         }
+
         let mut contents: SmallVec<[Vec<&[u8]>; 1]> = entry
             .values()
             .map(|(_, content)| self.names.unpack(content))
@@ -280,10 +283,12 @@ fn unpacked(top: Id, mut bytes: &[u8]) -> Id {
 impl Stream {
     /// Adds an entry. `number` is that of its arrival.
     fn add(&mut self, id: Id, texts: &[&(impl AsRef<[u8]> + ?Sized)], dot: Dot, number: u64) {
+        // A lower number means that the entry is replayed after a restart.
         if number > self.arrived {
-            // Otherwise the entry comes again after a restart.
-            (self.arrived, self.added) = (number, self.added + 1);
+            self.arrived = number;
+            self.added += 1;
         }
+
         let content = self.names.pack(texts);
         let write = |time| Write {
             time,
@@ -295,7 +300,8 @@ impl Stream {
             self.authors.add(id, &write(0), false);
             return self.entries.add(&[Element::of(id, write(0))]);
         }
-        // After a restart, an entry can come again.
+
+        // The entry is late, or replayed.
         let known = self.entries.at(&id);
         let is_shared = known.is_some();
         let known = known.and_then(|entry| {
@@ -312,43 +318,45 @@ impl Stream {
                 self.entries.put(&id, write(number), |_| false);
             }
         }
+
         if self.late_at(number).is_some() {
             return;
         }
-        let place = Arrival {
+        let position = Arrival {
             top: self.top,
             number,
         };
         let late = packed(self.top, id);
         let dot = Dot::new(dot.incarnation(), number.clamp(1, Dot::PENDING));
-        self.late.put(
-            &place,
-            Write {
-                time: 0,
-                value: Bytes::new(&late),
-                dot,
-            },
-            |_| false,
-        );
+        let write = Write {
+            time: 0,
+            value: Bytes::new(&late),
+            dot,
+        };
+        self.late.put(&position, write, |_| false);
     }
 
-    /// Removes the entries in a range for which `goes` is true.
-    fn cut(&mut self, range: Option<(&Id, &Id)>, goes: impl Fn(Dot) -> bool) {
+    /// Removes the entries in a range for which `is_removed` is true.
+    fn cut(&mut self, range: Option<(&Id, &Id)>, is_removed: impl Fn(Dot) -> bool) {
         let mut late = Vec::new();
         self.entries.retain(range, &mut |_, write| {
-            let goes = goes(write.dot);
-            if goes {
+            let is_removed = is_removed(write.dot);
+            if is_removed {
                 self.authors.remove(write.dot);
-                late.extend((write.time > 0).then_some(write.time));
+                if write.time > 0 {
+                    late.push(write.time);
+                }
             }
-            !goes
+            !is_removed
         });
+
         if self.entries.is_empty() {
             (self.late, self.authors) = Default::default();
         }
         for number in late {
-            if let Some(place) = self.late_at(number) {
-                self.late.retain(Some((&place, &place)), &mut |_, _| false);
+            if let Some(position) = self.late_at(number) {
+                self.late
+                    .retain(Some((&position, &position)), &mut |_, _| false);
             }
         }
     }
@@ -414,6 +422,7 @@ impl Part for Stream {
         } else {
             (self, older)
         };
+
         here.apply(change, cx);
         if !Self::adds(change) {
             other.apply(change, cx);
@@ -433,7 +442,7 @@ impl Part for Stream {
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        self.groups.take_out(&|dot| author.has_seen(dot));
+        self.groups.extract(&|dot| author.has_seen(dot));
         self.lasts.retain(|(dot, _)| !author.has_seen(*dot));
         if self.entries.has(&|dot| !author.has_seen(dot)) {
             self.cut(None, |dot| author.has_seen(dot));
@@ -474,12 +483,14 @@ impl Part for Stream {
             .map(|one| (one.position(), super::sorted(one.writes().map(write))))
             .collect();
         assert!(entries.is_sorted_by(|one, next| one.0 < next.0) && entries.len() == self.len());
+
         let lasts = super::sorted(
             self.lasts
                 .iter()
                 .map(|(dot, id)| (history.wire_id(*dot), *id)),
         );
         let groups: Vec<_> = self.groups.all().map(|group| group.dump(history)).collect();
+
         for group in self.groups.all() {
             assert_eq!(self.lag(group), self.undelivered(group).count());
         }

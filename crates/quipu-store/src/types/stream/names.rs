@@ -15,7 +15,7 @@ const MAX_LENGTH: usize = 1024;
 pub(super) struct Names(Vec<Box<[u8]>>);
 
 impl Names {
-    /// Encodes names and values by turns.
+    /// Encodes alternating names and values.
     pub(super) fn pack(&mut self, texts: &[&(impl AsRef<[u8]> + ?Sized)]) -> Vec<u8> {
         let names = || texts.iter().step_by(2).map(|name| (*name).as_ref());
         let known = self
@@ -23,28 +23,33 @@ impl Names {
             .iter()
             .position(|known| self::texts(known).eq(names()))
             .or_else(|| self.add(names()));
+
+        // The number of the list, or 0 if the names follow among the values.
         let mut content =
             Vec::with_capacity(texts.iter().map(|text| text.as_ref().len() + 2).sum());
         write(&mut content, known.map_or(0, |known| known as u64 + 1));
-        let values = texts
-            .iter()
-            .skip(usize::from(known.is_some()))
-            .step_by(if known.is_some() { 2 } else { 1 });
-        values.for_each(|text| write_text(&mut content, text.as_ref()));
+        let (first, step) = if known.is_some() { (1, 2) } else { (0, 1) };
+        for text in texts.iter().skip(first).step_by(step) {
+            write_text(&mut content, text.as_ref());
+        }
         content
     }
 
     /// Adds a list of names if there is room, and returns its number.
     fn add<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>) -> Option<usize> {
         let mut list = Vec::new();
-        names.for_each(|name| write_text(&mut list, name));
-        (self.0.len() < MAX_NAMES && list.len() <= MAX_LENGTH).then(|| {
-            self.0.push(list.into());
-            self.0.len() - 1
-        })
+        for name in names {
+            write_text(&mut list, name);
+        }
+        if self.0.len() >= MAX_NAMES || list.len() > MAX_LENGTH {
+            return None;
+        }
+
+        self.0.push(list.into());
+        Some(self.0.len() - 1)
     }
 
-    /// Returns the names and values by turns.
+    /// Returns alternating names and values.
     pub(super) fn unpack<'a>(&'a self, mut content: &'a [u8]) -> Vec<&'a [u8]> {
         let known =
             read(&mut content).and_then(|number| usize::try_from(number).ok()?.checked_sub(1));
@@ -52,10 +57,11 @@ impl Names {
         let Some(names) = known.and_then(|known| self.0.get(known)) else {
             return values.collect();
         };
+
         let mut all = Vec::with_capacity(2 * texts(names).count());
-        texts(names)
-            .zip(values)
-            .for_each(|(name, value)| all.extend([name, value]));
+        for (name, value) in texts(names).zip(values) {
+            all.extend([name, value]);
+        }
         all
     }
 
@@ -63,7 +69,7 @@ impl Names {
         self.0.iter().map(|names| Bytes::new(names)).collect()
     }
 
-    /// Takes the names in a snapshot over. Later chunks of a snapshot can have further ones.
+    /// Adds the names in a snapshot. Later chunks of a snapshot can have further ones.
     pub(super) fn restore(&mut self, snapshot: &[&Bytes]) {
         let known = self.0.len();
         self.0.extend(

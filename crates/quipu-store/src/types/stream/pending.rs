@@ -28,7 +28,7 @@ pub(crate) struct Pending<'a> {
 /// The pending entries of a group.
 #[derive(Clone, Default)]
 pub(crate) struct PendingList {
-    /// The time of each entry is that of its delivery. The other fields follow from this one.
+    /// The time of each entry is that of its delivery. The other fields are indexes of this one.
     entries: Sequence<Added>,
     /// The ids of each consumer that has some.
     by_consumer: BTreeMap<Vec<u8>, IdSet>,
@@ -60,6 +60,7 @@ impl PendingList {
         Some((self.from(Id::MIN).next()?.id, self.entries.last()?))
     }
 
+    /// Returns the entries of a consumer from an id on.
     pub(crate) fn of(
         &self,
         consumer: &[u8],
@@ -73,6 +74,7 @@ impl PendingList {
         ids.filter_map(|id| self.at(id))
     }
 
+    /// Returns the number of entries of a consumer.
     pub(crate) fn count_of(&self, consumer: &[u8]) -> usize {
         self.by_consumer.get(consumer).map_or(0, IdSet::len)
     }
@@ -84,6 +86,7 @@ impl PendingList {
             .map(|(name, ids)| (&name[..], ids.len()))
     }
 
+    /// Returns the entries as they are stored.
     pub(super) const fn stored(&self) -> &Sequence<Added> {
         &self.entries
     }
@@ -102,6 +105,7 @@ impl PendingList {
         let Some((first, _)) = entries.first() else {
             return;
         };
+
         let value = |count| {
             let mut value = Vec::with_capacity(consumer.len() + 1);
             write(&mut value, count);
@@ -113,25 +117,22 @@ impl PendingList {
             .map(|(id, count)| (*id, value(*count)))
             .collect();
         let writes = values.iter().map(|(id, value)| {
-            (
-                *id,
-                Write {
-                    time,
-                    value: Bytes::new(value),
-                    dot: author.dot,
-                },
-            )
+            let write = Write {
+                time,
+                value: Bytes::new(value),
+                dot: author.dot,
+            };
+            (*id, write)
         });
+
         if self.entries.last() < Some(*first) && entries.is_sorted_by(|one, next| one.0 < next.0) {
-            // New deliveries are at the end, where many take little more time than one.
-            self.entries.add(
-                &writes
-                    .map(|(id, write)| Element::of(id, write))
-                    .collect::<Vec<_>>(),
-            );
+            // New deliveries go to the end, where a batch takes little more time than one.
+            let elements: Vec<_> = writes.map(|(id, write)| Element::of(id, write)).collect();
+            self.entries.add(&elements);
             let ids = self.by_consumer.entry(consumer.to_vec()).or_default();
             return ids.extend(entries.iter().map(|(id, _)| *id));
         }
+
         for (id, write) in writes {
             self.change(id, id, &|entries| {
                 entries.put(&id, write, |dot| author.has_seen(dot));
@@ -151,10 +152,9 @@ impl PendingList {
             .get(consumer)
             .into_iter()
             .flat_map(|ids| ids.from(Id::MIN));
-        for id in own
-            .chain(self.contested.iter().copied())
-            .collect::<Vec<_>>()
-        {
+        let ids: Vec<_> = own.chain(self.contested.iter().copied()).collect();
+
+        for id in ids {
             self.remove(id, &|write| {
                 unpacked(write.value).1 == consumer && author.has_seen(write.dot)
             });
@@ -174,20 +174,21 @@ impl PendingList {
     }
 
     /// Removes some deliveries of an entry. Most often none is left, and one search is enough.
-    fn remove(&mut self, id: Id, goes: &dyn Fn(Write<'_>) -> bool) {
+    fn remove(&mut self, id: Id, is_removed: &dyn Fn(Write<'_>) -> bool) {
         let mut consumer = None;
         let mut is_left = false;
         self.entries.retain(Some((&id, &id)), &mut |_, write| {
             consumer.get_or_insert_with(|| ConsumerName::from_slice(unpacked(write.value).1));
-            let stays = !goes(write);
-            is_left |= stays;
-            stays
+            let is_kept = !is_removed(write);
+            is_left |= is_kept;
+            is_kept
         });
+
         if let Some(consumer) = consumer {
-            self.unlist(id, &consumer);
+            self.unindex(id, &consumer);
         }
         if is_left {
-            self.list(&self.owners(id, id));
+            self.index(&self.owners(id, id));
         }
     }
 
@@ -197,14 +198,15 @@ impl PendingList {
         change(&mut self.entries);
         let after = self.owners(first, last);
         if before != after {
-            before
-                .iter()
-                .for_each(|owner| self.unlist(owner.id, &owner.consumer));
-            self.list(&after);
+            for owner in &before {
+                self.unindex(owner.id, &owner.consumer);
+            }
+            self.index(&after);
         }
     }
 
-    fn list(&mut self, owners: &[Owner]) {
+    /// Adds entries to the indexes.
+    fn index(&mut self, owners: &[Owner]) {
         self.contested.extend(
             owners
                 .iter()
@@ -220,7 +222,8 @@ impl PendingList {
         }
     }
 
-    fn unlist(&mut self, id: Id, consumer: &[u8]) {
+    /// Removes an entry from the indexes.
+    fn unindex(&mut self, id: Id, consumer: &[u8]) {
         self.contested.remove(&id);
         if let Some(ids) = self.by_consumer.get_mut(consumer) {
             ids.remove(id);
@@ -279,17 +282,18 @@ impl PendingList {
     pub(super) fn check(&self) {
         let mut by_consumer = BTreeMap::<_, Vec<_>>::new();
         let all = self.owners(Id::MIN, Id::MAX);
-        all.iter().for_each(|owner| {
+        for owner in &all {
             by_consumer
                 .entry(&owner.consumer[..])
                 .or_default()
                 .push(owner.id);
-        });
-        let listed = self
+        }
+
+        let indexed = self
             .by_consumer
             .iter()
             .map(|(name, ids)| (&name[..], ids.from(Id::MIN).collect()));
-        assert_eq!(listed.collect::<BTreeMap<_, _>>(), by_consumer);
+        assert_eq!(indexed.collect::<BTreeMap<_, _>>(), by_consumer);
         assert!(
             all.iter()
                 .filter(|owner| owner.is_contested)

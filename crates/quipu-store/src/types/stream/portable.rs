@@ -6,7 +6,8 @@ use super::{Stream, StreamEntry};
 use crate::collections::Container;
 
 pub(crate) struct PortableStream<'a> {
-    /// The entries in order of arrival, which keeps the places of the groups: names and values by turns.
+    /// The entries in order of arrival, which preserves the cursors of the groups. Each has
+    /// alternating names and values.
     pub(super) entries: Vec<(Id, Vec<&'a [u8]>)>,
     pub(super) last: Id,
     pub(super) added: u64,
@@ -17,12 +18,12 @@ pub(crate) struct PortableStream<'a> {
 pub(super) struct PortableGroup<'a> {
     pub(super) name: &'a [u8],
     pub(super) birth: u64,
-    /// The number of entries up to the place of the group.
+    /// The number of entries up to the cursor of the group.
     pub(super) delivered: usize,
     pub(super) first: Id,
     pub(super) last: Id,
     pub(super) read: Option<u64>,
-    /// The consumers, each with the time at which it was there last.
+    /// The consumers, each with the time at which it was last active.
     pub(super) consumers: Vec<(&'a [u8], u64)>,
     /// The pending entries: consumer, time, id and number of deliveries.
     pub(super) pending: Vec<(&'a [u8], u64, Id, u64)>,
@@ -32,10 +33,11 @@ impl Stream {
     pub(crate) fn portable(&self) -> PortableStream<'_> {
         let arrived = self
             .elements_after(Arrival::default())
-            .map(|(place, entry)| (place, self.entry(&entry)));
-        let (places, entries): (Vec<_>, _) = arrived
-            .map(|(place, entry)| (place, (entry.id, entry.texts)))
+            .map(|(arrival, entry)| (arrival, self.entry(&entry)));
+        let (arrivals, entries): (Vec<_>, _) = arrived
+            .map(|(arrival, entry)| (arrival, (entry.id, entry.texts)))
             .unzip();
+
         let groups = self.groups.all().map(|group| {
             let start = self.start_of(group);
             let pending = group
@@ -45,7 +47,7 @@ impl Stream {
             PortableGroup {
                 name: &group.name,
                 birth: group.birth,
-                delivered: places.partition_point(|place| *place <= start),
+                delivered: arrivals.partition_point(|arrival| *arrival <= start),
                 first: group.first,
                 last: group.last,
                 read: group.read,
@@ -53,6 +55,7 @@ impl Stream {
                 pending: pending.collect(),
             }
         });
+
         let Self { added, removed, .. } = *self;
         PortableStream {
             entries,
@@ -63,6 +66,7 @@ impl Stream {
         }
     }
 
+    /// Returns the stream for a dump.
     pub(crate) fn dumped(&self) -> quipu_rdb::Stream {
         let mut dump = quipu_rdb::Stream {
             last: raw(self.last_id()),
@@ -74,6 +78,7 @@ impl Stream {
                 .collect(),
             ..quipu_rdb::Stream::default()
         };
+
         for StreamEntry { id, texts } in self.range(Id::MIN, Id::MAX) {
             dump.entries.push((raw(id), texts.len()));
             for text in texts {
@@ -83,8 +88,8 @@ impl Stream {
         dump
     }
 
-    /// In a dump, the place of a group is an id. Late entries that are not delivered lie before it. It is
-    /// then set back, so that nothing is lost and some entries are delivered again.
+    /// In a dump, the cursor of a group is an id. If undelivered late entries lie before it, it is
+    /// set back, so that nothing is lost and some entries are delivered again.
     fn dumped_group(&self, group: &Group) -> quipu_rdb::Group {
         // Without late entries, the first one has the lowest id.
         let undelivered =
@@ -94,6 +99,7 @@ impl Stream {
             .map(|(id, _)| id)
             .min()
             .filter(|id| *id <= group.last);
+
         let consumers: Vec<_> = group
             .consumers()
             .map(|(name, time)| (name.to_vec(), time))
@@ -106,10 +112,11 @@ impl Stream {
             time: one.time,
             count: one.count,
         });
+
         quipu_rdb::Group {
             name: group.name.clone(),
             last: raw(late.and_then(Id::previous).unwrap_or(group.last)),
-            read: group.read.filter(|_| late.is_none()),
+            read: if late.is_none() { group.read } else { None },
             pending: pending.collect(),
             consumers,
         }
@@ -123,10 +130,12 @@ impl<'a> PortableStream<'a> {
         let entry = |&(entry, count)| (id(entry), texts.by_ref().take(count).collect());
         let entries: Vec<(Id, Vec<_>)> = dump.entries.iter().map(entry).collect();
         let last = id(dump.last);
+
         let group = |group: &'a quipu_rdb::Group| {
-            let place = id(group.last);
+            let cursor = id(group.last);
             let consumers = &group.consumers;
-            // What a consumer has given back has none. It stays pending, so that others can claim it.
+            // An entry that its consumer has released has no owner. It stays pending, so that
+            // others can claim it.
             let name = |at: Option<usize>| at.map_or(&[][..], |at| &consumers[at].0);
             let pending = group
                 .pending
@@ -135,9 +144,9 @@ impl<'a> PortableStream<'a> {
             PortableGroup {
                 name: &group.name,
                 birth,
-                delivered: entries.partition_point(|(id, _)| *id <= place),
-                first: if place > last { place } else { Id::MIN },
-                last: place,
+                delivered: entries.partition_point(|(id, _)| *id <= cursor),
+                first: if cursor > last { cursor } else { Id::MIN },
+                last: cursor,
                 read: group.read,
                 consumers: consumers
                     .iter()
@@ -146,6 +155,7 @@ impl<'a> PortableStream<'a> {
                 pending: pending.collect(),
             }
         };
+
         let groups = dump.groups.iter().map(group).collect();
         Self {
             last,

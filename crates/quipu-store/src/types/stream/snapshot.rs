@@ -74,6 +74,7 @@ impl Group {
                 .iter()
                 .map(|(dot, time)| (Bytes::new(name), *dot, *time))
         });
+
         GroupHead {
             dot: self.dot,
             turn: self.turn,
@@ -89,6 +90,7 @@ impl Group {
     }
 
     fn merged(&self, other: &Self, sides: &Sides) -> Self {
+        // The cursor is that of the group that is further ahead.
         let (later, earlier) = if (other.turn, other.last) > (self.turn, self.last) {
             (other, self)
         } else {
@@ -100,6 +102,7 @@ impl Group {
                 group.deliver(incarnation, *number);
             }
         }
+
         group.consumers.clear();
         for name in self.consumers.keys().chain(other.consumers.keys()) {
             let [ours, theirs] = [self, other]
@@ -109,6 +112,7 @@ impl Group {
                 group.consumers.entry(name.clone()).or_default().named = named.into();
             }
         }
+
         let pending = self.pending.stored().merged(other.pending.stored(), sides);
         group.pending = PendingList::default();
         group
@@ -121,12 +125,16 @@ impl Group {
 impl GroupHead<'_> {
     fn into_group(self, group: &[u8], birth: u64, name: &impl Fn(Dot) -> Dot) -> Group {
         let mut new = Group::new(group, birth, name(self.dot));
-        (new.turn, new.first, new.last) = (self.turn, self.first, self.last);
-        (new.read, new.next) = (self.read, self.next);
-        self.delivered
-            .into_iter()
-            .map(name)
-            .for_each(|dot| new.deliver(dot.incarnation(), dot.number()));
+        new.turn = self.turn;
+        new.first = self.first;
+        new.last = self.last;
+        new.read = self.read;
+        new.next = self.next;
+
+        for dot in self.delivered.into_iter().map(name) {
+            new.deliver(dot.incarnation(), dot.number());
+        }
+
         for (consumer, dot, time) in self.consumers {
             new.consumers
                 .entry(consumer.to_vec())
@@ -160,7 +168,7 @@ impl Container for Stream {
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
         // Records of late entries that are in the other part have no effect.
         let entries = self.entries.split_off(is_old, seed);
-        let groups = self.groups.take_out(is_old);
+        let groups = self.groups.extract(is_old);
         self.authors.drop_index();
         let mut older = Self {
             entries,
@@ -184,6 +192,7 @@ impl Container for Stream {
                 self.entries.put(&entry.position(), write, |_| false);
             }
         }
+
         self.late.join(other.late);
         self.groups.join(other.groups);
         let new = other
@@ -192,6 +201,7 @@ impl Container for Stream {
             .filter(|(dot, _)| self.lasts.iter().all(|(known, _)| known != dot));
         let new: SmallVec<[_; 1]> = new.collect();
         self.lasts.extend(new);
+
         self.top = self.top.max(other.top);
         self.arrived = self.arrived.max(other.arrived);
         self.added = self.added.max(other.added);
@@ -264,6 +274,7 @@ impl Container for Stream {
             self.authors.restore(&entries);
             self.entries.add(&entries);
         }
+
         self.late.restore(snapshot.late, name);
         for GroupSnapshot {
             name: group,
@@ -279,25 +290,29 @@ impl Container for Stream {
             self.groups
                 .change(group, birth, |group| group.pending.restore(pending, name));
         }
+
         if let Some(head) = snapshot.head {
             self.lasts = head
                 .lasts
                 .into_iter()
                 .map(|(dot, id)| (name(dot), id))
                 .collect();
-            (self.top, self.arrived) = (head.top, head.arrived);
-            (self.added, self.removed) = (head.added, head.removed);
+            self.top = head.top;
+            self.arrived = head.arrived;
+            self.added = head.added;
+            self.removed = head.removed;
         }
     }
 
     /// The new entries of the other store arrive now, in the order in which they arrived there.
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
+        // Remove the entries that the other store has seen and removed.
         let mut kept = BTreeSet::new();
-        other
-            .entries
-            .elements(0)
-            .for_each(|entry| kept.extend(entry.writes().map(|write| write.dot)));
+        for entry in other.entries.elements(0) {
+            kept.extend(entry.writes().map(|write| write.dot));
+        }
         self.cut(None, |dot| sides.theirs.has(dot) && !kept.contains(&dot));
+
         let is_new = |write: &Write<'_>| !sides.ours.has(write.dot);
         let new = other
             .entries
@@ -306,7 +321,8 @@ impl Container for Stream {
         let mut new: Vec<_> = new
             .map(|entry| (other.arrival_of(entry.position()), entry))
             .collect();
-        new.sort_by_key(|(place, _)| *place);
+        new.sort_by_key(|(arrival, _)| *arrival);
+
         for (_, entry) in new {
             for write in entry.writes().filter(is_new) {
                 self.add(
@@ -317,10 +333,13 @@ impl Container for Stream {
                 );
             }
         }
+
         self.lasts = sides
             .merge(&self.lasts, &other.lasts, |(dot, _)| *dot)
             .into();
-        (self.added, self.removed) = (self.added.max(other.added), self.removed.max(other.removed));
+        self.added = self.added.max(other.added);
+        self.removed = self.removed.max(other.removed);
+
         let [ours, theirs] =
             [&self.groups, &other.groups].map(|groups| groups.all().collect::<Vec<_>>());
         let mut groups = Groups::default();
@@ -329,7 +348,7 @@ impl Container for Stream {
                 .iter()
                 .find(|same| same.dot == group.dot && sides.ours.has(group.dot));
             let mut group = same.map_or_else(|| group.clone(), |same| group.merged(same, sides));
-            // The place in the order of arrival is found again by the next read.
+            // The next read finds the position in the arrival order again.
             group.next = Arrival::default();
             groups.put(group);
         }

@@ -1,9 +1,9 @@
 //! The bits of a string that `SETBIT` has changed. They lie on top of the written value.
 //!
-//! A 1 is an addition, and a 0 removes the additions that its author had seen. So two sites can change
-//! different bits of a string, and of a concurrent 1 and 0 the 1 stays. An addition keeps its dot until this
-//! site has a change of every other one that had seen it. Nobody can then remove anything else without the
-//! addition, and the bit is all that is stored.
+//! A 1 is an addition, and a 0 removes the additions that its author had seen. So two sites can
+//! change different bits of a string, and of a concurrent 1 and 0 the 1 wins. An addition keeps its
+//! dot until it is [settled](Settled). It is then *old*: every later removal has seen it, so only
+//! the bit is stored.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ use crate::types::Change;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Digit {
     Zero,
-    /// A zero in the last byte of the string, or behind it. The string must not become shorter.
+    /// A zero in the last byte of the string, or after it. The string must not become shorter.
     LastZero,
     One,
 }
@@ -61,11 +61,15 @@ impl Bits {
         let here = self.ones.range((at, Dot::MIN)..=(at, Dot::MAX)).copied();
         let seen: SmallVec<[(u32, Dot); 1]> =
             here.filter(|(_, dot)| is_seen(author, *dot)).collect();
-        seen.iter().for_each(|one| _ = self.ones.remove(one));
+        for one in &seen {
+            self.ones.remove(one);
+        }
+
         if digit == Digit::One {
             self.ones.insert((at, author.dot));
             return;
         }
+
         if has(&self.old, at) && self.is_old_seen(author) {
             put(&mut self.old, at, false);
         }
@@ -83,8 +87,10 @@ impl Bits {
     /// Removes everything that the author had seen.
     pub(super) fn clear(&mut self, author: &Author<'_>) {
         if self.is_old_seen(author) {
-            (self.old, self.marks) = (Vec::new(), Vec::new());
+            self.old = Vec::new();
+            self.marks = Vec::new();
         }
+
         self.latest.retain(|dot| !is_seen(author, *dot));
         self.ones.retain(|(_, dot)| !is_seen(author, *dot));
         self.ends.retain(|(_, dot)| !is_seen(author, *dot));
@@ -95,7 +101,7 @@ impl Bits {
         self.zeros.retain(|(dot, _)| is_there(*dot));
     }
 
-    /// Adds the old changes to the string.
+    /// Moves the settled changes into `old`.
     fn settle(&mut self, settled: &Settled) {
         let Self {
             old,
@@ -172,33 +178,37 @@ impl Bits {
     /// Returns some bytes of the string on a written value. They must not go beyond its end.
     fn part_on(&self, write: Option<&ScalarWrite>, bytes: Range<usize>) -> Cow<'_, [u8]> {
         let old = within(&self.old, &bytes);
-        let is_changed = write.is_some() || self.recent() > 0;
-        let first = u32::try_from(8 * bytes.start as u64)
-            .ok()
-            .filter(|_| is_changed);
-        let Some(first) = first else {
+        if write.is_none() && self.recent() == 0 {
+            return Cow::Borrowed(old);
+        }
+        // No changed bit lies beyond 32-bit positions.
+        let Ok(first) = u32::try_from(8 * bytes.start as u64) else {
             return Cow::Borrowed(old);
         };
+
         let mut part = write.map_or_else(Vec::new, |write| {
             within(write.value.bytes(), &bytes).to_vec()
         });
         part.resize(bytes.len(), 0);
         let is_within = |at: &u32| byte(*at) < bytes.end;
+
         if let Some(write) = write {
             let zeros = self
                 .zeros
                 .range((write.dot, first)..=(write.dot, u32::MAX))
                 .map(|(_, at)| *at);
-            zeros
-                .take_while(is_within)
-                .for_each(|at| put(&mut part, at - first, false));
+            for at in zeros.take_while(is_within) {
+                put(&mut part, at - first, false);
+            }
         }
-        part.iter_mut()
-            .zip(old)
-            .for_each(|(byte, old)| *byte |= old);
+
+        for (byte, old) in part.iter_mut().zip(old) {
+            *byte |= old;
+        }
         let ones = self.ones.range((first, Dot::MIN)..).map(|(at, _)| *at);
-        ones.take_while(is_within)
-            .for_each(|at| put(&mut part, at - first, true));
+        for at in ones.take_while(is_within) {
+            put(&mut part, at - first, true);
+        }
         Cow::Owned(part)
     }
 
@@ -223,28 +233,27 @@ impl Bits {
 
     pub(super) fn join(&mut self, other: Self) {
         self.old.resize(self.old.len().max(other.old.len()), 0);
-        self.old
-            .iter_mut()
-            .zip(&other.old)
-            .for_each(|(byte, other)| *byte |= other);
-        other
-            .marks
-            .into_iter()
-            .for_each(|dot| mark(&mut self.marks, dot));
-        other
-            .latest
-            .into_iter()
-            .for_each(|dot| mark(&mut self.latest, dot));
+        for (byte, other) in self.old.iter_mut().zip(&other.old) {
+            *byte |= other;
+        }
+
+        for dot in other.marks {
+            mark(&mut self.marks, dot);
+        }
+        for dot in other.latest {
+            mark(&mut self.latest, dot);
+        }
+
         self.ones.extend(other.ones);
         self.ends.extend(other.ends);
         self.zeros.extend(other.zeros);
     }
 
+    /// Replaces the dots of all changes.
     pub(super) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
-        self.marks
-            .iter_mut()
-            .chain(&mut self.latest)
-            .for_each(|dot| *dot = name(*dot));
+        for dot in self.marks.iter_mut().chain(&mut self.latest) {
+            *dot = name(*dot);
+        }
         for list in [&mut self.ones, &mut self.ends] {
             *list = list.iter().map(|(at, dot)| (*at, name(*dot))).collect();
         }
@@ -269,19 +278,20 @@ impl Bits {
         if self.marks.iter().all(|mark| known.has(*mark)) {
             let theirs = other.on(None);
             self.old.truncate(theirs.len());
-            self.old
-                .iter_mut()
-                .zip(theirs.iter())
-                .for_each(|(byte, other)| *byte &= other);
+            for (byte, other) in self.old.iter_mut().zip(theirs.iter()) {
+                *byte &= other;
+            }
             if self.old.is_empty() {
                 self.marks.clear();
             }
         }
+
         self.ones
             .retain(|one| !known.has(one.1) || other.ones.contains(one) || has(&other.old, one.0));
         self.ends.retain(|end| {
             !known.has(end.1) || other.ends.contains(end) || byte(end.0) < other.old.len()
         });
+
         let is_there = |dot: &Dot| {
             other
                 .latest
@@ -313,6 +323,7 @@ impl Text<'_> {
         }
     }
 
+    /// Returns the bytes in a range, cut off at the end of the string.
     pub(crate) fn get(&self, bytes: Range<usize>) -> Cow<'_, [u8]> {
         match self {
             Self::Whole(string) => Cow::Borrowed(within(string, &bytes)),
@@ -324,6 +335,7 @@ impl Text<'_> {
 }
 
 impl Scalar {
+    /// Changes one bit of the string.
     pub(crate) fn set_bit(
         &mut self,
         author: &Author<'_>,
@@ -338,6 +350,7 @@ impl Scalar {
         {
             return;
         }
+
         let writes: SmallVec<[Dot; 1]> = self
             .writes()
             .map(|write| write.dot)
@@ -349,6 +362,7 @@ impl Scalar {
             .bits
             .get_or_insert_default();
         bits.change(author, at, digit, writes.into_iter());
+
         if settled.is_all() || bits.searched != settled.number() {
             self.settle(settled);
         }
@@ -366,6 +380,7 @@ impl Scalar {
             return;
         };
         bits.settle(settled);
+
         let is_alone = bits.recent() == 0 && writes.is_empty();
         let is_old = |write: &mut ScalarWrite| {
             is_alone && !write.value.is_missing() && settled.has(write.dot)
@@ -373,12 +388,14 @@ impl Scalar {
         if let Some(write) = self.write.take_if(is_old) {
             let string = bits.on(Some(&write)).into_owned();
             mark(&mut bits.marks, write.dot);
-            (bits.old, bits.zeros) = (string, BTreeSet::new());
+            bits.old = string;
+            bits.zeros = BTreeSet::new();
         }
     }
 
-    /// Notes a conflict if a change removes old bits, and its author had not seen all of them. That author was no
-    /// member. It removes only the bits that it had seen, and this store cannot tell which these are.
+    /// Records a conflict if a change removes old bits, and its author had not seen all of them.
+    /// That author was not a member. It removes only the bits that it had seen, and this store no
+    /// longer knows which these are.
     #[inline]
     pub(crate) fn check_old_bits(
         &mut self,
@@ -389,10 +406,12 @@ impl Scalar {
         let Some(bits) = self.bits().filter(|bits| !bits.is_old_seen(author)) else {
             return;
         };
+
         let removes = match change {
             Change::Bit { at, digit, .. } => *digit != Digit::One && has(&bits.old, *at),
             _ => change.removes_key(),
         };
+
         // Otherwise a snapshot already had the change.
         let is_new = bits
             .latest
@@ -407,19 +426,21 @@ impl Scalar {
 
     /// Returns the bit at a position and the string's byte length, if only changed bits lie on it.
     pub(crate) fn bit(&self, at: u32, history: &History) -> Option<(bool, usize)> {
-        let bits = self
-            .bits()
-            .filter(|_| !self.has_sums() && !self.is_edited())?;
+        let bits = self.only_bits()?;
         let write = self.latest(history);
         Some((bits.has_on(write, at), bits.length_on(write)))
     }
 
     /// Returns the string, if only changed bits lie on it.
     pub(crate) fn changed_text(&self, history: &History) -> Option<Text<'_>> {
-        let bits = self
-            .bits()
-            .filter(|_| !self.has_sums() && !self.is_edited())?;
+        let bits = self.only_bits()?;
         Some(Text::Changed(bits, self.latest(history)))
+    }
+
+    /// Returns the changed bits, unless there are also increments or edits.
+    fn only_bits(&self) -> Option<&Bits> {
+        let bits = self.bits()?;
+        (!self.has_sums() && !self.is_edited()).then_some(bits)
     }
 
     pub(super) fn bits(&self) -> Option<&Bits> {
@@ -440,6 +461,7 @@ impl Scalar {
     }
 }
 
+/// Returns the bytes of a string in a range, cut off at its end.
 fn within<'a>(string: &'a [u8], bytes: &Range<usize>) -> &'a [u8] {
     string
         .get(bytes.start..bytes.end.min(string.len()))
@@ -471,7 +493,7 @@ pub(super) const fn with_bit(byte: u8, at: usize, is_one: bool) -> u8 {
     if is_one { byte | mask } else { byte & !mask }
 }
 
-/// Notes a change, unless a later one of the same incarnation is noted.
+/// Records a change in a list with the latest change of each incarnation.
 pub(crate) fn mark(marks: &mut Vec<Dot>, dot: Dot) {
     match marks
         .iter_mut()

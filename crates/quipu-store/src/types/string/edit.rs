@@ -78,6 +78,8 @@ impl<B: AsRef<[u8]>> Edit<B> {
     pub(super) fn undo(&self, string: &mut Vec<u8>, Undo { length, replaced }: &Undo) {
         string.truncate(*length);
         let part = string.iter_mut().skip(self.range(*length).start);
-        part.zip(replaced).for_each(|(byte, old)| *byte = *old);
+        for (byte, old) in part.zip(replaced) {
+            *byte = *old;
+        }
     }
 }

@@ -9,7 +9,7 @@
 //!
 //! *Folding.* Once no concurrent change can arrive, the oldest edits become part of the value, and leave the
 //! log. A store also folds to limit its memory. A concurrent change may then arrive after all, and is a
-//! *conflict*: an edit still applies, but not in its place, and a removal cannot take a part of the folded
+//! *conflict*: an edit still applies, but out of order, and a removal cannot take a part of the folded
 //! value. Sites can then differ, until one of them writes the whole string.
 
 use std::borrow::Cow;
@@ -27,9 +27,9 @@ use crate::causal::{Author, Dot, History, Known, Sides};
 const MAX_REDONE: usize = 64;
 
 /// Estimated memory of a logged edit without its bytes.
-const LOGGED: usize = size_of::<LoggedEdit>() + 16;
+const LOGGED_EDIT_SIZE: usize = size_of::<LoggedEdit>() + 16;
 
-/// The place of an edit in the order of all: its time, its author, and its number there.
+/// The rank of an edit in the order of all: its time, its author, and its number there.
 type EditRank = (u64, ReplicaId, u64);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ struct LoggedEdit {
     undo: Undo,
 }
 
-/// The changes that have made the beginning state of a log's text.
+/// The changes that are folded into the base of a log's text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct FoldedEdits {
     /// The latest folded change of each incarnation, including writes and bits.
@@ -82,7 +82,7 @@ impl LoggedEdit {
 
     /// Returns the estimated memory. The replaced bytes are at most as many as the new ones.
     fn size(&self) -> usize {
-        LOGGED + 2 * self.edit.range(0).len()
+        LOGGED_EDIT_SIZE + 2 * self.edit.range(0).len()
     }
 }
 
@@ -99,11 +99,11 @@ impl EditLog {
 
     /// Returns the memory that folding would free, in bytes. It is not 0 while there is a conflict.
     pub(crate) fn backlog(&self) -> usize {
-        let copy = self
-            .text
-            .as_ref()
-            .filter(|_| self.folded.is_none())
-            .map_or(0, |text| text.len());
+        // Without folded edits, the text is only a cached copy.
+        let copy = match &self.text {
+            Some(text) if self.folded.is_none() => text.len(),
+            _ => 0,
+        };
         self.bytes + copy + size_of_val(&self.conflicts[..])
     }
 
@@ -142,9 +142,9 @@ impl EditLog {
             .text
             .as_ref()
             .map_or_else(base, |text| Cow::Borrowed(&text[..]));
-        self.undone
-            .iter()
-            .for_each(|logged| _ = logged.edit.apply(text.to_mut()));
+        for logged in &self.undone {
+            logged.edit.apply(text.to_mut());
+        }
         text
     }
 
@@ -184,9 +184,10 @@ impl EditLog {
             self.conflicts.clear();
         }
         if self.marks().iter().all(is_seen) {
-            (self.text, self.folded) = (None, None);
+            self.text = None;
+            self.folded = None;
         }
-        self.note_conflict(author.dot);
+        self.record_conflict(author.dot);
 
         self.undone.retain(|logged| !is_seen(&logged.dot));
         self.recount();
@@ -203,10 +204,11 @@ impl EditLog {
     /// Applies an edit to the folded value, for a change of the bits under it. Returns false if there is none.
     pub(super) fn edit_folded(&mut self, dot: Dot, edit: &Edit<&Bytes>) -> bool {
         self.rewind();
-        self.note_conflict(dot);
+        self.record_conflict(dot);
         let (Some(text), Some(folded)) = (&mut self.text, &mut self.folded) else {
             return false;
         };
+
         if !self.is_replaying {
             edit.apply(text);
             mark(&mut folded.marks, dot);
@@ -214,14 +216,14 @@ impl EditLog {
         true
     }
 
-    /// Notes that a change contradicts the folded value, if there is one.
-    fn note_conflict(&mut self, dot: Dot) {
-        if let Some(folded) = self.folded.as_ref().filter(|_| !self.is_replaying) {
-            folded
-                .marks
-                .iter()
-                .chain([&dot])
-                .for_each(|dot| mark(&mut self.conflicts, *dot));
+    /// Records that a change contradicts the folded value, if there is one.
+    fn record_conflict(&mut self, dot: Dot) {
+        if let Some(folded) = &self.folded
+            && !self.is_replaying
+        {
+            for dot in folded.marks.iter().chain([&dot]) {
+                mark(&mut self.conflicts, *dot);
+            }
         }
     }
 
@@ -230,13 +232,14 @@ impl EditLog {
         if covers(&self.latest, new.dot) {
             return;
         }
+
         let rank = new.rank();
         if self
             .folded
             .as_ref()
             .is_some_and(|folded| rank < folded.last)
         {
-            self.note_conflict(new.dot);
+            self.record_conflict(new.dot);
         }
 
         mark(&mut self.latest, new.dot);
@@ -264,11 +267,12 @@ impl EditLog {
         }
     }
 
-    /// Computes what follows from the edits and the marks.
+    /// Recomputes `latest` and `bytes` from the edits and the marks.
     fn recount(&mut self) {
         let mut latest = self.marks().to_vec();
-        self.logged()
-            .for_each(|logged| mark(&mut latest, logged.dot));
+        for logged in self.logged() {
+            mark(&mut latest, logged.dot);
+        }
         self.latest = latest;
         self.bytes = self.logged().map(LoggedEdit::size).sum();
     }
@@ -276,7 +280,7 @@ impl EditLog {
 
 /// Expiries and snapshots.
 impl EditLog {
-    /// Takes the edits out that are old. A folded value is as old as its last change.
+    /// Removes and returns the old edits. A folded value is as old as its last change.
     pub(super) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
         self.rewind();
         let mut old = Self {
@@ -285,10 +289,11 @@ impl EditLog {
         };
         match self.marks().iter().copied().find(|dot| is_old(*dot)) {
             Some(_) if self.marks().iter().all(|dot| is_old(*dot)) => {
-                (old.text, old.folded) = (self.text.take(), self.folded.take());
+                old.text = self.text.take();
+                old.folded = self.folded.take();
                 old.conflicts = std::mem::take(&mut self.conflicts);
             }
-            Some(dot) => self.note_conflict(dot),
+            Some(dot) => self.record_conflict(dot),
             None => {}
         }
 
@@ -306,16 +311,16 @@ impl EditLog {
         if last(self) < last(&other) {
             std::mem::swap(self, &mut other);
         }
-        other
-            .conflicts
-            .iter()
-            .for_each(|dot| mark(&mut self.conflicts, *dot));
+
+        for dot in &other.conflicts {
+            mark(&mut self.conflicts, *dot);
+        }
         if let Some(lost) = other
             .marks()
             .iter()
             .find(|dot| !covers(self.marks(), **dot))
         {
-            self.note_conflict(*lost);
+            self.record_conflict(*lost);
         }
 
         let mut all: Vec<_> = self.undone.drain(..).chain(other.undone).collect();
@@ -323,7 +328,7 @@ impl EditLog {
         all.sort_by_key(LoggedEdit::rank);
         all.dedup_by_key(|logged| logged.dot);
         if let Some(first) = all.first().filter(|first| Some(first.rank()) < last(self)) {
-            self.note_conflict(first.dot);
+            self.record_conflict(first.dot);
         }
         self.undone = all.into();
         self.recount();
@@ -347,7 +352,8 @@ impl EditLog {
         self.rewind();
         let is_removed =
             |dot: Dot| known.has(dot) && !covers(marks, dot) && logged.binary_search(&dot).is_err();
-        // The other store may have the folded write as a write, so only the last edit tells.
+
+        // The other store may have the folded write as a write, so check only the last edit.
         let is_known = self.marks().iter().all(|dot| known.has(*dot));
         if is_known
             && self
@@ -355,8 +361,10 @@ impl EditLog {
                 .as_ref()
                 .is_some_and(|folded| is_removed(folded.last_dot))
         {
-            (self.text, self.folded) = (None, None);
+            self.text = None;
+            self.folded = None;
         }
+
         self.undone.retain(|logged| !is_removed(logged.dot));
     }
 
@@ -370,10 +378,9 @@ impl EditLog {
             .iter_mut()
             .chain(&mut self.undone)
             .map(|logged| &mut logged.dot);
-        marks
-            .chain(logged)
-            .chain(&mut self.conflicts)
-            .for_each(|dot| *dot = name(*dot));
+        for dot in marks.chain(logged).chain(&mut self.conflicts) {
+            *dot = name(*dot);
+        }
         self.recount();
     }
 }
@@ -414,11 +421,13 @@ impl Scalar {
     /// Folds the oldest edits as long as they are stable. The written value and the bits must be stable, too.
     pub(crate) fn fold_edits(&mut self, is_stable: &dyn Fn(Dot) -> bool, history: &History) {
         self.redo_edits(history);
+
         let bits = self.bits().into_iter().flat_map(Bits::changes);
         let base: Vec<Dot> = self.writes().map(|write| write.dot).chain(bits).collect();
         if self.missing().next().is_some() || !base.iter().all(|dot| is_stable(*dot)) {
             return;
         }
+
         let Some(more) = self.more.as_deref_mut() else {
             return;
         };
@@ -440,19 +449,23 @@ impl Scalar {
         for dot in base {
             mark(&mut folded.marks, dot);
         }
-        (self.write, more.writes, more.bits) = (None, Vec::new(), None);
+        self.write = None;
+        more.writes = Vec::new();
+        more.bits = None;
 
         while let Some(logged) = log.applied.pop_front_if(|logged| is_stable(logged.dot)) {
             mark(&mut folded.marks, logged.dot);
-            (folded.last, folded.last_dot) =
-                (logged.rank(), logged.dot).max((folded.last, folded.last_dot));
+            if (logged.rank(), logged.dot) > (folded.last, folded.last_dot) {
+                folded.last = logged.rank();
+                folded.last_dot = logged.dot;
+            }
             log.bytes -= logged.size();
         }
         log.applied.shrink_to(2 * log.applied.len());
         log.undone.shrink_to_fit();
     }
 
-    /// Notes whether the next change is one that a snapshot's folded value already reflects.
+    /// Records whether the next change is one that a snapshot's folded value already reflects.
     #[inline]
     pub(crate) fn expect_change(&mut self, dot: Dot, history: &History) {
         if let Some(log) = self.edits_mut() {
@@ -462,7 +475,7 @@ impl Scalar {
         }
     }
 
-    /// Notes that another site doubts its value of this string.
+    /// Records a conflict, because another site reports that its value of this string may differ.
     pub(crate) fn doubt_edits(&mut self) {
         if let Some(latest) = self.edits().map(|log| log.latest.clone()) {
             self.add_conflicts(&latest);
@@ -482,9 +495,9 @@ impl Scalar {
 
     /// Ends the conflicts of a string that no longer exists.
     pub(crate) fn drop_conflicts(&mut self) {
-        self.edits_mut()
-            .into_iter()
-            .for_each(|log| log.conflicts.clear());
+        if let Some(log) = self.edits_mut() {
+            log.conflicts.clear();
+        }
         self.tidy();
     }
 
@@ -516,7 +529,7 @@ impl Scalar {
         self.more.as_mut()?.edits.as_deref_mut()
     }
 
-    /// Returns the log with a text.
+    /// Returns the log, after building its text if necessary.
     fn built_edits(&mut self, history: &History) -> Option<&mut EditLog> {
         if self.edits()?.text.is_none() {
             let base = self

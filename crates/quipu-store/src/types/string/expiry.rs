@@ -1,10 +1,11 @@
 //! The expiries of a hash field. They follow the [rules of keys](crate::types::expiries).
 //!
-//! A field has no room for expiries, so they are *notes* among the writes of its [`Scalar`]. They are removed,
-//! copied and merged like written values, and a field without a TTL needs no memory for them. A key differs in
-//! two ways, for which a field has further notes:
+//! A field has no room for expiries, so they are *annotations* among the writes of its [`Scalar`].
+//! They are removed, copied and merged like written values, and a field without a TTL needs no memory
+//! for them. A key differs in two ways, for which a field has further annotations:
 //!
-//! - `SET` stores an expiry that never comes. A written field only implies it, until a note detaches it.
+//! - `SET` stores the expiry [`NEVER`]. A written field only implies it, until an annotation
+//!   detaches it.
 //! - A key sets expired values aside when it changes. A field filters them when it is read, and so has the
 //!   time of each sum.
 //!
@@ -21,9 +22,9 @@ use crate::varint::{take, write};
 pub(crate) use change::FieldChange;
 pub(crate) use untimed::UntimedExpiry;
 
-/// The kind of a note. It is stored in place of the time of a write.
+/// The kind of an annotation. It is stored in place of the time of a write.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum NoteKind {
+pub(super) enum AnnotationKind {
     /// An [`UntimedExpiry`].
     Untimed,
     /// The start and the end of an [`Expiry`].
@@ -34,7 +35,7 @@ pub(super) enum NoteKind {
     Time,
 }
 
-/// The times by which a hash finds a field with notes.
+/// The times by which a hash finds a field with annotations.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Timing {
     /// The time from which the whole field is hidden. It is 0 without a value, and can be [`NEVER`].
@@ -111,26 +112,29 @@ impl<'a> TimedField<'a> {
 
     /// Returns the time of a value, as a key would have it.
     pub(crate) fn written_at(&self, dot: Dot) -> u64 {
-        let times =
-            self.scalar
-                .writes()
-                .filter(|write| write.dot == dot)
-                .map(|write| match note_of(write) {
-                    None => interval(write.at),
-                    Some(NoteKind::Time) => take(&mut write.value.bytes()),
-                    Some(_) => 0,
-                });
+        let time_of = |write: &ScalarWrite| match annotation_of(write) {
+            None => interval(write.at),
+            Some(AnnotationKind::Time) => take(&mut write.value.bytes()),
+            Some(_) => 0,
+        };
+        let times = self
+            .scalar
+            .writes()
+            .filter(|write| write.dot == dot)
+            .map(time_of);
         times.max().unwrap_or(0).max(self.expiries.marked(dot))
     }
 }
 
-/// Returns the times of a field, or `None` if it has no notes.
+/// Returns the times of a field, or `None` if it has no annotations.
 #[inline]
 pub(crate) fn timing(field: &Scalar) -> Option<Timing> {
-    note_dots(field).next().map(|_| timing_of_notes(field))
+    annotation_dots(field)
+        .next()
+        .map(|_| timing_of_annotations(field))
 }
 
-fn timing_of_notes(field: &Scalar) -> Timing {
+fn timing_of_annotations(field: &Scalar) -> Timing {
     let (until, cleanup) = if !field.is_alive() {
         (0, 0)
     } else if is_timed(field) {
@@ -178,7 +182,7 @@ fn newer_part<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
 pub(crate) fn is_timed(field: &Scalar) -> bool {
     field
         .writes()
-        .any(|write| note_of(write) == Some(NoteKind::Expiry))
+        .any(|write| annotation_of(write) == Some(AnnotationKind::Expiry))
 }
 
 /// Returns true if a field follows the rules of format 6.
@@ -186,22 +190,26 @@ pub(crate) fn is_untimed(field: &Scalar) -> bool {
     !is_timed(field)
         && field
             .writes()
-            .any(|write| note_of(write) == Some(NoteKind::Untimed))
+            .any(|write| annotation_of(write) == Some(AnnotationKind::Untimed))
 }
 
-/// Returns the changes that have made the notes of a field.
+/// Returns the changes that have made the annotations of a field.
 #[inline]
-fn note_dots(field: &Scalar) -> impl Iterator<Item = Dot> {
+fn annotation_dots(field: &Scalar) -> impl Iterator<Item = Dot> {
     field
         .writes()
-        .filter(|write| note_of(write).is_some())
+        .filter(|write| annotation_of(write).is_some())
         .map(|write| write.dot)
 }
 
 /// Returns the changes that have set or retained the expiries of a field.
 pub(crate) fn expiry_dots(field: &Scalar) -> impl Iterator<Item = Dot> {
-    let is_expiry =
-        |write: &&ScalarWrite| matches!(note_of(write), Some(NoteKind::Untimed | NoteKind::Expiry));
+    let is_expiry = |write: &&ScalarWrite| {
+        matches!(
+            annotation_of(write),
+            Some(AnnotationKind::Untimed | AnnotationKind::Expiry)
+        )
+    };
     field.writes().filter(is_expiry).map(|write| write.dot)
 }
 
@@ -227,11 +235,11 @@ pub(crate) fn open_increments(field: &Scalar, incarnation: Incarnation) -> Optio
         .filter(|sum| sum.last.number() > mark_of(field, incarnation))
 }
 
-/// Notes the time of each sum that needs one, and drops the notes on values that are gone. Call it after each
-/// change that can add an expiry or an increment.
+/// Records the time of each sum that needs one, and drops the annotations of values that are gone.
+/// Call it after each change that can add an expiry or an increment.
 #[inline]
-pub(crate) fn update_notes(field: &mut Scalar, history: &History) {
-    if note_dots(field).next().is_none() {
+pub(crate) fn update_annotations(field: &mut Scalar, history: &History) {
+    if annotation_dots(field).next().is_none() {
         return;
     }
 
@@ -241,54 +249,61 @@ pub(crate) fn update_notes(field: &mut Scalar, history: &History) {
     } else {
         Vec::new()
     };
-    field.take_all(|write| match note_of(write) {
-        Some(NoteKind::Detached) => !written.contains(&write.dot),
-        Some(NoteKind::Time) => !untimed.contains(&write.dot),
+    field.take_all(|write| match annotation_of(write) {
+        Some(AnnotationKind::Detached) => !written.contains(&write.dot),
+        Some(AnnotationKind::Time) => !untimed.contains(&write.dot),
         _ => false,
     });
 
-    untimed.retain(|dot| !has_note(field, NoteKind::Time, *dot));
+    untimed.retain(|dot| !has_annotation(field, AnnotationKind::Time, *dot));
     for dot in untimed {
-        field.insert(encode(NoteKind::Time, dot, &[history.time(dot)]));
+        field.insert(encode(AnnotationKind::Time, dot, &[history.time(dot)]));
     }
-    field
-        .more
-        .iter_mut()
-        .for_each(|more| more.writes.shrink_to_fit());
+
+    if let Some(more) = &mut field.more {
+        more.writes.shrink_to_fit();
+    }
     field.tidy();
 }
 
-/// Returns the notes that follow from the changes of both stores, beside the `written` values that do.
-/// [`update_notes`] must follow.
-pub(super) fn merged_notes(
+/// Returns the merged annotations of both stores. `written` are the merged values.
+/// [`update_annotations`] must follow.
+pub(super) fn merged_annotations(
     [ours, theirs]: [&Scalar; 2],
     written: &[ScalarWrite],
     sides: &Sides,
 ) -> Vec<ScalarWrite> {
-    if note_dots(ours).chain(note_dots(theirs)).next().is_none() {
+    if annotation_dots(ours)
+        .chain(annotation_dots(theirs))
+        .next()
+        .is_none()
+    {
         return Vec::new();
     }
 
     let [(our_expiries, our_rest), (their_expiries, their_rest)] = [ours, theirs].map(|field| {
-        // One store can have a note for an expiry that the other one's value still implies.
+        // One store can have an annotation for an expiry that the other one's value still implies.
         let implying = field.present().filter(|write| implies_expiry(field, write));
-        let implied = implying.map(|write| encode(NoteKind::Expiry, write.dot, &[write.at, NEVER]));
-        let notes = field
+        let implied =
+            implying.map(|write| encode(AnnotationKind::Expiry, write.dot, &[write.at, NEVER]));
+        let annotations = field
             .writes()
-            .filter(|write| note_of(write).is_some())
+            .filter(|write| annotation_of(write).is_some())
             .cloned();
-        notes
+        annotations
             .chain(implied)
-            .partition::<Vec<_>, _>(|note| note_of(note) <= Some(NoteKind::Expiry))
+            .partition::<Vec<_>, _>(|annotation| {
+                annotation_of(annotation) <= Some(AnnotationKind::Expiry)
+            })
     });
-    let mut notes = sides.merge(&our_expiries, &their_expiries, |note| note.dot);
-    notes.retain(|note| written.iter().all(|write| write.dot != note.dot));
+    let mut annotations = sides.merge(&our_expiries, &their_expiries, |annotation| annotation.dot);
+    annotations.retain(|annotation| written.iter().all(|write| write.dot != annotation.dot));
 
-    // The other notes have the dot of their value, and a store that knows it can still lack them.
-    notes.extend(our_rest.into_iter().chain(their_rest));
-    notes.sort_by_key(|note| (note.dot, note.at));
-    notes.dedup_by_key(|note| (note.dot, note.at));
-    notes
+    // The other annotations have the dot of their value, and a store that knows it can still lack them.
+    annotations.extend(our_rest.into_iter().chain(their_rest));
+    annotations.sort_by_key(|annotation| (annotation.dot, annotation.at));
+    annotations.dedup_by_key(|annotation| (annotation.dot, annotation.at));
+    annotations
 }
 
 /// Returns the last increment of each sum.
@@ -304,13 +319,13 @@ fn sums(field: &Scalar) -> impl Iterator<Item = Dot> {
 fn decode_expiries(field: &Scalar) -> Expiries {
     let mut expiries = Expiries::default();
     for write in field.writes() {
-        let expiry = match note_of(write) {
+        let expiry = match annotation_of(write) {
             None => implies_expiry(field, write).then_some(Expiry {
                 dot: write.dot,
                 since: write.at,
                 until: NEVER,
             }),
-            Some(NoteKind::Untimed) => {
+            Some(AnnotationKind::Untimed) => {
                 untimed::decode(write).map(|expiry| expiry.converted(write.dot))
             }
             Some(_) => decode_expiry(write),
@@ -323,7 +338,7 @@ fn decode_expiries(field: &Scalar) -> Expiries {
 }
 
 fn implies_expiry(field: &Scalar, write: &ScalarWrite) -> bool {
-    !has_note(field, NoteKind::Detached, write.dot)
+    !has_annotation(field, AnnotationKind::Detached, write.dot)
         && !field
             .writes()
             .filter_map(untimed::decode)
@@ -331,7 +346,11 @@ fn implies_expiry(field: &Scalar, write: &ScalarWrite) -> bool {
 }
 
 fn decode_expiry(write: &ScalarWrite) -> Option<Expiry> {
-    let mut bytes = (note_of(write) == Some(NoteKind::Expiry)).then(|| write.value.bytes())?;
+    if annotation_of(write) != Some(AnnotationKind::Expiry) {
+        return None;
+    }
+
+    let mut bytes = write.value.bytes();
     Some(Expiry {
         dot: write.dot,
         since: take(&mut bytes),
@@ -339,36 +358,37 @@ fn decode_expiry(write: &ScalarWrite) -> Option<Expiry> {
     })
 }
 
-fn has_note(field: &Scalar, note: NoteKind, dot: Dot) -> bool {
+fn has_annotation(field: &Scalar, annotation: AnnotationKind, dot: Dot) -> bool {
     field
         .writes()
-        .any(|write| write.dot == dot && note_of(write) == Some(note))
+        .any(|write| write.dot == dot && annotation_of(write) == Some(annotation))
 }
 
-/// Returns the kind of a note, or `None` for a written value.
+/// Returns the kind of an annotation, or `None` for a written value.
 #[inline]
-pub(super) fn note_of(write: &ScalarWrite) -> Option<NoteKind> {
+pub(super) fn annotation_of(write: &ScalarWrite) -> Option<AnnotationKind> {
     (write.value.state() == Some(ValueState::Expiry)).then_some(match write.at {
-        0 => NoteKind::Untimed,
-        1 => NoteKind::Expiry,
-        2 => NoteKind::Detached,
-        _ => NoteKind::Time,
+        0 => AnnotationKind::Untimed,
+        1 => AnnotationKind::Expiry,
+        2 => AnnotationKind::Detached,
+        _ => AnnotationKind::Time,
     })
 }
 
-/// Creates a note. Snapshots need at least one number to tell it from a missing value.
-fn encode(note: NoteKind, dot: Dot, numbers: &[u64]) -> ScalarWrite {
+/// Creates an annotation. It needs at least one number, or snapshots would read it as a missing
+/// value.
+fn encode(annotation: AnnotationKind, dot: Dot, numbers: &[u64]) -> ScalarWrite {
     let mut bytes = Vec::new();
     for number in numbers {
         write(&mut bytes, *number);
     }
-    new_note(note, dot, bytes)
+    new_annotation(annotation, dot, bytes)
 }
 
-fn new_note(note: NoteKind, dot: Dot, bytes: Vec<u8>) -> ScalarWrite {
+fn new_annotation(annotation: AnnotationKind, dot: Dot, bytes: Vec<u8>) -> ScalarWrite {
     ScalarWrite {
         dot,
-        at: note as u64,
+        at: annotation as u64,
         value: Value::in_state(ValueState::Expiry, bytes),
     }
 }

@@ -63,7 +63,7 @@ impl BitField {
     }
 
     /// Does the operation, and returns its reply. `part` begins with the first of the number's
-    /// [bytes](Self::bytes). Bits behind its end read as 0, and are not written.
+    /// [bytes](Self::bytes). Bits after its end read as 0, and are not written.
     pub(crate) fn run(&self, part: &mut [u8]) -> Option<i64> {
         let old = self.read(part);
         let wanted = match self.action {
@@ -74,11 +74,11 @@ impl BitField {
             FieldAction::Add(by) => old + i128::from(by),
         };
 
-        let (least, max) = self.fitting();
+        let (min, max) = self.bounds();
         let new = match self.overflow {
-            _ if (least..=max).contains(&wanted) => wanted,
+            _ if (min..=max).contains(&wanted) => wanted,
             Overflow::Wrap => wanted,
-            Overflow::Saturate => wanted.clamp(least, max),
+            Overflow::Saturate => wanted.clamp(min, max),
             Overflow::Fail => return None,
         };
         self.write(part, new);
@@ -91,14 +91,14 @@ impl BitField {
         i64::try_from(shown).ok()
     }
 
-    /// Returns the number's bits, counted from its first byte. Only damaged frames have another width.
+    /// Returns the number's bits, counted from its first byte. Only corrupt frames have another width.
     fn bits(&self) -> Range<usize> {
         let first = (self.from % 8) as usize;
         first..first + usize::from(self.width.clamp(1, 64))
     }
 
-    /// Returns the numbers that fit.
-    fn fitting(&self) -> (i128, i128) {
+    /// Returns the lowest and the highest number that fit.
+    fn bounds(&self) -> (i128, i128) {
         let size = 1_i128 << self.bits().len();
         if self.is_signed {
             (-size / 2, size / 2 - 1)
@@ -112,7 +112,7 @@ impl BitField {
         let number = self
             .bits()
             .fold(0_i128, |number, at| number << 1 | i128::from(bit(at)));
-        if self.is_signed && number > self.fitting().1 {
+        if self.is_signed && number > self.bounds().1 {
             number - (1 << self.bits().len())
         } else {
             number
@@ -120,9 +120,9 @@ impl BitField {
     }
 
     fn write(&self, part: &mut [u8], number: i128) {
-        for (place, at) in self.bits().rev().enumerate() {
+        for (shift, at) in self.bits().rev().enumerate() {
             if let Some(byte) = part.get_mut(at / 8) {
-                *byte = with_bit(*byte, at, number >> place & 1 == 1);
+                *byte = with_bit(*byte, at, number >> shift & 1 == 1);
             }
         }
     }

@@ -1,6 +1,6 @@
-//! Dividing and combining strings and counters: at an expiry, and when two snapshots are merged.
+//! Splitting and combining strings and counters: at an expiry, and when two snapshots are merged.
 
-use super::expiry::{merged_notes, note_of};
+use super::expiry::{annotation_of, merged_annotations};
 use super::{Folded, Increments, More, Scalar, is_replaced, sort};
 use crate::causal::{Dot, Known, Sides};
 use crate::types::{is_behind, overlap};
@@ -11,7 +11,7 @@ impl Scalar {
         let [ours, theirs] = [self, other].map(|scalar| {
             scalar
                 .writes()
-                .filter(|write| note_of(write).is_none())
+                .filter(|write| annotation_of(write).is_none())
                 .collect::<Vec<_>>()
         });
         let writes = sides
@@ -28,24 +28,22 @@ impl Scalar {
             ..More::default()
         };
         all.writes
-            .extend(merged_notes([self, other], &all.writes, sides));
-        for increments in self
-            .increments()
-            .iter()
-            .filter(|sum| !is_behind(sum.last, sides))
-        {
-            all.increments
-                .extend(increments.merged(other, &sides.theirs, sides));
+            .extend(merged_annotations([self, other], &all.writes, sides));
+
+        // Take each incarnation's sums from the store that knows more of its changes.
+        for sum in self.increments() {
+            if !is_behind(sum.last, sides) {
+                all.increments
+                    .extend(sum.merged(other, &sides.theirs, sides));
+            }
         }
-        for increments in other
-            .increments()
-            .iter()
-            .filter(|sum| is_behind(sum.last, sides))
-        {
-            all.increments
-                .extend(increments.merged(self, &sides.ours, sides));
+        for sum in other.increments() {
+            if is_behind(sum.last, sides) {
+                all.increments.extend(sum.merged(self, &sides.ours, sides));
+            }
         }
         sort(&mut all.increments);
+
         all.folded.extend(
             self.folded()
                 .iter()
@@ -56,6 +54,7 @@ impl Scalar {
         let new = other.folded().iter().filter(is_new);
         all.folded
             .extend(new.filter(|sum| sum.survives(self, &sides.ours)).cloned());
+
         if self.bits().is_some() || other.bits().is_some() {
             let [ours, theirs] =
                 [self, other].map(|scalar| scalar.bits().cloned().unwrap_or_default());
@@ -63,6 +62,7 @@ impl Scalar {
             bits.keep_zeros(|dot| all.writes.iter().any(|write| write.dot == dot));
             all.bits = Some(Box::new(bits));
         }
+
         if self.edits().is_some() || other.edits().is_some() {
             let [ours, theirs] =
                 [self, other].map(|scalar| scalar.edits().cloned().unwrap_or_default());
@@ -71,7 +71,7 @@ impl Scalar {
         Self::of(all)
     }
 
-    /// Takes the content out that is old. A sum is as old as its last increment.
+    /// Removes and returns the old content. A sum is as old as its last increment.
     pub(crate) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
         let Self { write, more } = std::mem::take(self);
         let More {
@@ -81,6 +81,7 @@ impl Scalar {
             mut bits,
             mut edits,
         } = more.map(|more| *more).unwrap_or_default();
+
         let writes = write.into_iter().chain(writes);
         let (old_writes, writes) = writes.partition(|write| is_old(write.dot));
         let (old_increments, increments) = increments.into_iter().partition(|sum| is_old(sum.last));
@@ -89,6 +90,7 @@ impl Scalar {
         let old_edits = edits
             .as_mut()
             .map(|edits| Box::new(edits.split_off(is_old)));
+
         *self = Self::of(More {
             writes,
             increments,
@@ -96,11 +98,10 @@ impl Scalar {
             bits,
             edits,
         });
-        let (writes, increments, folded) = (old_writes, old_increments, old_folded);
         Self::of(More {
-            writes,
-            increments,
-            folded,
+            writes: old_writes,
+            increments: old_increments,
+            folded: old_folded,
             bits: old_bits,
             edits: old_edits,
         })
@@ -112,6 +113,7 @@ impl Scalar {
             *self = other;
             return;
         }
+
         let mut all = More::default();
         for Self { write, more } in [std::mem::take(self), other] {
             let more = more.map(|more| *more).unwrap_or_default();
@@ -125,11 +127,15 @@ impl Scalar {
                 all.edits.get_or_insert_default().join(*edits);
             }
         }
-        all.writes.sort_by_key(|write| (write.dot, note_of(write)));
-        all.writes.dedup_by_key(|write| (write.dot, note_of(write)));
+
+        all.writes
+            .sort_by_key(|write| (write.dot, annotation_of(write)));
+        all.writes
+            .dedup_by_key(|write| (write.dot, annotation_of(write)));
         all.folded.sort_by_key(|folded| folded.last);
         all.folded.dedup_by_key(|folded| folded.last);
         sort(&mut all.increments);
+        // Of two versions of one sum, keep the later.
         all.increments.dedup_by(|later, one| {
             let is_same =
                 (one.last.incarnation(), one.first) == (later.last.incarnation(), later.first);
@@ -154,7 +160,8 @@ impl Scalar {
 }
 
 impl Increments {
-    /// Returns a sum's rest after the removals of a store that knows no more of its increments.
+    /// Returns what is left of this sum after the removals of another store, which knows no more of
+    /// its increments.
     ///
     /// That store keeps no trace of a fully removed sum. If that has grown meanwhile, all of it stays.
     fn merged(&self, other: &Scalar, known: &Known, sides: &Sides) -> Option<Self> {
@@ -166,16 +173,17 @@ impl Increments {
             }
             return (!known.has(self.last)).then(|| self.clone());
         };
+
         let removed = if same.removed.0 > self.removed.0 {
             &same.removed
         } else {
             &self.removed
         };
-        Some(Self {
+        let merged = Self {
             removed: removed.clone(),
             ..self.clone()
-        })
-        .filter(Self::is_alive)
+        };
+        merged.is_alive().then_some(merged)
     }
 }
 

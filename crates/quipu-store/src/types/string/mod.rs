@@ -12,14 +12,14 @@
 //! *Increments.* Each incarnation has one entry: the sum of all its increments since the entry began. A
 //! clearing command removes a prefix of each entry, which is everything that its author had seen, and records
 //! the sum of the prefix. Of two concurrent prefixes the longer one counts, so nothing is subtracted twice.
-//! An entry that is removed entirely is dropped. If a concurrent increment arrives later, its amount tells
-//! which part of the sum was removed.
+//! An entry that is removed entirely is dropped. If a concurrent increment arrives later, its amount
+//! shows which part of the sum was removed.
 //!
 //! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore folds the entries of
 //! its earlier incarnations into one sum, once all members have them. A clearing command removes the sum if
 //! its author had seen the latest of these increments, because that one had seen all others. Otherwise the
-//! sum stays, even if the author had seen some of the increments. That can only happen to sites which were no
-//! members, or had lost data.
+//! sum stays, even if the author had seen some of the increments. That can only happen to sites which
+//! were not members, or had lost data.
 //!
 //! *Edits.* Since format 7, `APPEND`, `SETRANGE` and `BITFIELD` replace nothing. They lie on top of the written
 //! value, under the increments, and all of them apply.
@@ -31,7 +31,7 @@
 //! patch any value that it passes on its way to the newest.
 //!
 //! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
-//! - `packed.rs`: the encoding in a block. `merge.rs`: division at an expiry, and the merge of two snapshots.
+//! - `packed.rs`: the encoding in a block. `merge.rs`: splitting at an expiry, and the merge of two snapshots.
 //! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry.rs`: the expiries of a field.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
@@ -63,7 +63,7 @@ pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
 
 /// Approximate bytes of a write without its value, or of one incarnation's increments, in a snapshot.
-const PART: usize = 32;
+const PART_SIZE: usize = 32;
 
 /// A written value, or the increments of a counter, or both.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +118,7 @@ impl From<PartialSum> for Increments {
 }
 
 impl Increments {
+    /// Returns the entry as a partial sum, if its sum is an integer.
     fn partial(&self) -> Option<PartialSum> {
         Some(PartialSum {
             first: self.first,
@@ -135,6 +136,7 @@ impl Increments {
         }
     }
 
+    /// Returns true if some increment is not removed.
     const fn is_alive(&self) -> bool {
         self.last.number() > self.removed.0
     }
@@ -145,6 +147,7 @@ impl Increments {
         self.last.number() < mark || total == by && self.total != Number::ZERO
     }
 
+    /// Returns the sum of the increments that are not removed.
     fn remaining(&self) -> Number {
         self.total.minus(&self.removed.1)
     }
@@ -177,24 +180,29 @@ impl Scalar {
         }
     }
 
-    /// Returns the compact form of a counter. Returns `None` if there is more, such as a removed prefix.
+    /// Returns the compact encoding of a counter. Returns `None` if there is more, such as a removed prefix.
     pub(crate) fn partials(&self) -> Option<PartialSums> {
-        let more = self
-            .more
-            .as_deref()
-            .filter(|more| self.write.is_none() && more.bits.is_none() && more.edits.is_none());
         let More {
             writes,
             increments,
             folded,
-            ..
-        } = more?;
-        let is_twice = increments
-            .windows(2)
-            .any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
-        if !writes.is_empty() || is_twice || increments.iter().any(|sum| sum.removed.0 > 0) {
+            bits,
+            edits,
+        } = self.more.as_deref()?;
+        if self.write.is_some() || bits.is_some() || edits.is_some() {
             return None;
         }
+
+        let has_repeated_incarnation = increments
+            .windows(2)
+            .any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
+        if !writes.is_empty()
+            || has_repeated_incarnation
+            || increments.iter().any(|sum| sum.removed.0 > 0)
+        {
+            return None;
+        }
+
         let folded = folded
             .iter()
             .map(|sum| PackedSum::folded(sum.last, sum.total.as_integer()?));
@@ -207,6 +215,7 @@ impl Scalar {
             .filter(|partials| !partials.is_empty())
     }
 
+    /// Returns true if there is a value to show.
     #[inline]
     pub(crate) fn is_alive(&self) -> bool {
         let has_bits = || self.bits().is_some_and(Bits::is_alive) || self.is_edited();
@@ -216,7 +225,7 @@ impl Scalar {
             || has_bits()
     }
 
-    /// Reads the first byte of the written value, and the first increments.
+    /// Prefetches the written value and the increments by reading the start of each.
     #[inline]
     pub(crate) fn touch(&self) -> u64 {
         let byte = self
@@ -234,12 +243,13 @@ impl Scalar {
     pub(crate) fn size(&self) -> usize {
         let values: usize = self
             .writes()
-            .map(|write| PART + write.value.bytes().len())
+            .map(|write| PART_SIZE + write.value.bytes().len())
             .sum();
         let changes = self.bits().map_or(0, Bits::size) + self.edits().map_or(0, EditLog::size);
-        values + PART * (self.increments().len() + self.folded().len()) + changes
+        values + PART_SIZE * (self.increments().len() + self.folded().len()) + changes
     }
 
+    /// Returns true if there are increments of a counter, folded or not.
     pub(crate) fn has_sums(&self) -> bool {
         !self.increments().is_empty() || !self.folded().is_empty()
     }
@@ -247,9 +257,9 @@ impl Scalar {
     /// Replaces everything that the author had seen with a value.
     pub(crate) fn write(&mut self, author: &Author<'_>, at: u64, value: &[u8], seen: &[SeenSum]) {
         self.clear(author, seen);
-        self.edits_mut()
-            .into_iter()
-            .for_each(|edits| edits.yield_to(at));
+        if let Some(edits) = self.edits_mut() {
+            edits.yield_to(at);
+        }
         self.insert(ScalarWrite {
             dot: author.dot,
             at,
@@ -275,12 +285,14 @@ impl Scalar {
                 .map_or_else(Value::missing, |base| base.value)
                 .patched(from, bytes),
         };
+
         // Readers would otherwise find nothing until the value arrives, and write on top of that.
         let kept = if value.is_missing() {
             self.take_all(|write| is_seen(author, write.dot))
         } else {
             Vec::new()
         };
+
         self.clear(author, seen);
         self.insert(ScalarWrite {
             dot: author.dot,
@@ -295,10 +307,11 @@ impl Scalar {
         }
     }
 
-    /// Sets the value of a write, if it is missing.
+    /// Applies a [`Change::Value`]: sets the value of a write if it is missing, and records that a
+    /// frame has all of it.
     pub(crate) fn state(&mut self, dot: Dot, value: &[u8]) {
         if let Some(write) = self.take(dot) {
-            self.edits_mut().into_iter().for_each(EditLog::rewind);
+            self.rewind_edits();
             self.insert(ScalarWrite {
                 value: write.value.stated(value),
                 ..write
@@ -315,8 +328,14 @@ impl Scalar {
             .chain(self.more.iter_mut().flat_map(|more| &mut more.writes));
         if let Some(write) = writes.find(|write| write.dot == dot && write.value.is_missing()) {
             write.value = Value::in_state(ValueState::Patched, value);
-            self.edits_mut().into_iter().for_each(EditLog::rewind);
+            self.rewind_edits();
             self.drop_replaced();
+        }
+    }
+
+    fn rewind_edits(&mut self) {
+        if let Some(edits) = self.edits_mut() {
+            edits.rewind();
         }
     }
 
@@ -332,14 +351,14 @@ impl Scalar {
         self.take_all(|write| write.dot == dot).pop()
     }
 
-    fn take_all(&mut self, is_wanted: impl Fn(&ScalarWrite) -> bool) -> Vec<ScalarWrite> {
+    fn take_all(&mut self, test: impl Fn(&ScalarWrite) -> bool) -> Vec<ScalarWrite> {
         let mut taken: Vec<ScalarWrite> = self
             .write
-            .take_if(|write| is_wanted(write))
+            .take_if(|write| test(write))
             .into_iter()
             .collect();
         if let Some(more) = &mut self.more {
-            taken.extend(more.writes.extract_if(.., |write| is_wanted(write)));
+            taken.extend(more.writes.extract_if(.., |write| test(write)));
             self.write = self.write.take().or_else(|| more.writes.pop());
         }
         taken
@@ -357,11 +376,13 @@ impl Scalar {
     pub(crate) fn clear(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
         self.write.take_if(|write| is_seen(author, write.dot));
         let Some(more) = &mut self.more else { return };
+
         more.writes.retain(|write| !is_seen(author, write.dot));
         more.increments
             .retain(|sum| sum.last.incarnation() != author.dot.incarnation());
         more.folded.retain(|folded| !author.has_seen(folded.last));
         more.remove(author, seen);
+
         if self.write.is_none() {
             self.write = more.writes.pop();
         }
@@ -373,6 +394,7 @@ impl Scalar {
         if let Some(edits) = &mut more.edits {
             edits.clear(author);
         }
+
         self.tidy();
         self.drop_replaced();
     }
@@ -389,6 +411,7 @@ impl Scalar {
         let is_of_site =
             |dot: Dot| history.are_of_one_site(dot.incarnation(), author.dot.incarnation());
         let more = self.more.get_or_insert_default();
+
         let same = more.folded.iter().find(|folded| folded.last == last);
         let mut increments = more
             .increments
@@ -399,6 +422,7 @@ impl Scalar {
             // Two copies of the site have done this. All sites must choose the same sum.
             total = total.min(same.total.clone());
         }
+
         more.remove(author, seen);
         more.folded
             .retain(|folded| !(author.has_seen(folded.last) && is_of_site(folded.last)));
@@ -418,7 +442,8 @@ impl Scalar {
         match latest {
             Some(entry) if entry.last.number() > dot.number() => {}
             Some(entry) if entry.last == dot || !entry.is_closed(&total, by, mark) => {
-                (entry.last, entry.total) = (dot, total);
+                entry.last = dot;
+                entry.total = total;
             }
             _ => {
                 let mut entry = Increments::new(dot.number(), dot, total);
@@ -442,6 +467,7 @@ impl Scalar {
         Some(entry.total.clone())
     }
 
+    /// Returns the latest entry of an incarnation.
     pub(crate) fn increments_of(&self, incarnation: Incarnation) -> Option<&Increments> {
         self.entries_of(incarnation).next_back()
     }
@@ -473,14 +499,15 @@ impl Scalar {
 
     /// Returns the first number of the sum that contains an increment, if that is not removed.
     pub(crate) fn sum_with(&self, dot: Dot) -> Option<u64> {
-        let has_it = |sum: &&Increments| {
+        let contains = |sum: &&Increments| {
             (sum.first..=sum.last.number()).contains(&dot.number()) && sum.removed.0 < dot.number()
         };
         self.entries_of(dot.incarnation())
-            .find(has_it)
+            .find(contains)
             .map(|sum| sum.first)
     }
 
+    /// Returns true if some increment is not folded.
     pub(crate) fn has_increments(&self) -> bool {
         !self.increments().is_empty()
     }
@@ -534,7 +561,10 @@ impl Scalar {
 
     /// Returns the write that readers see, unless they see a number or edits.
     pub(crate) fn base(&self, history: &History) -> Option<Dot> {
-        let latest = self.latest(history).filter(|_| !self.is_edited())?;
+        let latest = self.latest(history)?;
+        if self.is_edited() {
+            return None;
+        }
         matches!(self.visible_on(Some(latest)), Visible::Bytes(_)).then_some(latest.dot)
     }
 
@@ -553,14 +583,14 @@ impl Scalar {
         patched.map(|write| (write.dot, write.value.bytes()))
     }
 
-    /// The content without anything that depends on the site: equal for sites that know the same changes.
+    /// Describes the content without site-local details. Equal for sites that know the same changes.
     #[cfg(test)]
     pub(crate) fn dump(&self, history: &History) -> String {
         let name = |dot| history.wire_id(dot);
         // Sites forget times at different moments.
         let writes = self
             .writes()
-            .filter(|write| expiry::note_of(write) != Some(expiry::NoteKind::Time));
+            .filter(|write| expiry::annotation_of(write) != Some(expiry::AnnotationKind::Time));
         let writes = writes.map(|write| {
             (
                 name(write.dot),
@@ -581,6 +611,7 @@ impl Scalar {
                 .iter()
                 .map(|folded| (name(folded.last), &folded.total)),
         );
+
         if self.is_edited() {
             // Each site folds edits when it learns that they are stable.
             return format!(
@@ -598,6 +629,7 @@ impl Scalar {
         format!("{:?} {increments:?} {folded:?}", super::sorted(writes))
     }
 
+    /// Frees the parts that have become empty.
     fn tidy(&mut self) {
         let Some(More {
             writes,
@@ -609,6 +641,7 @@ impl Scalar {
         else {
             return;
         };
+
         edits.take_if(|edits| edits.is_empty());
         bits.take_if(|bits| bits.is_empty());
         if writes.is_empty()
@@ -662,6 +695,7 @@ impl Scalar {
         if !self.has_sums() {
             return string;
         }
+
         let sum = self
             .parts()
             .fold(Number::ZERO, |sum, (_, part)| sum.plus(&part));
@@ -731,6 +765,7 @@ impl Scalar {
             || self.edits().is_some_and(|edits| edits.has(test))
     }
 
+    /// Returns the time of a write, by its author's clock.
     pub(crate) fn time_of(&self, dot: Dot) -> Option<u64> {
         self.writes()
             .find(|write| write.dot == dot)
@@ -740,25 +775,32 @@ impl Scalar {
     /// Returns the write that readers see and the epoch of the home that has decided it, if one has.
     pub(crate) fn claim(&self, history: &History) -> Option<(u64, Dot)> {
         let latest = self.latest(history)?;
-        Some((latest.at >> CLOCK_BITS, latest.dot)).filter(|(epoch, _)| *epoch > 0)
+        let epoch = latest.at >> CLOCK_BITS;
+        (epoch > 0).then_some((epoch, latest.dot))
     }
 
+    /// Replaces the dots of all changes.
     pub(crate) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
-        self.write
-            .iter_mut()
-            .for_each(|write| write.dot = name(write.dot));
+        if let Some(write) = &mut self.write {
+            write.dot = name(write.dot);
+        }
+
         let Some(more) = &mut self.more else { return };
-        more.writes
-            .iter_mut()
-            .for_each(|write| write.dot = name(write.dot));
-        more.increments
-            .iter_mut()
-            .for_each(|sum| sum.last = name(sum.last));
-        more.folded
-            .iter_mut()
-            .for_each(|sum| sum.last = name(sum.last));
-        more.bits.iter_mut().for_each(|bits| bits.rename(name));
-        more.edits.iter_mut().for_each(|edits| edits.rename(name));
+        for write in &mut more.writes {
+            write.dot = name(write.dot);
+        }
+        for sum in &mut more.increments {
+            sum.last = name(sum.last);
+        }
+        for sum in &mut more.folded {
+            sum.last = name(sum.last);
+        }
+        if let Some(bits) = &mut more.bits {
+            bits.rename(name);
+        }
+        if let Some(edits) = &mut more.edits {
+            edits.rename(name);
+        }
     }
 
     /// Removes an incarnation's increments up to the number `last`, with this sum.

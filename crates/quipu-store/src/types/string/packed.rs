@@ -1,20 +1,21 @@
 //! The encoding of a field in the [block](Block) of a small hash.
 //!
-//! | form | content | encoding |
+//! | encoding | content | bytes |
 //! |---|---|---|
 //! | 0 | a value with the incarnation and time of the origin | number, value |
 //! | 1 | any value | number, incarnation, time, value |
-//! | 2 | sums of a counter | how many, sums |
-//! | 3 | the same on a written value | how many, sums, and a value in form 1 |
-//! | 2 | a field with [notes](super::expiry) | 0, expiry, length of the notes, notes, and the rest after its form |
+//! | 2 | sums of a counter | count, sums |
+//! | 3 | the same on a written value | count, sums, and a value in encoding 1 |
+//! | 2 | a field with [annotations](super::expiry) | 0, expiry, their length, annotations, encoding of the rest, rest |
 //!
-//! Concurrent values, which are rare and brief, have no encoding. Usual changes need no decoding.
+//! Concurrent values, which are rare and short-lived, have no encoding. Common changes work on the
+//! encoded bytes.
 
 use std::borrow::Cow;
 
 use serde_bytes::Bytes;
 
-use super::expiry::{note_of, timing};
+use super::expiry::{annotation_of, timing};
 use super::value::{ScalarWrite, Value, ValueState};
 use super::{Folded, Increments, More, Scalar, Visible, is_seen};
 use crate::causal::{Author, Dot, HELD, Incarnation, NEVER};
@@ -28,8 +29,10 @@ const FOLDED: u64 = 1;
 const REMOVED: u64 = 2;
 const WHOLE: u64 = 4;
 
-/// The form of a field with notes, and that of its rest if it has no value.
-const NOTED: u8 = 2;
+/// The encoding of an annotated field. A count of 0 distinguishes it from the sums of a counter.
+const ANNOTATED: u8 = 2;
+
+/// The encoding of the rest of an annotated field that has no value.
 const NO_VALUE: u8 = 4;
 
 impl Packed for Scalar {
@@ -49,7 +52,7 @@ impl Packed for Scalar {
     }
 
     fn is_flagged(&self) -> bool {
-        self.writes().any(|write| note_of(write).is_some())
+        self.writes().any(|write| annotation_of(write).is_some())
     }
 
     fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
@@ -57,8 +60,9 @@ impl Packed for Scalar {
             .writes()
             .any(|write| write.value.state().is_some() || write.value.bytes().len() > BYTES)
         {
-            return pack_noted(self, origin, bytes);
+            return pack_annotated(self, origin, bytes);
         }
+
         let written = self
             .write
             .as_ref()
@@ -68,9 +72,9 @@ impl Packed for Scalar {
             (Some(more), _) if !more.writes.is_empty() || more.bits.is_some() => None,
             (Some(more), written) => {
                 write(bytes, (more.increments.len() + more.folded.len()) as u64);
-                more.increments
-                    .iter()
-                    .for_each(|sum| sum.pack(false, origin, bytes));
+                for sum in &more.increments {
+                    sum.pack(false, origin, bytes);
+                }
                 for Folded { last, total } in &more.folded {
                     Increments::new(last.number(), *last, total.clone()).pack(true, origin, bytes);
                 }
@@ -79,11 +83,12 @@ impl Packed for Scalar {
         }
     }
 
-    fn unpack(form: u8, mut bytes: &[u8], origin: &Origin) -> Self {
-        if let Some(noted) = Noted::of(form, bytes) {
-            return noted.unpack(origin);
+    fn unpack(encoding: u8, mut bytes: &[u8], origin: &Origin) -> Self {
+        if let Some(annotated) = Annotated::of(encoding, bytes) {
+            return annotated.unpack(origin);
         }
-        let more = (form > 1).then(|| {
+
+        let more = (encoding > 1).then(|| {
             let mut more = Box::<More>::default();
             for _ in 0..take(&mut bytes) {
                 match Increments::unpack(origin, &mut bytes) {
@@ -95,8 +100,9 @@ impl Packed for Scalar {
             }
             more
         });
-        let write = (form != 2).then(|| {
-            let (dot, at) = take_change(form, origin, &mut bytes);
+
+        let write = (encoding != 2).then(|| {
+            let (dot, at) = take_change(encoding, origin, &mut bytes);
             ScalarWrite {
                 dot,
                 at,
@@ -107,42 +113,48 @@ impl Packed for Scalar {
     }
 }
 
-/// The parts of an encoded field with notes.
-struct Noted<'a> {
+/// The parts of an encoded annotated field.
+struct Annotated<'a> {
     /// The time from which the field is hidden, or 0 if only a table can show it correctly.
     until: u64,
-    notes: &'a [u8],
-    form: u8,
+    annotations: &'a [u8],
+    encoding: u8,
     value: &'a [u8],
 }
 
-impl<'a> Noted<'a> {
+impl<'a> Annotated<'a> {
     #[inline]
-    fn of(form: u8, bytes: &'a [u8]) -> Option<Self> {
-        let mut bytes = bytes.strip_prefix(&[0]).filter(|_| form == NOTED)?;
+    fn of(encoding: u8, bytes: &'a [u8]) -> Option<Self> {
+        if encoding != ANNOTATED {
+            return None;
+        }
+
+        let mut bytes = bytes.strip_prefix(&[0])?;
         let until = take(&mut bytes);
         let length = usize::try_from(take(&mut bytes)).ok()?;
-        let (notes, rest) = bytes.split_at_checked(length)?;
-        let (form, value) = rest.split_first()?;
+        let (annotations, rest) = bytes.split_at_checked(length)?;
+        let (encoding, value) = rest.split_first()?;
         Some(Self {
             until,
-            notes,
-            form: *form,
+            annotations,
+            encoding: *encoding,
             value,
         })
     }
 
     fn unpack(mut self, origin: &Origin) -> Scalar {
-        let has_value = self.form != NO_VALUE;
+        let has_value = self.encoding != NO_VALUE;
         let mut field = if has_value {
-            Scalar::unpack(self.form, self.value, origin)
+            Scalar::unpack(self.encoding, self.value, origin)
         } else {
             Scalar::default()
         };
-        while !self.notes.is_empty() {
-            let (dot, at) = (origin.take(&mut self.notes), take(&mut self.notes));
-            let length = usize::try_from(take(&mut self.notes)).unwrap_or(usize::MAX);
-            let bytes = self.notes.split_off(..length).unwrap_or_default();
+
+        while !self.annotations.is_empty() {
+            let dot = origin.take(&mut self.annotations);
+            let at = take(&mut self.annotations);
+            let length = usize::try_from(take(&mut self.annotations)).unwrap_or(usize::MAX);
+            let bytes = self.annotations.split_off(..length).unwrap_or_default();
             field.insert(ScalarWrite {
                 dot,
                 at,
@@ -153,53 +165,61 @@ impl<'a> Noted<'a> {
     }
 }
 
-/// Appends a field with notes, and returns its form. Returns `None` if it has none, or the rest has no encoding.
-fn pack_noted(field: &Scalar, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
-    let timing = timing(field).filter(|_| field.size() <= BYTES)?;
+/// Appends an annotated field, and returns its encoding. Returns `None` if it has no annotations,
+/// is too large, or its rest has no encoding.
+fn pack_annotated(field: &Scalar, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
+    let timing = timing(field)?;
+    if field.size() > BYTES {
+        return None;
+    }
+
     let mut rest = field.clone();
-    let mut notes = Vec::new();
-    for note in rest.take_all(|write| note_of(write).is_some()) {
-        origin.pack(note.dot, &mut notes);
-        write(&mut notes, note.at);
-        write(&mut notes, note.value.bytes().len() as u64);
-        notes.extend_from_slice(note.value.bytes());
+    let mut annotations = Vec::new();
+    for annotation in rest.take_all(|write| annotation_of(write).is_some()) {
+        origin.pack(annotation.dot, &mut annotations);
+        write(&mut annotations, annotation.at);
+        write(&mut annotations, annotation.value.bytes().len() as u64);
+        annotations.extend_from_slice(annotation.value.bytes());
     }
     rest.tidy();
 
     let needs_table = timing.cleanup > 0 || (HELD..NEVER).contains(&timing.until);
     bytes.push(0);
     write(bytes, if needs_table { 0 } else { timing.until });
-    write(bytes, notes.len() as u64);
-    bytes.extend_from_slice(&notes);
+    write(bytes, annotations.len() as u64);
+    bytes.extend_from_slice(&annotations);
 
     let at = bytes.len();
     bytes.push(NO_VALUE);
     if !rest.is_empty() {
         bytes[at] = rest.pack(origin, bytes)?;
     }
-    Some(NOTED)
+    Some(ANNOTATED)
 }
 
-/// Returns the time from which a field with notes is hidden, or 0 if only a table can show it correctly.
+/// Returns the time from which an annotated field is hidden, or 0 if only a table can show it correctly.
 #[inline]
-pub(crate) fn expiry(form: u8, value: &[u8]) -> Option<u64> {
-    Noted::of(form, value).map(|noted| noted.until)
+pub(crate) fn expiry(encoding: u8, value: &[u8]) -> Option<u64> {
+    Annotated::of(encoding, value).map(|annotated| annotated.until)
 }
 
-/// Returns the form and the encoding of a field without its notes.
+/// Returns the encoding and the bytes of a field without its annotations.
 #[inline]
-fn without_notes(form: u8, value: &[u8]) -> (u8, &[u8]) {
-    Noted::of(form, value).map_or((form, value), |noted| (noted.form, noted.value))
+fn without_annotations(encoding: u8, value: &[u8]) -> (u8, &[u8]) {
+    Annotated::of(encoding, value).map_or((encoding, value), |annotated| {
+        (annotated.encoding, annotated.value)
+    })
 }
 
 /// Returns the number of a field's sums, and the bytes that begin with them.
 fn sums_of<'a>(block: &'a Block<Scalar>, field: &[u8]) -> Option<(u64, &'a [u8])> {
     let entry = block.find(field).ok()?;
-    let (form, mut bytes) = without_notes(entry.form, entry.value);
-    matches!(form, 2 | 3).then(|| (take(&mut bytes), bytes))
+    let (encoding, mut bytes) = without_annotations(entry.encoding, entry.value);
+    matches!(encoding, 2 | 3).then(|| (take(&mut bytes), bytes))
 }
 
-/// Appends a value, and returns its form. The short form needs the incarnation and time of the origin.
+/// Appends a value, and returns its encoding. The short one needs the incarnation and time of the
+/// origin.
 fn pack_value(
     (dot, at, value): (Dot, u64, &[u8]),
     may_be_short: bool,
@@ -219,14 +239,13 @@ fn pack_value(
 }
 
 /// Takes the beginning of an encoded value: the change that wrote it, and its time.
-fn take_change(form: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
-    if form == 0 {
+fn take_change(encoding: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
+    if encoding == 0 {
         return (origin.take_number(bytes), origin.time);
     }
-    (
-        origin.take(bytes),
-        origin.time.wrapping_add_signed(unzigzag(take(bytes))),
-    )
+
+    let dot = origin.take(bytes);
+    (dot, origin.time.wrapping_add_signed(unzigzag(take(bytes))))
 }
 
 impl Increments {
@@ -243,6 +262,7 @@ impl Increments {
             .filter(|(is_set, _)| *is_set)
             .map(|(_, flag)| flag)
             .sum();
+
         origin.pack(self.last, bytes);
         write(
             bytes,
@@ -270,7 +290,8 @@ impl Increments {
     }
 }
 
-/// Takes a sum after its last change: the first one's distance with the bits, the total, the removed part.
+/// Decodes the rest of a sum after its last change: the distance to the first change with the flag
+/// bits, the total, and the removed prefix.
 fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
     let first = take(bytes);
     let total = if first & WHOLE > 0 {
@@ -288,15 +309,16 @@ fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
 
 /// Returns the field of a hash as readers see it.
 #[inline]
-pub(crate) fn visible(form: u8, value: &[u8]) -> Visible<'_> {
-    if form < 2 {
-        return Visible::Bytes(written(form, value));
+pub(crate) fn visible(encoding: u8, value: &[u8]) -> Visible<'_> {
+    if encoding < 2 {
+        return Visible::Bytes(written(encoding, value));
     }
-    let (form, value) = without_notes(form, value);
-    if form == NO_VALUE {
+
+    let (encoding, value) = without_annotations(encoding, value);
+    if encoding == NO_VALUE {
         return Visible::Nothing;
     }
-    match decode(form, value) {
+    match decode(encoding, value) {
         (Some(bytes), Some(sum)) if let Some(base) = Number::parse(bytes) => {
             Visible::Sum(base.plus(&sum))
         }
@@ -307,18 +329,19 @@ pub(crate) fn visible(form: u8, value: &[u8]) -> Visible<'_> {
 
 /// Returns the field of a hash as `HGET` replies with it.
 #[inline]
-pub(crate) fn text(form: u8, value: &[u8]) -> Cow<'_, [u8]> {
-    if form < 2 {
-        written(form, value).into()
+pub(crate) fn text(encoding: u8, value: &[u8]) -> Cow<'_, [u8]> {
+    if encoding < 2 {
+        written(encoding, value).into()
     } else {
-        visible(form, value).to_bytes().unwrap_or_default()
+        visible(encoding, value).to_bytes().unwrap_or_default()
     }
 }
 
 /// Returns a written value without the change that wrote it.
 #[inline]
-pub(super) fn written(form: u8, mut bytes: &[u8]) -> &[u8] {
-    let mut numbers = if form == 0 { 1 } else { 3 };
+pub(super) fn written(encoding: u8, mut bytes: &[u8]) -> &[u8] {
+    // Skip the varints before the value. Each ends with a byte below 128.
+    let mut numbers = if encoding == 0 { 1 } else { 3 };
     while numbers > 0
         && let Some(byte) = bytes.split_off_first()
     {
@@ -328,28 +351,31 @@ pub(super) fn written(form: u8, mut bytes: &[u8]) -> &[u8] {
 }
 
 /// Returns the written value, and the sum of all increments.
-pub(super) fn decode(form: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<Number>) {
+pub(super) fn decode(encoding: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<Number>) {
     let mut sum = None;
-    if form > 1 {
+    if encoding > 1 {
         let mut all = Number::ZERO;
         for _ in 0..take(&mut bytes) {
-            // The last change does not matter.
-            (0..2).for_each(|_| _ = take(&mut bytes));
+            // Skip the dot of the last change.
+            take(&mut bytes);
+            take(&mut bytes);
             let (_, total, removed) = take_sum(&mut bytes);
             all = all.plus(&total).minus(&removed.1);
         }
         sum = Some(all);
-        if form == 2 {
+        if encoding == 2 {
             return (None, sum);
         }
     }
-    (Some(written(form, bytes)), sum)
+    (Some(written(encoding, bytes)), sum)
 }
 
+/// Returns the number of sums of a counter in a field.
 pub(crate) fn sums_in(block: &Block<Scalar>, field: &[u8]) -> u64 {
     sums_of(block, field).map_or(0, |(count, _)| count)
 }
 
+/// Returns the latest sum of an incarnation in a field.
 pub(crate) fn increments_of(
     block: &Block<Scalar>,
     field: &[u8],
@@ -393,22 +419,24 @@ pub(crate) fn write_value(
     } else {
         block.origin()
     };
-    let place = match block.find(field) {
+
+    let span = match block.find(field) {
         Err(count) if count < ENTRIES => block.size()..block.size(),
-        Ok(entry) if is_replaced(entry.form, entry.value, &origin, author) => entry.place,
+        Ok(entry) if is_replaced(entry.encoding, entry.value, &origin, author) => entry.span,
         _ => return false,
     };
-    let is_last = place.end == block.size();
+
+    let is_last = span.end == block.size();
     let pack = |bytes: &mut Vec<u8>| Some(pack_value((dot, time, value), true, &origin, bytes));
-    let is_put = value.len() < BYTES && block.put_with(place, field, &origin, BYTES, pack);
-    if is_put && is_last {
-        renew(block, origin, &change);
+    let is_stored = value.len() < BYTES && block.put_with(span, field, &origin, BYTES, pack);
+    if is_stored && is_last {
+        rebase(block, origin, &change);
     }
-    is_put
+    is_stored
 }
 
-/// Writes a block anew, if the fields begin with all that it has, and the author had seen their values. That is
-/// how applications store objects. Otherwise returns false and changes nothing.
+/// Rewrites the whole block, if `fields` starts with all its fields and the author had seen their
+/// values. That is how applications store objects. Otherwise returns false and changes nothing.
 pub(crate) fn write_object(
     block: &mut Block<Scalar>,
     fields: &[(&Bytes, &Bytes)],
@@ -418,41 +446,40 @@ pub(crate) fn write_object(
     if !(1..=ENTRIES).contains(&fields.len()) {
         return false;
     }
+
     let mut known = 0;
     let mut origin = None;
-    for (name, form, value) in block.parts() {
+    for (name, encoding, value) in block.parts() {
         let is_same = fields
             .get(known)
             .is_some_and(|(field, _)| name == &field[..]);
-        if !is_same
-            || !is_replaced(
-                form,
-                value,
-                origin.get_or_insert_with(|| block.origin()),
-                author,
-            )
-        {
+        if !is_same {
+            return false;
+        }
+        let origin = origin.get_or_insert_with(|| block.origin());
+        if !is_replaced(encoding, value, origin, author) {
             return false;
         }
         known += 1;
     }
+
     let is_repeated = |at: usize| fields[..at].iter().any(|(field, _)| *field == fields[at].0);
-    let entries = fields.iter().map(|(field, value)| (&field[..], &value[..]));
+    if (known..fields.len()).any(is_repeated) {
+        return false;
+    }
+
     // The change is the origin, so the difference of its number is 0.
-    !(known..fields.len()).any(is_repeated)
-        && block.replace_all(
-            &Origin {
-                dot: author.dot,
-                time,
-            },
-            0,
-            entries,
-        )
+    let origin = Origin {
+        dot: author.dot,
+        time,
+    };
+    let entries = fields.iter().map(|(field, value)| (&field[..], &value[..]));
+    block.replace_all(&origin, 0, entries)
 }
 
 /// Returns true if an entry has only a written value, which the author had seen.
-fn is_replaced(form: u8, mut value: &[u8], origin: &Origin, author: &Author<'_>) -> bool {
-    match form {
+fn is_replaced(encoding: u8, mut value: &[u8], origin: &Origin, author: &Author<'_>) -> bool {
+    match encoding {
         0 => is_seen(author, origin.take_number(&mut value)),
         1 => is_seen(author, origin.take(&mut value)),
         _ => false,
@@ -467,33 +494,40 @@ pub(crate) fn increment(
     by: &Number,
     dot: Dot,
 ) -> Option<()> {
-    let mut entry = block.find(field).ok().filter(|entry| entry.form > 1)?;
+    let mut entry = block.find(field).ok().filter(|entry| entry.encoding > 1)?;
     let origin = block.origin();
-    let end = entry.place.end;
-    // A field with notes has the count 0.
-    Some(take(&mut entry.value)).filter(|count| *count == 1)?;
+    let end = entry.span.end;
+
+    // An annotated field has the count 0.
+    if take(&mut entry.value) != 1 {
+        return None;
+    }
     let from = end - entry.value.len();
     let (is_folded, mut increments) = Increments::unpack(&origin, &mut entry.value);
     let until = end - entry.value.len();
+
     let is_next = increments.last.incarnation() == dot.incarnation() && increments.last < dot;
     if is_folded || !is_next || increments.is_closed(total, by, 0) {
         return None;
     }
-    (increments.last, increments.total) = (dot, total.clone());
+
+    increments.last = dot;
+    increments.total = total.clone();
     let mut bytes = Vec::with_capacity(32);
     increments.pack(false, &origin, &mut bytes);
     block.overwrite(from..until, &bytes).then_some(())
 }
 
-/// Compares all fields to a change of the last one, if it has written the first field, too. Whoever writes
-/// several fields often writes all, and then they take less memory.
-fn renew(block: &mut Block<Scalar>, origin: Origin, change: &Origin) {
+/// Makes `change`, which wrote the last field, the origin of the block if it wrote the first field
+/// too. A client that writes several fields often writes all, and they then take less memory.
+fn rebase(block: &mut Block<Scalar>, origin: Origin, change: &Origin) {
     let is_same =
         |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);
+
     let first = block
         .entries()
         .next()
-        .filter(|first| first.form == 1 && first.place.end < block.size());
+        .filter(|first| first.encoding == 1 && first.span.end < block.size());
     let is_written = |mut first: BlockEntry<'_>| {
         let (dot, time) = take_change(1, &origin, &mut first.value);
         is_same(dot, time)
@@ -501,14 +535,15 @@ fn renew(block: &mut Block<Scalar>, origin: Origin, change: &Origin) {
     if is_same(origin.dot, origin.time) || !first.is_some_and(is_written) {
         return;
     }
-    block.compare_to(change, |entry, bytes| {
-        if entry.form > 1 {
-            return Scalar::unpack(entry.form, entry.value, &origin)
+
+    block.rebase(change, |entry, bytes| {
+        if entry.encoding > 1 {
+            return Scalar::unpack(entry.encoding, entry.value, &origin)
                 .pack(change, bytes)
                 .unwrap_or_default();
         }
         let mut value = entry.value;
-        let (dot, at) = take_change(entry.form, &origin, &mut value);
+        let (dot, at) = take_change(entry.encoding, &origin, &mut value);
         pack_value((dot, at, value), true, change, bytes)
     });
 }

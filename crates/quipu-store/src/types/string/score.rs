@@ -55,7 +55,7 @@ impl Written {
         bytes
     }
 
-    /// Returns the score that [`Written::to_bytes`] encoded. Damaged bytes are read as 0.
+    /// Returns the score that [`Written::to_bytes`] encoded. Corrupt bytes are read as 0.
     fn from_bytes(bytes: &[u8]) -> Self {
         let (rule, digits) = bytes.split_first().unwrap_or((&0, &[]));
         let bits = (1..=8).zip(digits).fold(0, |bits, (at, byte)| {
@@ -70,6 +70,7 @@ impl Written {
 }
 
 impl Scalar {
+    /// Creates a scalar with one written score.
     pub(crate) fn of_score(dot: Dot, at: u64, written: Written) -> Self {
         let value = Value::Whole(written.to_bytes()[..].into());
         Self {
@@ -80,7 +81,11 @@ impl Scalar {
 
     /// Returns the written score, with its dot and time, if there is one and nothing else.
     pub(crate) fn one_score(&self) -> Option<(Dot, u64, Written)> {
-        let write = self.write.as_ref().filter(|_| self.more.is_none())?;
+        if self.more.is_some() {
+            return None;
+        }
+
+        let write = self.write.as_ref()?;
         Some((
             write.dot,
             write.at,
@@ -93,6 +98,7 @@ impl Scalar {
         if !self.is_alive() {
             return None;
         }
+
         let mut writes: SmallVec<[_; 2]> = self
             .writes()
             .map(|write| (write.at, write.value.bytes()))
@@ -110,6 +116,7 @@ impl Scalar {
             };
             Written { rule, score }
         });
+
         let increments = || {
             self.parts()
                 .fold(Number::ZERO, |sum, (_, part)| sum.plus(&part))
@@ -125,11 +132,11 @@ impl Scalar {
 
 /// Returns the score that is encoded in a [block](crate::collections::Block).
 #[inline]
-pub(crate) fn score_in(form: u8, value: &[u8]) -> f64 {
-    if form > 1 {
-        let (written, increments) = decode(form, value);
+pub(crate) fn score_in(encoding: u8, value: &[u8]) -> f64 {
+    if encoding > 1 {
+        let (written, increments) = decode(encoding, value);
         let written = written.map_or(0.0, |bytes| Written::from_bytes(bytes).score);
         return increments.map_or(written, |increments| written + increments.to_float());
     }
-    Written::from_bytes(packed::written(form, value)).score
+    Written::from_bytes(packed::written(encoding, value)).score
 }

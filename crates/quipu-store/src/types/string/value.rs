@@ -19,16 +19,17 @@ pub(crate) const fn clock(at: u64) -> u64 {
     at & ((1 << CLOCK_BITS) - 1)
 }
 
-/// Maximum zeros that a patch can put before its bytes, so that damaged frames take little memory.
+/// Maximum number of zeros that a patch can put before its bytes, so that a corrupt frame cannot
+/// allocate much memory.
 pub(crate) const GAP: usize = 1 << 20;
 
-/// A string that grows gets more memory than it needs: this part of its length.
-const SPARE: usize = 8;
+/// A growing string reserves its length divided by this as spare capacity.
+const SPARE_DIVISOR: usize = 8;
 
 /// Extends a string with zeros until it has at least a length.
 pub(super) fn grow(string: &mut Vec<u8>, length: usize) {
     if length > string.capacity() {
-        string.reserve_exact(length - string.len() + length / SPARE);
+        string.reserve_exact(length - string.len() + length / SPARE_DIVISOR);
     }
     string.resize(string.len().max(length), 0);
 }
@@ -42,7 +43,7 @@ pub(crate) struct ScalarWrite {
     pub(crate) value: Value,
 }
 
-/// The encoded form of a write.
+/// The serialized representation of a write.
 #[derive(Serialize, Deserialize)]
 struct EncodedWrite<B> {
     dot: Dot,
@@ -61,6 +62,7 @@ impl Serialize for ScalarWrite {
             Some(ValueState::Expiry) => ValueState::Missing as u64,
             Some(state) => state as u64,
         } << TIME_BITS;
+
         let value = Bytes::new(self.value.bytes());
         EncodedWrite {
             dot: self.dot,
@@ -82,6 +84,7 @@ impl<'de> Deserialize<'de> for ScalarWrite {
             2 => other(ValueState::Expiry),
             _ => other(ValueState::Replaced),
         };
+
         Ok(Self {
             dot,
             at: at & ((1 << TIME_BITS) - 1),
@@ -98,7 +101,7 @@ pub(crate) enum Value {
     Other(Box<OtherValue>),
 }
 
-/// The rare forms of a [`Value`].
+/// The rare variants of a [`Value`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OtherValue {
     /// A large whole value. Frames and snapshots share its bytes.
@@ -115,7 +118,7 @@ pub(crate) enum ValueState {
     Missing,
     /// A missing value replaces this one. Readers see it until that one is there.
     Replaced,
-    /// The bytes are no value, but a note on the [expiries](super::expiry) of a field.
+    /// The bytes are not a value, but an annotation about the [expiries](super::expiry) of a field.
     Expiry,
 }
 
@@ -176,7 +179,7 @@ impl Value {
     #[inline]
     pub(crate) fn set(&mut self, value: &[u8]) {
         match self {
-            // The memory stays.
+            // Reuse the allocation.
             Self::Whole(bytes) if bytes.len() == value.len() => bytes.copy_from_slice(value),
             _ => *self = Self::new(value),
         }
@@ -202,7 +205,7 @@ impl Value {
         let end = from
             .checked_add(bytes.len())
             .filter(|end| *end <= LONGEST && from <= value.len() + GAP);
-        // Otherwise the bytes are damaged.
+        // Otherwise the bytes are corrupt.
         if let Some(end) = end {
             grow(&mut value, end);
             value[from..end].copy_from_slice(bytes);
@@ -210,7 +213,7 @@ impl Value {
         Self::in_state(ValueState::Patched, value)
     }
 
-    /// Notes that a frame has the whole value.
+    /// Returns the value once a frame has all of it, as `whole`.
     pub(crate) fn stated(self, whole: &[u8]) -> Self {
         match self.state() {
             Some(ValueState::Missing) => Self::new(whole),
@@ -222,7 +225,7 @@ impl Value {
         }
     }
 
-    /// Notes that a missing value replaces this one.
+    /// Marks this value as replaced by a missing one.
     pub(crate) fn replaced(self) -> Self {
         Self::in_state(ValueState::Replaced, self.into_vec())
     }
@@ -265,6 +268,7 @@ mod tests {
                 after.as_bytes()
             );
         }
+
         assert!(Value::missing().patched(0, b"x").is_missing());
         assert_eq!(
             value(b"as it was").patched(usize::MAX, b"x").bytes(),
@@ -282,10 +286,11 @@ mod tests {
             value = value.patched(length, b"x");
             moves += usize::from(before != value.bytes().as_ptr());
         }
+
         let bytes = value.into_vec();
         let capacity = bytes.capacity();
         assert!(
-            moves < 150 && capacity < bytes.len() * 9 / 8 + SPARE,
+            moves < 150 && capacity < bytes.len() * 9 / 8 + SPARE_DIVISOR,
             "{moves} {capacity}"
         );
     }

@@ -30,8 +30,11 @@ use crate::number::Number;
 use crate::types::string::{Rule, Written, score_in};
 use table::ScoreTable;
 
-/// Maximum number of members, and maximum length of a name, of a sorted set that Redis stores as a listpack.
-const SMALL: (usize, usize) = (128, 64);
+/// Maximum number of members of a sorted set that Redis stores as a listpack.
+const MAX_LISTPACK_ENTRIES: usize = 128;
+
+/// Maximum length of a name in such a set.
+const MAX_LISTPACK_VALUE: usize = 64;
 
 /// The members of a sorted set. A member without a score is kept while its increments are needed.
 pub(crate) type SortedSet = ScalarMap<ScoreTable>;
@@ -81,8 +84,10 @@ impl ScoreChange<'_> {
 impl SortedSet {
     /// Returns true if Redis would store the members as a listpack.
     pub(crate) fn is_small(&self) -> bool {
-        let (max, longest) = SMALL;
-        self.len() <= max && self.range(0..max).all(|(name, _)| name.len() <= longest)
+        self.len() <= MAX_LISTPACK_ENTRIES
+            && self
+                .range(0..MAX_LISTPACK_ENTRIES)
+                .all(|(name, _)| name.len() <= MAX_LISTPACK_VALUE)
     }
 
     pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
@@ -90,7 +95,7 @@ impl SortedSet {
             Self::Small(block) => block
                 .find(member)
                 .ok()
-                .map(|entry| score_in(entry.form, entry.value)),
+                .map(|entry| score_in(entry.encoding, entry.value)),
             Self::Large(large) => large.score(member),
         }
     }
@@ -109,12 +114,13 @@ impl SortedSet {
         match self {
             Self::Small(block) => block
                 .parts()
-                .filter(|(name, form, value)| is_before(name, score_in(*form, value)))
+                .filter(|(name, encoding, value)| is_before(name, score_in(*encoding, value)))
                 .count(),
             Self::Large(large) => large.count(&is_before),
         }
     }
 
+    /// Returns the members in a range of ranks, with their scores.
     pub(crate) fn range(
         &self,
         ranks: Range<usize>,
@@ -131,11 +137,12 @@ impl SortedSet {
             Self::Small(block) => block
                 .parts()
                 .nth(index)
-                .map(|(name, form, value)| (name, score_in(form, value))),
+                .map(|(name, encoding, value)| (name, score_in(encoding, value))),
             Self::Large(large) => large.range(index..index + 1).next(),
         }
     }
 
+    /// Returns the whole content of a member.
     pub(crate) fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
             Self::Small(block) => block
@@ -146,6 +153,7 @@ impl SortedSet {
         }
     }
 
+    /// Returns the increments of an incarnation in a member.
     pub(crate) fn increments_of(
         &self,
         member: &[u8],
@@ -162,6 +170,7 @@ impl SortedSet {
         matches!(self, Self::Small(_)) || self.has_increments()
     }
 
+    /// Returns true if a member may have several sums.
     pub(crate) fn has_several_sums(&self, member: &[u8]) -> bool {
         match self {
             Self::Small(block) => packed::sums_in(block, member) > 1,
@@ -169,7 +178,7 @@ impl SortedSet {
         }
     }
 
-    /// The members with increments, and others that have no compact form.
+    /// The members with increments, and others that have no compact encoding.
     pub(crate) fn incremented(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
         let members = self
             .has_increments()
@@ -179,11 +188,11 @@ impl SortedSet {
         members.filter(|(_, scalar)| scalar.one_score().is_none())
     }
 
-    /// Returns a member if it has increments, or no compact form.
+    /// Returns a member if it has increments, or no compact encoding.
     pub(crate) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
         match self {
             Self::Small(block) => {
-                let entry = block.find(member).ok().filter(|entry| entry.form > 1)?;
+                let entry = block.find(member).ok().filter(|entry| entry.encoding > 1)?;
                 Some((entry.name, Cow::Owned(block.value(&entry))))
             }
             Self::Large(large) => large.incremented_at(member),
@@ -191,16 +200,19 @@ impl SortedSet {
     }
 }
 
+/// Returns the members of a block in a range of ranks, sorted.
 fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
     if ranks.is_empty() {
         return Vec::new();
     }
+
     let mut members = Vec::with_capacity(ENTRIES);
     members.extend(
         block
             .parts()
-            .map(|(name, form, value)| (name, score_in(form, value))),
+            .map(|(name, encoding, value)| (name, score_in(encoding, value))),
     );
+
     let ranks = ranks.start.min(members.len())..ranks.end.min(members.len());
     let compare = |one: &(&[u8], f64), other: &(&[u8], f64)| {
         one.1
@@ -208,6 +220,7 @@ fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
             .unwrap_or(Ordering::Equal)
             .then_with(|| one.0.cmp(other.0))
     };
+
     // Only the wanted members are sorted. Selecting the first or the last one takes a single pass.
     if (1..members.len()).contains(&ranks.end) {
         members.select_nth_unstable_by(ranks.end - 1, compare);
@@ -227,11 +240,13 @@ impl SortedSet {
     fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) -> bool {
         match self {
             Self::Small(block) => {
-                return packed::write_value(block, member, time, &written.to_bytes(), author);
+                packed::write_value(block, member, time, &written.to_bytes(), author)
             }
-            Self::Large(large) => large.write(author, time, written, member),
+            Self::Large(large) => {
+                large.write(author, time, written, member);
+                true
+            }
         }
-        true
     }
 
     /// Sets a sum of increments. Returns false and changes nothing if that needs the member's whole content.
@@ -255,7 +270,9 @@ impl SortedSet {
             mark,
             seed,
         } = *cx;
+
         let is_whole = older.is_none();
+        // The slow path: joins the member's two parts, changes it, and splits it again.
         let mut edit = |set: &mut Self, member: &[u8], change: &dyn Fn(&mut Scalar)| {
             let Some((older, is_old)) = &mut older else {
                 return set.change(member, seed, change);
@@ -271,6 +288,7 @@ impl SortedSet {
             });
             older.change(member, seed, |scalar| *scalar = old);
         };
+
         match change {
             ScoreChange::Write { time, rule, scores } => {
                 if scores.len() > ENTRIES {

@@ -15,12 +15,12 @@ use crate::types::scalar_map::ScalarTable;
 use crate::types::string::{Increments, Rule, Scalar, Written, is_seen};
 
 /// The number of members that fill about half a megabyte, the size of a small L2 cache.
-const CACHED: usize = 10_000;
+const MAX_CACHED: usize = 10_000;
 
 #[derive(Clone)]
 pub(crate) struct ScoreTable {
     table: Table<ScoreEntry>,
-    /// The content of members that have no compact form, by cell.
+    /// The content of members that have no compact encoding, by cell.
     others: BTreeMap<u32, Scalar>,
     /// The cells of the members that have a score, by score and name.
     order: Order,
@@ -43,18 +43,18 @@ pub(crate) enum ScoreEntry {
 #[derive(Clone, Copy)]
 pub(crate) struct Stamp([u8; 12]);
 
-const NUMBER: u32 = 40;
-const TIME: u32 = 42;
+const NUMBER_BITS: u32 = 40;
+const TIME_BITS: u32 = 42;
 
 impl Stamp {
     /// Returns `None` if a part does not fit.
     fn new(dot: Dot, time: u64) -> Option<Self> {
-        let incarnation = u128::from(dot.incarnation()) << (NUMBER + TIME);
-        let all = incarnation | u128::from(dot.number()) << TIME | u128::from(time);
+        let incarnation = u128::from(dot.incarnation()) << (NUMBER_BITS + TIME_BITS);
+        let all = incarnation | u128::from(dot.number()) << TIME_BITS | u128::from(time);
         let [bytes @ .., 0, 0, 0, 0] = all.to_le_bytes() else {
             return None;
         };
-        (dot.number() >> NUMBER == 0 && time >> TIME == 0).then_some(Self(bytes))
+        (dot.number() >> NUMBER_BITS == 0 && time >> TIME_BITS == 0).then_some(Self(bytes))
     }
 
     #[expect(
@@ -65,12 +65,12 @@ impl Stamp {
         let mut bytes = [0; 16];
         bytes[..12].copy_from_slice(&self.0);
         let all = u128::from_le_bytes(bytes);
-        let (low, high) = (all as u64, (all >> TIME) as u64);
-        let number = high & ((1 << NUMBER) - 1);
-        (
-            Dot::new((high >> NUMBER) as Incarnation, number),
-            low & ((1 << TIME) - 1),
-        )
+
+        let high = (all >> TIME_BITS) as u64;
+        let incarnation = (high >> NUMBER_BITS) as Incarnation;
+        let number = high & ((1 << NUMBER_BITS) - 1);
+        let time = all as u64 & ((1 << TIME_BITS) - 1);
+        (Dot::new(incarnation, number), time)
     }
 
     fn dot(self) -> Dot {
@@ -79,24 +79,20 @@ impl Stamp {
 }
 
 impl ScoreEntry {
-    /// Returns the compact form of a member's content, if it has one.
+    /// Returns the compact encoding of a member's content, if it has one.
     fn of(scalar: &Scalar) -> Self {
-        let written = scalar
-            .one_score()
-            .and_then(|(dot, at, written)| Self::of_score(dot, at, written));
-        let increments = || {
-            Some(Self::Increments(
-                *scalar
-                    .partials()?
-                    .first()
-                    .filter(|_| scalar.parts().count() == 1)?,
-            ))
-        };
-        written
-            .or_else(increments)
-            .unwrap_or_else(|| Self::Other(scalar.score().map(f64::to_le_bytes)))
+        if let Some((dot, at, written)) = scalar.one_score()
+            && let Some(entry) = Self::of_score(dot, at, written)
+        {
+            return entry;
+        }
+        if let Some(&[sum]) = scalar.partials().as_deref() {
+            return Self::Increments(sum);
+        }
+        Self::Other(scalar.score().map(f64::to_le_bytes))
     }
 
+    /// Returns the compact encoding of one written score, if it fits.
     fn of_score(dot: Dot, at: u64, Written { rule, score }: Written) -> Option<Self> {
         Some(Self::Written(
             rule,
@@ -105,19 +101,13 @@ impl ScoreEntry {
         ))
     }
 
-    /// Returns the content of a member that has a compact form.
+    /// Returns the content of a member that has a compact encoding.
     fn to_scalar(self) -> Option<Scalar> {
         match self {
             Self::Written(rule, stamp, score) => {
                 let (dot, at) = stamp.parts();
-                Some(Scalar::of_score(
-                    dot,
-                    at,
-                    Written {
-                        rule,
-                        score: f64::from_le_bytes(score),
-                    },
-                ))
+                let score = f64::from_le_bytes(score);
+                Some(Scalar::of_score(dot, at, Written { rule, score }))
             }
             Self::Increments(increments) => Some(Scalar::of_partials(&[increments])),
             Self::Other(_) => None,
@@ -149,7 +139,7 @@ impl Scores for Table<ScoreEntry> {
     }
 
     fn exceed_cache(&self) -> bool {
-        self.end() > CACHED
+        self.end() > MAX_CACHED
     }
 }
 
@@ -194,11 +184,11 @@ impl ScoreTable {
 
     /// Returns a member that has something else than one written score.
     pub(super) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
-        let cell = if self.incremented > 0 {
-            self.table.find(member)?
-        } else {
+        if self.incremented == 0 {
             return None;
-        };
+        }
+
+        let cell = self.table.find(member)?;
         let (name, entry) = self.table.at(cell)?;
         if matches!(entry, ScoreEntry::Written(..)) {
             None
@@ -207,7 +197,7 @@ impl ScoreTable {
         }
     }
 
-    /// Returns true if a member has no compact form.
+    /// Returns true if a member has no compact encoding.
     pub(super) fn is_other(&self, member: &[u8]) -> bool {
         !self.others.is_empty() && matches!(self.table.get(member), Some(ScoreEntry::Other(_)))
     }
@@ -230,13 +220,15 @@ impl ScoreTable {
 
 /// Changes.
 impl ScoreTable {
-    /// Replaces an entry, and moves the member to its place in the order.
+    /// Replaces an entry, and moves the member to its rank in the order.
     fn set(&mut self, cell: u32, new: ScoreEntry) {
         let Some(old) = self.table.value_at(cell) else {
             return;
         };
-        let (old_score, new_score) = (old.score(), new.score());
+        let old_score = old.score();
+        let new_score = new.score();
         let moves = old_score != new_score;
+
         if moves && old_score.is_some() {
             self.order.remove(cell, &self.table);
         }
@@ -257,7 +249,9 @@ impl ScoreTable {
         by: &Number,
         dot: Dot,
     ) -> Option<()> {
-        let (total, by) = (total.as_integer()?, by.as_integer()?);
+        let total = total.as_integer()?;
+        let by = by.as_integer()?;
+
         let cell = self.table.find(member);
         let first = match cell.and_then(|cell| self.table.value_at(cell)) {
             None if total == by => dot.number(),
@@ -271,6 +265,7 @@ impl ScoreTable {
             }
             _ => return None,
         };
+
         let entry = ScoreEntry::Increments(PackedSum::new(PartialSum {
             first,
             last: dot,
@@ -298,15 +293,16 @@ impl ScoreTable {
             Some(ScoreEntry::Other(None)) => !self.others.contains_key(&cell),
             _ => false,
         };
-        match ScoreEntry::of_score(author.dot, time, written).filter(|_| is_simple) {
-            Some(entry) => self.set(cell, entry),
-            None => self.change_at(cell, |scalar| {
+
+        match ScoreEntry::of_score(author.dot, time, written) {
+            Some(entry) if is_simple => self.set(cell, entry),
+            _ => self.change_at(cell, |scalar| {
                 scalar.write(author, time, &written.to_bytes(), &[]);
             }),
         }
     }
 
-    /// Removes what the author had seen of a member. Most often that is one written score, and all.
+    /// Removes what the author had seen of a member. Usually that is its only written score.
     pub(super) fn remove(&mut self, author: &Author<'_>, member: &[u8]) {
         let Some(cell) = self.table.find(member) else {
             return;
@@ -320,12 +316,13 @@ impl ScoreTable {
         }
     }
 
-    /// Removes everything that the author had seen. Most often that is all, which takes little time.
+    /// Removes everything that the author had seen. Usually that is everything, which is fast.
     pub(super) fn clear(&mut self, author: &Author<'_>) {
         if self.has(&|dot| !author.has_seen(dot)) {
             self.change_all(|_, scalar| scalar.clear(author, &[]));
         } else {
-            (self.order, self.incremented) = (Order::default(), 0);
+            self.order = Order::default();
+            self.incremented = 0;
             self.table.clear();
             self.others.clear();
         }
@@ -399,10 +396,12 @@ impl ScalarTable for ScoreTable {
             .to_scalar()
             .or_else(|| self.others.remove(&cell))
             .unwrap_or_default();
+
         let had_increments = scalar.has_increments();
         change(&mut scalar);
         self.incremented =
             self.incremented + usize::from(scalar.has_increments()) - usize::from(had_increments);
+
         let entry = ScoreEntry::of(&scalar);
         self.set(cell, entry);
         if scalar.is_empty() {
@@ -418,14 +417,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn written_scores_are_small_and_come_back_as_they_were() {
+    fn written_scores_are_small_and_round_trip() {
         let written = Written {
             rule: Rule::Greater,
             score: -0.1,
         };
         for (incarnation, number, time) in [
             (0, 1, 0),
-            ((1 << 14) - 1, (1 << NUMBER) - 1, (1 << TIME) - 1),
+            ((1 << 14) - 1, (1 << NUMBER_BITS) - 1, (1 << TIME_BITS) - 1),
         ] {
             let dot = Dot::new(incarnation, number);
             let scalar = ScoreEntry::of_score(dot, time, written)
@@ -433,8 +432,11 @@ mod tests {
                 .unwrap();
             assert_eq!(scalar.one_score(), Some((dot, time, written)));
         }
-        for (incarnation, number, time) in [(1 << 14, 1, 0), (0, 1 << NUMBER, 0), (0, 1, 1 << TIME)]
-        {
+        for (incarnation, number, time) in [
+            (1 << 14, 1, 0),
+            (0, 1 << NUMBER_BITS, 0),
+            (0, 1, 1 << TIME_BITS),
+        ] {
             assert!(ScoreEntry::of_score(Dot::new(incarnation, number), time, written).is_none());
         }
         assert_eq!(size_of::<ScoreEntry>(), 21);

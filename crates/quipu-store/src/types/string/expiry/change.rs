@@ -4,7 +4,9 @@ use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use super::{NoteKind, TimedField, decode_expiries, encode, note_of, sums, update_notes};
+use super::{
+    AnnotationKind, TimedField, annotation_of, decode_expiries, encode, sums, update_annotations,
+};
 use crate::causal::{Author, Dot, History};
 use crate::number::Number;
 use crate::types::change::{SeenSums, known_sums, own_sums};
@@ -66,6 +68,7 @@ impl FieldChange<'_> {
         let increments = increments
             .map(|sum| (history.wire_id(sum.last), sum.total.clone()))
             .collect();
+
         Self::Free {
             values,
             increments,
@@ -75,7 +78,7 @@ impl FieldChange<'_> {
 
     pub(crate) fn apply_to(&self, field: &mut Scalar, author: &Author<'_>, history: &History) {
         let mut expiries = decode_expiries(field);
-        let notes = field.take_all(|write| note_of(write).is_some());
+        let annotations = field.take_all(|write| annotation_of(write).is_some());
         let own = |seen| own_sums(&known_sums(seen, history));
 
         match self {
@@ -84,15 +87,12 @@ impl FieldChange<'_> {
                 until,
                 keeps,
             }) => {
-                expiries.replace(
-                    author,
-                    Expiry {
-                        dot: author.dot,
-                        since: *since,
-                        until: *until,
-                    },
-                    keeps,
-                );
+                let expiry = Expiry {
+                    dot: author.dot,
+                    since: *since,
+                    until: *until,
+                };
+                expiries.replace(author, expiry, keeps);
             }
             Self::Retain { since, until } => expiries.retain(author, *since, *until),
             Self::Write { time, value, seen } => field.write(author, *time, value, &own(seen)),
@@ -110,8 +110,8 @@ impl FieldChange<'_> {
             }
         }
 
-        store_expiries(field, &expiries, notes);
-        update_notes(field, history);
+        store_expiries(field, &expiries, annotations);
+        update_annotations(field, history);
         field.tidy();
     }
 }
@@ -119,10 +119,9 @@ impl FieldChange<'_> {
 fn free(field: &mut Scalar, values: &[WireId], increments: &[(WireId, Number)], history: &History) {
     let is_listed = |dot: Dot| values.contains(&history.wire_id(dot));
     field.take_all(|write| is_listed(write.dot));
-    field
-        .more
-        .iter_mut()
-        .for_each(|more| more.folded.retain(|sum| !is_listed(sum.last)));
+    if let Some(more) = &mut field.more {
+        more.folded.retain(|sum| !is_listed(sum.last));
+    }
 
     for ((incarnation, last), total) in increments {
         if let Some(incarnation) = history.find(*incarnation) {
@@ -131,28 +130,27 @@ fn free(field: &mut Scalar, values: &[WireId], increments: &[(WireId, Number)], 
     }
 }
 
-/// Adds the notes for `expiries` to a field that has only values. `before` are its earlier notes.
+/// Adds the annotations for `expiries` to a field that has only values. `before` are its previous
+/// annotations.
 fn store_expiries(field: &mut Scalar, expiries: &Expiries, mut before: Vec<ScalarWrite>) {
     let has_expiry = |dot: Dot| expiries.iter().any(|expiry| expiry.dot == dot);
-    before.retain(|note| match note_of(note) {
-        Some(NoteKind::Untimed) => has_expiry(note.dot),
-        Some(NoteKind::Time) => sums(field).any(|last| last == note.dot),
+    before.retain(|annotation| match annotation_of(annotation) {
+        Some(AnnotationKind::Untimed) => has_expiry(annotation.dot),
+        Some(AnnotationKind::Time) => sums(field).any(|last| last == annotation.dot),
         _ => false,
     });
 
     let written: Vec<Dot> = field.present().map(|write| write.dot).collect();
-    let is_stored = |dot: Dot| written.contains(&dot) || before.iter().any(|note| note.dot == dot);
+    let is_stored =
+        |dot: Dot| written.contains(&dot) || before.iter().any(|annotation| annotation.dot == dot);
     for expiry in expiries.iter().filter(|expiry| !is_stored(expiry.dot)) {
-        field.insert(encode(
-            NoteKind::Expiry,
-            expiry.dot,
-            &[expiry.since, expiry.until],
-        ));
+        let times = [expiry.since, expiry.until];
+        field.insert(encode(AnnotationKind::Expiry, expiry.dot, &times));
     }
     for dot in written.iter().filter(|dot| !has_expiry(**dot)) {
-        field.insert(encode(NoteKind::Detached, *dot, &[0]));
+        field.insert(encode(AnnotationKind::Detached, *dot, &[0]));
     }
-    for note in before {
-        field.insert(note);
+    for annotation in before {
+        field.insert(annotation);
     }
 }

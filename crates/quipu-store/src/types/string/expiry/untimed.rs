@@ -9,7 +9,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{NoteKind, new_note, note_of};
+use super::{AnnotationKind, annotation_of, new_annotation};
 use crate::causal::{Author, Dot, NEVER};
 use crate::types::expiries::{Expiry, RANKED};
 use crate::types::string::value::ScalarWrite;
@@ -41,22 +41,21 @@ impl UntimedExpiry {
 
     /// Adds the expiry to a field. It replaces those that its author had seen; a retained one only its own kind.
     pub(crate) fn add_to(&self, field: &mut Scalar, author: &Author<'_>) {
-        let is_replaced = |old: &ScalarWrite| match note_of(old) {
-            Some(NoteKind::Untimed) => {
+        let is_replaced = |old: &ScalarWrite| match annotation_of(old) {
+            Some(AnnotationKind::Untimed) => {
                 !self.is_retained || decode(old).is_some_and(|old| old.is_retained)
             }
-            Some(NoteKind::Expiry) => !self.is_retained,
+            Some(AnnotationKind::Expiry) => !self.is_retained,
             _ => false,
         };
         field.take_all(|write| is_seen(author, write.dot) && is_replaced(write));
 
         let bytes =
             postcard::to_allocvec(self).expect("an expiry has no part that cannot be encoded");
-        field.insert(new_note(NoteKind::Untimed, author.dot, bytes));
-        field
-            .more
-            .iter_mut()
-            .for_each(|more| more.writes.shrink_to_fit());
+        field.insert(new_annotation(AnnotationKind::Untimed, author.dot, bytes));
+        if let Some(more) = &mut field.more {
+            more.writes.shrink_to_fit();
+        }
         field.tidy();
     }
 
@@ -65,6 +64,7 @@ impl UntimedExpiry {
         if self.is_retained {
             return Expiry::retained(dot, 0, self.until);
         }
+
         let written = self
             .writes
             .iter()
@@ -95,6 +95,7 @@ pub(super) fn counting(field: &Scalar) -> u64 {
             .max()
             .map_or(NEVER, |(_, until)| until)
     };
+
     // Of values from the same millisecond, readers see any. It stays as long as the longest of them.
     let latest = field
         .present()
@@ -109,6 +110,8 @@ const fn tag(write: &ScalarWrite) -> (u64, u64) {
 }
 
 pub(super) fn decode(write: &ScalarWrite) -> Option<UntimedExpiry> {
-    let bytes = (note_of(write) == Some(NoteKind::Untimed)).then(|| write.value.bytes())?;
-    postcard::from_bytes(bytes).ok()
+    if annotation_of(write) != Some(AnnotationKind::Untimed) {
+        return None;
+    }
+    postcard::from_bytes(write.value.bytes()).ok()
 }
