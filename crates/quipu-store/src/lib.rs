@@ -142,5 +142,5 @@ pub use types::counter::source::OUTBOX_PREFIX;
 pub use types::list::commands::return_elements;
 pub use types::state::writes::settle_disputes;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};
-pub use types::stock::{Directories, Stock};
+pub use types::stock::{Directories, SaleError, Stock};
 pub use types::string::writes::merges_edits;

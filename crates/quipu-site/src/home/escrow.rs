@@ -115,9 +115,9 @@ impl Escrow {
         for &(ticket, units) in &buyers.all {
             // Only a round that began after the buyer's arrival can refuse it.
             let refusal = if ticket <= round.newest {
-                stock.refusal(units, |site: &str| {
-                    round.has_answered(NodeName::new(site), cx.store)
-                })
+                let has_answered = |site: &str| round.has_answered(NodeName::new(site), cx.store);
+                let error = stock.check_sale(units, has_answered).err();
+                error.map(|error| error.to_string())
             } else {
                 None
             };
@@ -263,7 +263,8 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
     }
 
     let name = store.database(task.database).ok()?.name_of(&task.key);
-    stock_of(store, &name).refusal(units, |_| false)
+    let error = stock_of(store, &name).check_sale(units, |_| false).err()?;
+    Some(error.to_string())
 }
 
 /// Transfers all units of the stocks at some cells to another site. Returns false if none can.

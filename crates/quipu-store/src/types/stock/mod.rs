@@ -2,8 +2,8 @@
 //!
 //! A stock is a hash. Each field is the share of one data directory, such as `paris:8f3a12bc01234567`, and
 //! counts the units that may be sold there. Only the site that runs with the directory takes from its share.
-//! Others can add to it, so a site never knows too much of its own share, and the sum of all shares is what
-//! is left.
+//! Others can only add to it, so a site never overestimates its own share, and the sum of all shares
+//! is what is left.
 //!
 //! A share belongs to a directory and not a name: a copy has the same name, and must not sell the same units.
 //!
@@ -22,6 +22,7 @@ pub(crate) mod commands;
 pub(crate) mod writes;
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use super::hash::Fields;
 use crate::causal::Dot;
@@ -51,6 +52,44 @@ pub struct Stock {
     pub lost: i64,
 }
 
+/// The reason why a sale cannot be made. It displays as the error reply to the client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SaleError {
+    /// All sites together have too few units.
+    SoldOut {
+        /// The units that are left.
+        left: i64,
+    },
+    /// The reachable sites have too few units, and the others may have more.
+    Unreachable {
+        /// The units that are left at the reachable sites.
+        left: i64,
+        /// The unreachable sites, each with its last known share.
+        sites: Vec<(String, i64)>,
+    },
+}
+
+impl fmt::Display for SaleError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::SoldOut { left } => write!(f, "SOLDOUT {left} left"),
+            Self::Unreachable { left, sites } => {
+                let sites: Vec<String> = sites
+                    .iter()
+                    .map(|(site, share)| format!("{site} ({share})"))
+                    .collect();
+                write!(
+                    f,
+                    "UNREACHABLE {left} left here; no link to {}",
+                    sites.join(", ")
+                )
+            }
+        }
+    }
+}
+
+impl std::error::Error for SaleError {}
+
 /// The fields of a stock.
 #[derive(Default)]
 struct StockFields {
@@ -73,6 +112,7 @@ struct StockShare {
 }
 
 impl StockShare {
+    /// Returns the name of the share's field.
     fn name(&self) -> String {
         name_of(&self.site, self.directory, &self.generation)
     }
@@ -99,7 +139,7 @@ impl Directories {
         self.own.first().copied().unwrap_or(0)
     }
 
-    /// Notes the number of a linked site's data directory.
+    /// Records the number of a linked site's data directory.
     pub fn note_other(&mut self, site: &str, number: u64) {
         self.others.insert(site.to_owned(), number);
     }
@@ -130,9 +170,12 @@ impl Directories {
     /// Returns the site that runs with a directory, if known. `site` ran with it when its share was made.
     fn owner_of<'a>(&'a self, site: &'a str, directory: u64) -> Option<&'a str> {
         let owner = self.others.iter().find(|(_, known)| **known == directory);
-        owner
-            .map(|(site, _)| &**site)
-            .or_else(|| (!self.others.contains_key(site)).then_some(site))
+        match owner {
+            Some((owner, _)) => Some(owner),
+            // The site now runs with another directory.
+            None if self.others.contains_key(site) => None,
+            None => Some(site),
+        }
     }
 }
 
@@ -144,28 +187,30 @@ impl Stock {
             .fold(self.here, |sum, share| sum.saturating_add(*share))
     }
 
-    /// Returns the reason for which a buyer is refused, if the sites for which `is_reachable` is true have
-    /// too little. Sites that cannot be reached may have more than is known.
-    pub fn refusal(&self, wanted: i64, is_reachable: impl Fn(&str) -> bool) -> Option<String> {
-        let (near, away): (Vec<_>, Vec<_>) =
+    /// Checks that this site and the reachable ones together have `wanted` units. Unreachable sites
+    /// do not count, although they may have more than is known.
+    pub fn check_sale(
+        &self,
+        wanted: i64,
+        is_reachable: impl Fn(&str) -> bool,
+    ) -> Result<(), SaleError> {
+        let (reachable, unreachable): (Vec<_>, Vec<_>) =
             self.others.iter().partition(|(site, _)| is_reachable(site));
-        let left = near
+        let left = reachable
             .iter()
             .fold(self.here, |sum, (_, share)| sum.saturating_add(**share));
         if left >= wanted {
-            return None;
+            return Ok(());
         }
-        let away: Vec<String> = away
-            .iter()
-            .map(|(site, share)| format!("{site} ({share})"))
+        if unreachable.is_empty() {
+            return Err(SaleError::SoldOut { left });
+        }
+
+        let sites = unreachable
+            .into_iter()
+            .map(|(site, share)| (site.clone(), *share))
             .collect();
-        Some(match &away[..] {
-            [] => format!("SOLDOUT {left} left"),
-            _ => format!(
-                "UNREACHABLE {left} left here; no link to {}",
-                away.join(", ")
-            ),
-        })
+        Err(SaleError::Unreachable { left, sites })
     }
 }
 
@@ -173,6 +218,7 @@ fn name_of(site: &str, directory: u64, generation: &str) -> String {
     format!("{site}:{directory:016x}{generation}")
 }
 
+/// Parses the name of a share's field.
 fn share_of(field: &str, count: i64) -> Option<StockShare> {
     let (site, rest) = field.rsplit_once(':')?;
     let (directory, generation) = rest.split_at_checked(16)?;
@@ -188,12 +234,14 @@ fn share_of(field: &str, count: i64) -> Option<StockShare> {
 
 /// Returns the time at which a generation began, if this is the name of a marker.
 fn beginning_of(marker: &str) -> Option<u64> {
-    let is_valid = |digits: &&str| {
-        digits.len() == 2 * DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
-    };
-    u64::from_str_radix(&marker.strip_prefix('@').filter(is_valid)?[..DIGITS], 16).ok()
+    let digits = marker.strip_prefix('@')?;
+    if digits.len() != 2 * DIGITS || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return None;
+    }
+    u64::from_str_radix(&digits[..DIGITS], 16).ok()
 }
 
+/// Returns true if a hash has shares of a stock.
 pub(crate) fn is_stock(fields: &Fields) -> bool {
     let mut names = fields
         .counters()
