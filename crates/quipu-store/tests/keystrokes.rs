@@ -1,6 +1,6 @@
 //! A keystroke costs as much in a large text as in a small one. The cost is counted in allocated bytes.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 use std::alloc::System;
 use std::ops::Range;
@@ -18,7 +18,8 @@ static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
 /// The characters of a large text. One copy of it takes more than the keystrokes that a test counts.
 const LARGE: usize = 300_000;
 
-const NEWS: Reply = Reply::Integer(1);
+/// The reply of `JOIN` when the state has changed.
+const CHANGED: Reply = Reply::Integer(1);
 
 /// An editor, the site that it writes to, and a second site.
 struct Book {
@@ -78,37 +79,29 @@ impl Book {
     fn with(characters: usize) -> Self {
         let mut book = Self::empty();
         let paste = book.insert(characters);
-        assert_eq!(book.join(&paste), NEWS);
+        assert_eq!(book.join(&paste), CHANGED);
 
         // The buffers of a decoded text are full, and the first keystroke doubles them.
         let key = book.insert(1);
-        assert_eq!(book.join(&key), NEWS);
+        assert_eq!(book.join(&key), CHANGED);
         book
     }
 
-    /// Inserts random letters at a random place of the editor's copy, and returns the delta.
+    /// Inserts random characters at a random position of the editor's copy, and returns the delta.
     fn insert(&mut self, characters: usize) -> Vec<u8> {
         let at = self.rng.usize(..=self.text.len(Unit::Chars));
         self.insert_at(at, characters)
     }
 
     fn insert_at(&mut self, at: usize, characters: usize) -> Vec<u8> {
-        let letters: String = (0..characters).map(|_| self.rng.alphanumeric()).collect();
-        wire::encode(
-            &self
-                .text
-                .insert(id("ada"), Offset::Chars(at), &letters)
-                .unwrap(),
-        )
+        let chars: String = (0..characters).map(|_| self.rng.alphanumeric()).collect();
+        let delta = self.text.insert(id("ada"), Offset::Chars(at), &chars);
+        wire::encode(&delta.unwrap())
     }
 
     fn delete(&mut self, Range { start, end }: Range<usize>) -> Vec<u8> {
-        wire::encode(
-            &self
-                .text
-                .delete(id("ada"), Offset::Chars(start)..Offset::Chars(end))
-                .unwrap(),
-        )
+        let range = Offset::Chars(start)..Offset::Chars(end);
+        wire::encode(&self.text.delete(id("ada"), range).unwrap())
     }
 
     /// Joins a delta at the first site, replicates it, and lets a reader follow.
@@ -120,9 +113,9 @@ impl Book {
             b"JOIN",
             &[delta, b"MAXSIZE", self.limit.to_string().as_bytes()],
         );
-        paris
-            .take_frames()
-            .for_each(|frame| _ = tokyo.receive(&frame.bytes).unwrap());
+        for frame in paris.take_frames() {
+            tokyo.receive(&frame.bytes).unwrap();
+        }
 
         if let Reply::Array(items) = call(tokyo, b"CHANGES", &[&self.cursor])
             && let Reply::Bulk(cursor) = &items[0]
@@ -133,7 +126,7 @@ impl Book {
         reply
     }
 
-    /// Types and deletes single characters, and returns the average cost and the number of refusals.
+    /// Types and deletes single characters, and returns the average cost and the number of rejections.
     fn type_keys(&mut self, count: usize) -> (usize, usize) {
         self.cost = 0;
         let mut refused = 0;
@@ -164,20 +157,21 @@ fn usual_cost() -> usize {
 #[test]
 fn pastes_and_deletions_leave_keystrokes_cheap() {
     let _guard = alone();
-    let (usual, mut book) = (usual_cost(), Book::with(LARGE));
+    let usual = usual_cost();
+    let mut book = Book::with(LARGE);
     book.limit = book.size() * 4 / 3;
 
     for _ in 0..5 {
         for delta in [book.insert_at(0, LARGE / 5), book.delete(0..LARGE / 5)] {
-            assert_eq!(book.join(&delta), NEWS);
+            assert_eq!(book.join(&delta), CHANGED);
         }
         let first = book.insert(1);
-        assert_eq!(book.join(&first), NEWS);
+        assert_eq!(book.join(&first), CHANGED);
 
         let (cost, refused) = book.type_keys(40);
         assert!(
             cost <= usual && refused == 0,
-            "{cost} bytes instead of {usual}, {refused} refusals"
+            "{cost} bytes instead of {usual}, {refused} rejections"
         );
     }
 }
@@ -202,10 +196,12 @@ fn keystrokes_at_the_limit_are_cheap_and_do_not_exceed_it() {
 #[test]
 fn typing_fills_a_text_up_to_the_last_64th_of_the_limit_with_few_measurements() {
     let _guard = alone();
-    let (usual, mut book) = (usual_cost(), Book::with(LARGE));
+    let usual = usual_cost();
+    let mut book = Book::with(LARGE);
     book.limit = book.size() + 6000;
 
-    let (mut typed, mut measured) = (0, 0);
+    let mut typed = 0;
+    let mut measured = 0;
     loop {
         let (cost, refused) = book.type_keys(1);
         if refused > 0 {
@@ -231,7 +227,7 @@ fn a_deletion_makes_room_in_a_full_text() {
     for (deletions, length) in [(1, 100), (30, 10)] {
         for _ in 0..deletions {
             let delta = book.delete(0..length);
-            assert_eq!(book.join(&delta), NEWS);
+            assert_eq!(book.join(&delta), CHANGED);
         }
         if deletions > 1 {
             book.limit = book.size() + 30;
@@ -264,8 +260,9 @@ fn a_refused_paste_is_not_tried_again_and_again() {
 #[test]
 fn a_full_state_of_another_type_can_shrink_and_grow_again() {
     let _guard = alone();
-    let (mut book, mut set) = (Book::empty(), Causal::<OrSet<String>>::default());
-    let [large, other] = ["a", "b"].map(|letter| letter.repeat(LARGE));
+    let mut book = Book::empty();
+    let mut set = Causal::<OrSet<String>>::default();
+    let [large, other] = ["a", "b"].map(|text| text.repeat(LARGE));
     book.join(&wire::encode(&set.add(id("ada"), large.clone()).unwrap()));
     book.limit = book.size() + 20;
 
@@ -273,15 +270,16 @@ fn a_full_state_of_another_type_can_shrink_and_grow_again() {
     assert!(is_too_large(&book.join(&addition)));
     assert_eq!(
         book.join(&wire::encode(&set.remove(id("ada"), &large))),
-        NEWS
+        CHANGED
     );
-    assert_eq!(book.join(&addition), NEWS);
+    assert_eq!(book.join(&addition), CHANGED);
 }
 
 #[test]
 fn a_keystroke_that_arrives_at_two_sites_is_cheap() {
     let _guard = alone();
-    let (usual, mut book) = (usual_cost(), Book::with(LARGE));
+    let usual = usual_cost();
+    let mut book = Book::with(LARGE);
 
     book.cost = 0;
     for _ in 0..40 {
@@ -291,7 +289,7 @@ fn a_keystroke_that_arrives_at_two_sites_is_cheap() {
                 call(&mut book.sites[1], b"JOIN", &[&delta]),
                 book.join(&delta)
             ],
-            [NEWS; 2]
+            [CHANGED; 2]
         );
     }
     assert!(

@@ -49,6 +49,7 @@ fn size_of_key(commands: &[&str]) -> usize {
             execute(&mut store, Database::STORED, &args, &mut Replies::default());
         }
     }
+
     store.take_frames().for_each(drop);
     (ALLOCATOR.allocated() - before) / KEYS
 }
@@ -65,6 +66,7 @@ fn small_keys_take_no_more_memory_than_in_redis() {
     let increments = "ZINCRBY KEY 1 member-1";
     let list = "RPUSH KEY element-of-20-bytes1 element-of-20-bytes2 element-of-20-bytes3 element-of-20-bytes4";
     let element = "RPUSH KEY element-of-20-bytes1";
+
     for (what, commands, max) in [
         ("a hash of 4 fields", &[hash][..], 171),
         ("the same, written twice", &[hash, hash], 171),
@@ -172,6 +174,7 @@ fn size_of_member(members: usize, grows: bool) -> usize {
             &mut Replies::default(),
         );
     }
+
     store.take_frames().for_each(drop);
     (ALLOCATOR.allocated() - before) / members
 }
@@ -209,6 +212,7 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
             execute(&mut store, Database::STORED, &args, &mut Replies::default());
         }
         store.take_frames().for_each(drop);
+
         let mut from = Some(Cursor::default());
         let mut chunks = 0;
         while let Some(at) = from {
@@ -253,6 +257,7 @@ fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idl
             source.take_frames().for_each(drop);
         }
         let original = ALLOCATOR.allocated() - empty;
+
         let mut draft = draft::new(
             &mut source,
             ReplicaId::new(NodeName::new(ELECTED), 1),
@@ -262,7 +267,9 @@ fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idl
         .unwrap();
         let args: Vec<&[u8]> = decision.split(' ').map(str::as_bytes).collect();
         let command = CommandSpec::find(&args).unwrap();
-        let (before, begin) = (ALLOCATOR.allocated(), Instant::now());
+
+        let before = ALLOCATOR.allocated();
+        let start = Instant::now();
         draft::run(
             &mut draft,
             &mut source,
@@ -271,12 +278,14 @@ fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idl
             &args[1..],
             &mut Replies::default(),
         );
-        let (time, copy) = (begin.elapsed(), ALLOCATOR.allocated() - before);
+        let time = start.elapsed();
+        let copy = ALLOCATOR.allocated() - before;
         println!(
             "{decision}: {time:.1?} and {} KB for a key of {} KB",
             copy >> 10,
             original >> 10
         );
+
         for frame in draft.take_frames() {
             source.receive(&frame.bytes).unwrap();
         }
@@ -284,6 +293,7 @@ fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idl
             draft::trim(&mut draft, &mut source, now);
         }
         drop(source.keys.take_lazy_free());
+
         // The race detector's cache and the first cells have a fixed size.
         let [copy, left] = [copy, ALLOCATOR.allocated().saturating_sub(before)]
             .map(|bytes| bytes.saturating_sub(80 << 10));

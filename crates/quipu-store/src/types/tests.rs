@@ -1,7 +1,7 @@
 //! A small type that uses everything a new one needs. No other file knows it, except the list of types.
 
+mod encodings;
 mod fields;
-mod forms;
 mod lists;
 mod streams;
 
@@ -41,7 +41,9 @@ impl Notes {
 
 impl Portable for Notes {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        self.iter().for_each(|(_, note)| write(store, key, note));
+        for (_, note) in self.iter() {
+            write(store, key, note);
+        }
     }
 }
 
@@ -138,6 +140,7 @@ fn snapshots_contain_a_new_type_in_chunks() {
         say(&mut store, &format!("INCR n{number}"));
     }
     _ = store.take_frames().count();
+
     let (mut snapshot, chunks) = restored(&store, 1000);
     assert!(chunks.len() > 10);
     assert_eq!(snapshot.dump(), store.dump());
@@ -191,16 +194,20 @@ impl Container for Notes {
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
-        let (mut older, mut newer) = (Self::new(seed), Self::new(seed));
+        let mut older = Self::new(seed);
+        let mut newer = Self::new(seed);
         for (dot, note) in self.iter() {
-            if is_old(*dot) { &mut older } else { &mut newer }.add(*dot, note);
+            let part = if is_old(*dot) { &mut older } else { &mut newer };
+            part.add(*dot, note);
         }
         *self = newer;
         older
     }
 
     fn join(&mut self, other: Self) {
-        other.iter().for_each(|(dot, note)| self.add(*dot, note));
+        for (dot, note) in other.iter() {
+            self.add(*dot, note);
+        }
     }
 
     fn is_empty(&self) -> bool {
@@ -232,9 +239,8 @@ impl Container for Notes {
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, seed: u64) {
         let [ours, theirs] = [&*self, other].map(|notes| notes.iter().cloned().collect::<Vec<_>>());
         *self = Self::new(seed);
-        sides
-            .merge(&ours, &theirs, |(dot, _)| *dot)
-            .iter()
-            .for_each(|(dot, note)| self.add(*dot, note));
+        for (dot, note) in sides.merge(&ours, &theirs, |(dot, _)| *dot) {
+            self.add(dot, &note);
+        }
     }
 }

@@ -29,7 +29,7 @@ const PATCHING: u8 = 6;
 /// Two sites, and the frames that each has not received yet.
 struct Sites {
     stores: [Store; 2],
-    on_the_way: [Vec<Vec<u8>>; 2],
+    in_flight: [Vec<Vec<u8>>; 2],
 }
 
 impl Sites {
@@ -47,12 +47,12 @@ impl Sites {
         };
         Self {
             stores: [store("a"), store("b")],
-            on_the_way: [Vec::new(), Vec::new()],
+            in_flight: [Vec::new(), Vec::new()],
         }
     }
 
-    /// Creates two sites that know `before`, and then execute different lines before they hear from each other. The clock of the
-    /// second one is `ahead` by some milliseconds.
+    /// Creates two sites that know `before`, execute different lines concurrently, and then exchange
+    /// their changes. The clock of the second one is `ahead` by some milliseconds.
     fn apart(
         format: u8,
         before: &str,
@@ -61,11 +61,12 @@ impl Sites {
         ahead: u64,
     ) -> Self {
         let mut sites = Self::of(format);
-        lines(before).for_each(|line| _ = sites.call(0, line));
+        sites.call_all(0, before);
         sites.heal();
+
         sites.stores[other.0].set_time(BEGIN + ahead);
         for (site, text) in [one, other] {
-            lines(text).for_each(|line| _ = sites.call(site, line));
+            sites.call_all(site, text);
         }
         sites.heal();
         sites
@@ -85,17 +86,39 @@ impl Sites {
         reply
     }
 
+    /// Executes commands that are separated by semicolons.
+    fn call_all(&mut self, site: usize, text: &str) {
+        for line in lines(text) {
+            self.call(site, line);
+        }
+    }
+
+    /// Sets the clocks of both sites.
+    fn set_time(&mut self, now: u64) {
+        for store in &mut self.stores {
+            store.set_time(now);
+        }
+    }
+
+    /// Makes both sites write a format.
+    fn write_format(&mut self, format: u8) {
+        for store in &mut self.stores {
+            store.write_format(format);
+        }
+    }
+
     /// Exchanges frames until there are none.
     fn heal(&mut self) {
         loop {
             for site in 0..2 {
-                self.on_the_way[1 - site].extend(
+                self.in_flight[1 - site].extend(
                     self.stores[site]
                         .take_frames()
                         .map(|frame| frame.bytes.into_vec()),
                 );
             }
-            if self.on_the_way.iter().all(Vec::is_empty) {
+
+            if self.in_flight.iter().all(Vec::is_empty) {
                 // A site that cannot apply a patch asks the other for the value.
                 let missing = [0, 1].map(|site| self.stores[site].missing());
                 if missing.iter().all(Vec::is_empty) {
@@ -107,8 +130,9 @@ impl Sites {
                     }
                 }
             }
+
             for site in 0..2 {
-                for frame in std::mem::take(&mut self.on_the_way[site]) {
+                for frame in std::mem::take(&mut self.in_flight[site]) {
                     assert_eq!(self.stores[site].receive(&frame), Ok(Receipt::Applied));
                 }
             }
@@ -123,9 +147,9 @@ fn lines(text: &str) -> impl Iterator<Item = &str> {
         .filter(|line| !line.is_empty())
 }
 
-/// Checks one case: both sites know `before`, execute `a` and `b` concurrently, and then answer `question` with
+/// Checks one case: both sites know `before`, execute `a` and `b` concurrently, and then answer `query` with
 /// `answer`.
-fn case(before: &str, a: &str, b: &str, question: &str, answer: &str) {
+fn case(before: &str, a: &str, b: &str, query: &str, answer: &str) {
     for (first, second, format) in [
         (0, 1, OLDEST),
         (1, 0, OLDEST),
@@ -134,7 +158,7 @@ fn case(before: &str, a: &str, b: &str, question: &str, answer: &str) {
     ] {
         let mut sites = Sites::apart(format, before, (first, a), (second, b), 0);
         for site in 0..2 {
-            let shown = show(&sites.call(site, question));
+            let shown = show(&sites.call(site, query));
             assert_eq!(
                 shown, answer,
                 "{before} | {a} || {b}, site {site}, format {format}"
@@ -188,10 +212,8 @@ fn numbers_of_every_size_add_up_once_all_sites_can_read_them() {
         &mut replies,
     );
     assert!(show(&replies.take()[0]).starts_with("ERR numbers beyond 1.7e21 need"));
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.write_format(FORMAT));
+
+    sites.write_format(FORMAT);
     for (site, line) in [
         (0, "INCRBYFLOAT k 1e4000"),
         (1, "INCRBYFLOAT k -0.5"),
@@ -201,6 +223,7 @@ fn numbers_of_every_size_add_up_once_all_sites_can_read_them() {
     }
     sites.call(1, "HINCRBYFLOAT h f -1e22");
     sites.heal();
+
     for site in 0..2 {
         assert_eq!(
             show(&sites.call(site, "GET k")),
@@ -310,16 +333,14 @@ fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
     ] {
         for (first, second) in [(0, 1), (1, 0)] {
             let mut sites = Sites::new();
-            sites
-                .stores
-                .iter_mut()
-                .for_each(|store| store.write_format(PATCHING));
+            sites.write_format(PATCHING);
             sites.call(0, &format!("SET k {long}"));
             sites.heal();
             sites.stores[second].set_time(1_000_001);
-            lines(early).for_each(|line| _ = sites.call(first, line));
-            lines(late).for_each(|line| _ = sites.call(second, line));
+            sites.call_all(first, early);
+            sites.call_all(second, late);
             sites.heal();
+
             for site in 0..2 {
                 assert_eq!(
                     show(&sites.call(site, "GET k")),
@@ -334,14 +355,12 @@ fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
 #[test]
 fn readers_see_the_previous_string_until_they_can_see_the_next() {
     let mut sites = Sites::new();
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.write_format(PATCHING));
+    sites.write_format(PATCHING);
     sites.call(0, &format!("SET k {}", "x".repeat(2000)));
     sites.heal();
     sites.call(0, "APPEND k 0");
     sites.call(1, "APPEND k 1");
+
     // The second patch of the first site follows those of both. The other site can apply neither of its patches.
     for (from, to) in [(0, 1), (1, 0), (0, 1)] {
         let frames: Vec<_> = sites.stores[from].take_frames().collect();
@@ -351,6 +370,7 @@ fn readers_see_the_previous_string_until_they_can_see_the_next() {
         assert_eq!(show(&sites.call(to, "STRLEN k")), "2001");
         sites.call(0, "SETRANGE k 0 y");
     }
+
     sites.call(1, "APPEND k 2");
     sites.heal();
     for site in 0..2 {
@@ -392,11 +412,11 @@ fn timed_case(before: &str, first: &str, later: &str, answers: &[(&str, &str)]) 
     for (one, other) in [(0, 1), (1, 0)] {
         let mut sites = Sites::apart(FORMAT, before, (one, first), (other, later), 1000);
         sites.stores[one].set_time(BEGIN + 1000);
-        for (question, answer) in answers {
-            let shown = [0, 1].map(|site| show(&sites.call(site, question)));
+        for (query, answer) in answers {
+            let shown = [0, 1].map(|site| show(&sites.call(site, query)));
             assert_eq!(
                 shown, [*answer; 2],
-                "{before} | {first} || {later}: {question}"
+                "{before} | {first} || {later}: {query}"
             );
         }
     }
@@ -470,6 +490,7 @@ fn two_types_under_one_key_both_live_and_one_is_shown() {
     case("", "SET k v", "SADD k m", "GET k", "v");
     case("", "SET k v", "SADD k m", "TYPE k", "string");
     case("", "SADD k m", "HSET k f v", "TYPE k", "hash");
+
     let mut sites = Sites::new();
     sites.call(0, "SET k v");
     sites.call(1, "SADD k m");
@@ -489,12 +510,14 @@ fn a_key_that_expires_on_both_sites_is_removed_once() {
     sites.call(0, "INCRBY k 5");
     sites.call(0, "EXPIRE k 10");
     sites.heal();
+
     for site in 0..2 {
         sites.stores[site].set_time(1_020_000);
         assert_eq!(show(&sites.call(site, "GET k")), "nothing");
         let version = sites.stores[site].version();
         sites.stores[site].expire(0, 1_020_000, &version, 10);
     }
+
     sites.call(0, "INCRBY k 1");
     sites.call(1, "INCRBY k 1");
     sites.heal();
@@ -519,6 +542,7 @@ fn nothing_is_left_of_what_was_removed_everywhere() {
         sites.call(0, line);
         sites.call(1, line);
     }
+
     sites.heal();
     sites.call(0, "DEL c s h p k");
     sites.heal();
@@ -541,6 +565,7 @@ fn time_of_a_set(both: bool) -> Duration {
         1,
         &format!("SADD {} {members}", if both { "s" } else { "other" }),
     );
+
     let start = Instant::now();
     sites.heal();
     let (chunk, next) = sites.stores[0].snapshot_chunk(Cursor::default(), usize::MAX);
@@ -563,7 +588,8 @@ fn members_that_both_sites_added_cost_little_more_than_others() {
             .min()
             .expect("there are three")
     };
-    let [one, both] = [shortest(false), shortest(true)];
+    let one = shortest(false);
+    let both = shortest(true);
     assert!(both < one * 5, "{both:?} instead of {one:?}");
 }
 
@@ -618,6 +644,7 @@ fn expired_keys_do_not_count_while_they_wait_for_another_site() {
     ] {
         sites.call(0, line);
     }
+
     let mut count = |time, line: &str| {
         sites.stores[0].set_time(time);
         if !line.is_empty() {
@@ -644,9 +671,11 @@ fn what_a_home_has_decided_beats_concurrent_values() {
     sites.call(0, "SET lock first NX");
     sites.call(1, "SET lock second");
     sites.heal();
+
     for site in 0..2 {
         assert_eq!(sites.call(site, "GET lock"), Reply::Bulk(b"first".to_vec()));
     }
+
     // A value that replaces it is a plain one.
     sites.call(1, "SET lock third");
     sites.heal();

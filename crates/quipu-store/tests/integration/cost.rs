@@ -3,7 +3,7 @@
 //! The test runs itself under Valgrind's Callgrind, which counts executed instructions. The counts do not depend on the load of
 //! the machine, and include every loop, copy and allocation, so new code needs no counters. `cost/cases.txt` has the commands.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod sites;
 
@@ -20,7 +20,7 @@ const SIZES: [usize; 2] = [576, 5184];
 /// The factor by which the keys of linear commands are smaller. This saves time.
 const SHORTER: usize = 8;
 
-/// The variable that tells the test to run the commands with one size.
+/// The variable that makes the test run the commands with one size.
 const SIZE: &str = "QUIPU_COST_SIZE";
 
 const TEST: &str = "cost::no_command_costs_more_than_redis_documents";
@@ -96,6 +96,7 @@ fn no_command_costs_more_than_redis_documents() {
     if let Ok(size) = std::env::var(SIZE) {
         return run_cases(&text, &cases, size.parse().unwrap());
     }
+
     let names = |growths: &[Growth]| -> BTreeSet<String> {
         cases
             .iter()
@@ -125,21 +126,23 @@ fn no_command_costs_more_than_redis_documents() {
         [expected; 2],
         "the number of measurements"
     );
+
     let mut from = 0;
     let mut failures = Vec::new();
     for case in &cases {
-        let least = |counts: &[usize], site: usize| {
+        let min = |counts: &[usize], site: usize| {
             (0..case.runs())
                 .map(|run| counts[from + 2 * run + site])
                 .min()
                 .unwrap()
         };
-        let counts = [0, 1].map(|site| (least(&small, site), least(&large, site)));
+        let counts = [0, 1].map(|site| (min(&small, site), min(&large, site)));
         let report = format!(
             "{}: {:?} instructions, and {:?} at the other site",
             case.line, counts[0], counts[1]
         );
         println!("{report}");
+
         if !counts.iter().all(|counts| case.growth.allows(*counts)) {
             failures.push(format!("grows too fast: {report}"));
         }
@@ -147,7 +150,7 @@ fn no_command_costs_more_than_redis_documents() {
         if case.growth == Growth::Exception
             && counts.iter().all(|counts| Growth::Flat.allows(*counts))
         {
-            failures.push(format!("is no exception: {report}"));
+            failures.push(format!("is not an exception: {report}"));
         }
         from += 2 * case.runs();
     }
@@ -201,6 +204,7 @@ fn counts(mut child: Child, path: &Path) -> Vec<usize> {
     let status = child.wait().unwrap();
     assert!(status.success(), "the commands ended with {status}");
     let profile = std::fs::read_to_string(path).unwrap();
+
     let mut counts = BTreeMap::new();
     // A function is listed as `fn=name'depth`. Each of its calls has three lines: `cfn=name`, `calls=number`, and `line cost`.
     for function in profile
@@ -228,9 +232,10 @@ fn counts(mut child: Child, path: &Path) -> Vec<usize> {
 
 fn run_cases(text: &str, cases: &[Case<'_>], size: usize) {
     let mut sites = Sites::new(size, size / SHORTER);
-    text.lines()
-        .filter_map(|line| line.strip_prefix("+ "))
-        .for_each(|step| sites.step(step, 0));
+    for step in text.lines().filter_map(|line| line.strip_prefix("+ ")) {
+        sites.step(step, 0);
+    }
+
     // Valgrind runs several times faster until it counts. It sees the request only while this process is running.
     let pid = format!("--pid={}", std::process::id());
     let mut request = Command::new("vgdb");
@@ -251,10 +256,13 @@ fn run_cases(text: &str, cases: &[Case<'_>], size: usize) {
         request.wait().unwrap().success(),
         "vgdb did not reach Valgrind"
     );
+
     let mut depths = 0..;
     for case in cases {
         let changes = (0..case.runs()).map(|run| {
-            case.steps.iter().for_each(|step| sites.step(step, run));
+            for step in &case.steps {
+                sites.step(step, run);
+            }
             sites.measure(case.line, run, &mut |work| {
                 measured(depths.next().unwrap(), work);
             })

@@ -32,16 +32,15 @@ fn library(name: &str, function: &str, text: &str) -> String {
 
 /// Lets each store receive what the other one has changed.
 fn exchange(one: &mut Store, other: &mut Store) {
-    let frames = [
-        one.take_frames().collect::<Vec<_>>(),
-        other.take_frames().collect(),
-    ];
-    frames[0]
-        .iter()
-        .for_each(|frame| assert!(other.receive(&frame.bytes).is_ok()));
-    frames[1]
-        .iter()
-        .for_each(|frame| assert!(one.receive(&frame.bytes).is_ok()));
+    let from_one: Vec<_> = one.take_frames().collect();
+    let from_other: Vec<_> = other.take_frames().collect();
+
+    for frame in from_one {
+        assert!(other.receive(&frame.bytes).is_ok());
+    }
+    for frame in from_other {
+        assert!(one.receive(&frame.bytes).is_ok());
+    }
 }
 
 #[test]
@@ -53,6 +52,7 @@ fn all_sites_have_the_libraries_and_a_flush_leaves_them() {
     );
     exchange(&mut paris, &mut tokyo);
     assert_eq!(call(&mut tokyo, &["FCALL", "f", "0"]), bulk("one"));
+
     call(
         &mut tokyo,
         &["FUNCTION", "LOAD", "REPLACE", &library("a", "f", "two")],
@@ -60,6 +60,7 @@ fn all_sites_have_the_libraries_and_a_flush_leaves_them() {
     call(&mut tokyo, &["FLUSHALL"]);
     exchange(&mut paris, &mut tokyo);
     assert_eq!(call(&mut paris, &["FCALL", "f", "0"]), bulk("two"));
+
     let mut snapshot = Store::restore(
         ReplicaId::new(NodeName::new("oslo"), 1),
         7,
@@ -73,6 +74,7 @@ fn all_sites_have_the_libraries_and_a_flush_leaves_them() {
         (call(&mut snapshot, &["FCALL", "f", "0"]), snapshot.len()),
         (bulk("two"), 0)
     );
+
     call(&mut paris, &["FUNCTION", "FLUSH"]);
     exchange(&mut paris, &mut tokyo);
     assert_eq!(tokyo.libraries().counts(), (0, 0));
@@ -87,6 +89,7 @@ fn libraries_are_restored_from_a_dump() {
     let Some(Reply::Bulk(dump)) = replies.take().pop() else {
         panic!("no dump")
     };
+
     let restore = |store: &mut Store, policy: &str| {
         let mut replies = Replies::default();
         quipu_store::run_function_command(
@@ -96,6 +99,7 @@ fn libraries_are_restored_from_a_dump() {
         );
         (replies.take().remove(0), call(store, &["FCALL", "f", "0"]))
     };
+
     let ok = Reply::Status("OK".to_owned());
     call(
         &mut store,
@@ -107,6 +111,7 @@ fn libraries_are_restored_from_a_dump() {
         (error("ERR Library a already exists"), bulk("new"))
     );
     assert_eq!(restore(&mut store, "REPLACE"), (ok.clone(), bulk("old")));
+
     call(&mut store, &["FUNCTION", "FLUSH"]);
     call(
         &mut store,
@@ -236,6 +241,7 @@ fn a_library_changes_nothing_for_scripts() {
         matches!(&late, Reply::Error(text) if text.contains("only be called on FUNCTION LOAD")),
         "{late:?}"
     );
+
     // This one fails before it has registered anything.
     call(
         &mut store,
@@ -261,6 +267,7 @@ fn functions_and_scripts_work_after_a_collection() {
     );
     assert_eq!(call(&mut store, &["FUNCTION", "LOAD", &code]), bulk("a"));
     assert_eq!(call(&mut store, &["FCALL", "f", "0"]), bulk("fine"));
+
     let failure = call(
         &mut store,
         &["EVAL", &format!("{large} redis.call('nope')"), "0"],

@@ -80,6 +80,7 @@ fn a_reply_with_repetitions_stops_when_its_receiver_is_full() {
     for line in data.into_iter().chain(["XREADGROUP GROUP g c STREAMS x >"]) {
         say(&mut store, line);
     }
+
     let streams = format!("STREAMS {} {}", numbered("x", 1000), numbered("0", 1000));
     for line in [
         "SRANDMEMBER s -10000000",
@@ -144,6 +145,7 @@ fn a_part_of_a_bitmap_equals_that_of_its_string() {
             &format!("SETBIT bits {} {}", rng.u32(32_700..33_000), rng.u8(..2)),
         );
         say(&mut store, "COPY bits string REPLACE");
+
         let from = rng.u32(4080..4130);
         let until = rng.u32(4080..4130);
         let first = 8 * from + rng.u32(..8);
@@ -160,6 +162,7 @@ fn a_part_of_a_bitmap_equals_that_of_its_string() {
             assert_eq!(one, other, "{line}");
         }
     }
+
     say(&mut store, "SETBIT far 70001 1");
     assert_eq!(
         say(&mut store, "BITPOS far 1 3 -1 BIT"),

@@ -1,6 +1,6 @@
 //! Values that Redis and Valkey have written, compared with those of the same commands here.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 use std::fs;
 use std::path::Path;
@@ -113,6 +113,7 @@ fn restored_values_are_those_of_the_same_commands() {
                 "{line}"
             );
         }
+
         let file = fs::read(directory.join(format!("{version}.rdb"))).unwrap();
         let keys = restore(&mut there, &file);
         assert!(keys.len() >= 17);
@@ -123,10 +124,8 @@ fn restored_values_are_those_of_the_same_commands() {
                     Reply::Bulk(b"1".to_vec())
                 );
             } else {
-                let [ours, theirs] = [
-                    shown(&mut here, database, &key),
-                    shown(&mut there, database, &key),
-                ];
+                let ours = shown(&mut here, database, &key);
+                let theirs = shown(&mut there, database, &key);
                 assert_eq!(theirs, ours, "{version}: {key}");
             }
         }

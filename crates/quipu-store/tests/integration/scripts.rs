@@ -43,7 +43,7 @@ fn replies_are_those_of_redis() {
         .lines()
         .filter(|line| !line.starts_with("# "))
         .collect();
-    let mut problems = Vec::new();
+    let mut mismatches = Vec::new();
     for pair in lines.chunks(2) {
         let script = pair[0];
         let wanted = pair[1].trim_start();
@@ -52,18 +52,19 @@ fn replies_are_those_of_redis() {
             &[b"EVAL", script.as_bytes(), b"1", b"key", b"a", b"5"],
         );
         if show(&reply) != wanted {
-            problems.push(format!(
+            mismatches.push(format!(
                 "{script}\n  Redis {wanted}\n  here  {}",
                 show(&reply)
             ));
         }
     }
+
     assert!(
-        problems.is_empty(),
+        mismatches.is_empty(),
         "{} of {} replies differ:\n{}",
-        problems.len(),
+        mismatches.len(),
         lines.len() / 2,
-        problems.join("\n")
+        mismatches.join("\n")
     );
 }
 
@@ -86,6 +87,7 @@ fn scripts_leave_nothing_behind() {
     ] {
         run(&mut store, &[b"EVAL", script.as_bytes(), b"0"]);
     }
+
     let check = "return {('ab'):rep(2), tostring(rawget(_G, 'left')), tostring(rawget(string, 'left')), #table, \
                  tostring(string.left), type(redis.call), type(redis.call('get', 'none')), \
                  tostring(pcall(cjson.encode, {[100] = 1})), tostring(KEYS[7])}";
@@ -117,6 +119,7 @@ fn all_changes_of_a_script_are_one_frame() {
     ));
     let frames: Vec<_> = store.take_frames().collect();
     assert_eq!(frames.len(), 1);
+
     let mut other = Store::new(ReplicaId::new(NodeName::new("tokyo"), 1), 8);
     other.receive(&frames[0].bytes).unwrap();
     assert_eq!(run(&mut other, &[b"DBSIZE"]), Reply::Integer(100));
@@ -134,6 +137,7 @@ fn known_scripts_run_by_their_hash() {
         call(&mut store, b"none"),
         "-NOSCRIPT No matching script. Please use EVAL."
     );
+
     Script::forget_all(&mut store);
     assert!(call(&mut store, &hash).starts_with("-NOSCRIPT"));
     assert!(
@@ -200,6 +204,7 @@ fn a_part_of_a_script_runs_a_limited_number_of_commands() {
     let endless = b"while true do redis.call('incr', KEYS[1]) end";
     let mut script =
         Script::begin(&mut store, eval, &[endless, b"1", b"n"]).expect("the script compiles");
+
     assert!(!script.run(
         &mut DirectCaller::new(&mut store, Database::STORED),
         &mut Replies::default()
@@ -231,6 +236,7 @@ fn no_script_harms_the_server() {
             &show(&reply)[..20]
         );
     }
+
     // A long chain of operators is refused.
     for (script, result) in [
         ("local t = {} for i = 1, 100000 do t = {t} end return 1", 1),
@@ -258,7 +264,7 @@ fn eval(store: &mut Store, script: &str) -> String {
 #[test]
 fn commands_count_for_the_memory_of_a_script() {
     let text = "local s, t = ('x'):rep(2^20), {} for i = 1, 5000 do t[i] = s end";
-    for (script, problem) in [
+    for (script, error) in [
         (
             "return redis.call('rpush', 'l', unpack(t))",
             "arguments of this command are larger",
@@ -292,7 +298,7 @@ fn commands_count_for_the_memory_of_a_script() {
         store.scripts.limit(Some(1));
         let reply = eval(&mut store, &format!("{text} {script}"));
         assert!(store.outbox.unsent_memory() < 128 << 20, "{script}");
-        assert!(reply.contains(problem), "{script}: {reply:.100}");
+        assert!(reply.contains(error), "{script}: {reply:.100}");
     }
 }
 
@@ -331,6 +337,7 @@ fn slow_commands_pause_and_stop_a_script() {
     let mut replies = Replies::default();
     assert!(!script.run(&mut host, &mut replies));
     assert_eq!(show(&run(&mut host.0, &[b"GET", b"n"])), "\"1\"");
+
     script.run_at_once(&mut host, &mut replies);
     assert!(show(&replies.take()[0]).contains("runs too long"));
     assert!(matches!(
@@ -351,7 +358,8 @@ fn fast_commands_are_timed_in_groups() {
 
 #[test]
 fn os_clock_reads_the_clock_of_the_host() {
-    let (mut host, mut replies) = (Slow(store()), Replies::default());
+    let mut host = Slow(store());
+    let mut replies = Replies::default();
     let command = CommandSpec::find(&[b"eval"]).unwrap();
     let text = b"local before = os.clock() return os.clock() - before > 0.09";
     Script::begin(&mut host.0, command, &[text, b"0"])

@@ -1,4 +1,4 @@
-//! The commands of states, their rules between sites, and damaged input.
+//! The commands of states, their rules between sites, and corrupt input.
 
 use fastrand::Rng;
 use quipu_crdt::text::Offset;
@@ -14,7 +14,8 @@ use crate::testing::{
 };
 use crate::{Reply, Store, settle_disputes};
 
-const NEWS: Reply = Reply::Integer(1);
+/// The reply of `JOIN` when the state has changed.
+const CHANGED: Reply = Reply::Integer(1);
 
 fn state(store: &mut Store, subcommand: &str, args: &[&[u8]]) -> Reply {
     call(
@@ -59,12 +60,8 @@ impl Editor {
     }
 
     fn delete(&mut self, from: usize, until: usize) -> Vec<u8> {
-        wire::encode(
-            &self
-                .text
-                .delete(id(self.name, 1), Offset::Chars(from)..Offset::Chars(until))
-                .unwrap(),
-        )
+        let range = Offset::Chars(from)..Offset::Chars(until);
+        wire::encode(&self.text.delete(id(self.name, 1), range).unwrap())
     }
 }
 
@@ -76,15 +73,17 @@ fn heal([paris, tokyo]: &mut [Store; 2]) {
 }
 
 #[test]
-fn only_news_are_written() {
-    let (mut paris, mut ada) = (store("paris", 1), Editor::new("ada"));
+fn only_new_changes_are_written() {
+    let mut paris = store("paris", 1);
+    let mut ada = Editor::new("ada");
     assert_eq!(
         state(&mut paris, "JOIN", &[&wire::encode(&Text::default())]),
         Reply::Integer(0)
     );
     assert_eq!(say(&mut paris, "EXISTS k"), Reply::Integer(0));
+
     let delta = ada.append(&"milk ".repeat(3));
-    assert_eq!(state(&mut paris, "JOIN", &[&delta]), NEWS);
+    assert_eq!(state(&mut paris, "JOIN", &[&delta]), CHANGED);
     assert_eq!(state(&mut paris, "JOIN", &[&delta]), Reply::Integer(0));
     assert_eq!(paris.last_number(), 1);
     assert_eq!(say(&mut paris, "TYPE k"), Reply::Status("state".into()));
@@ -93,12 +92,16 @@ fn only_news_are_written() {
     let mut bob: Text = wire::decode(&bytes(state(&mut paris, "SINCE", &[b""]))).unwrap();
     frames_of(&mut paris);
     ada.append("tea");
-    assert_eq!(state(&mut paris, "JOIN", &[&wire::encode(&ada.text)]), NEWS);
+    assert_eq!(
+        state(&mut paris, "JOIN", &[&wire::encode(&ada.text)]),
+        CHANGED
+    );
     assert!(
         frames_of(&mut paris)
             .iter()
             .all(|frame| !contains(&frame.bytes, "milk"))
     );
+
     bob.join(&wire::decode(&bytes(state(&mut paris, "SINCE", &[&version]))).unwrap());
     assert_eq!(bob, ada.text);
     assert_eq!(
@@ -108,8 +111,9 @@ fn only_news_are_written() {
 }
 
 #[test]
-fn refusals_name_their_cause_and_change_nothing() {
-    let (mut paris, mut ada) = (store("paris", 1), Editor::new("ada"));
+fn errors_name_their_cause_and_change_nothing() {
+    let mut paris = store("paris", 1);
+    let mut ada = Editor::new("ada");
     let delta = ada.append("milk");
     assert!(
         matches!(state(&mut old_store("old"), "JOIN", &[&delta]), Reply::Error(it) if it.contains("older"))
@@ -118,6 +122,7 @@ fn refusals_name_their_cause_and_change_nothing() {
         code(&state(&mut paris, "JOIN", &[&delta, b"MAXSIZE", b"5"])),
         "TOOLARGE"
     );
+
     state(&mut paris, "JOIN", &[&delta]);
     let counter = wire::encode(&GCounter::default().increment(id("ada", 1), 1).unwrap());
     let long = ada.append("a line that does not fit");
@@ -138,11 +143,12 @@ fn refusals_name_their_cause_and_change_nothing() {
     }
     assert_eq!(paris.last_number(), 1);
     assert_eq!(code(&say(&mut paris, "INCR k")), "WRONGTYPE");
+
     // A state beyond the limit can shrink.
     state(&mut paris, "JOIN", &[&long]);
     assert_eq!(
         state(&mut paris, "JOIN", &[&ada.delete(0, 20), b"MAXSIZE", b"5"]),
-        NEWS
+        CHANGED
     );
 }
 
@@ -154,13 +160,15 @@ fn contains(bytes: &[u8], word: &str) -> bool {
 
 #[test]
 fn deleted_text_reaches_no_later_reader() {
-    let (mut paris, mut ada) = (store("paris", 1), Editor::new("ada"));
+    let mut paris = store("paris", 1);
+    let mut ada = Editor::new("ada");
     state(&mut paris, "JOIN", &[&ada.append("pin: secret")]);
     state(&mut paris, "JOIN", &[&ada.delete(5, 11)]);
     assert!(
         contains(&wire::encode(&ada.text), "secret"),
         "the client's copy has it"
     );
+
     let snapshot: Vec<u8> = paris
         .chunks(1000)
         .flat_map(|chunk| chunk.to_vec())
@@ -173,11 +181,15 @@ fn deleted_text_reaches_no_later_reader() {
     ] {
         assert!(contains(&sent, "pin") && !contains(&sent, "secret"));
     }
+
     // Text that was typed and deleted offline is not even logged.
     frames_of(&mut paris);
     ada.append("hidden!");
     ada.delete(5, 11);
-    assert_eq!(state(&mut paris, "JOIN", &[&wire::encode(&ada.text)]), NEWS);
+    assert_eq!(
+        state(&mut paris, "JOIN", &[&wire::encode(&ada.text)]),
+        CHANGED
+    );
     assert!(
         frames_of(&mut paris)
             .iter()
@@ -187,7 +199,8 @@ fn deleted_text_reaches_no_later_reader() {
 
 #[test]
 fn a_removal_takes_concurrent_deltas_and_leaves_concurrent_creations() {
-    let (mut sites, mut ada) = (pair(), Editor::new("ada"));
+    let mut sites = pair();
+    let mut ada = Editor::new("ada");
     state(&mut sites[0], "JOIN", &[&ada.append("old")]);
     heal(&mut sites);
     say(&mut sites[0], "DEL k");
@@ -217,12 +230,14 @@ fn a_removal_takes_concurrent_deltas_and_leaves_concurrent_creations() {
 #[test]
 fn a_copy_of_a_removed_generation_is_refused_where_the_site_knows_it() {
     for removal in ["DEL k", "RENAME k l", "FLUSHALL", "PEXPIRE k 1"] {
-        let (mut paris, mut ada) = (store_at("paris", 1, 1_000_000), Editor::new("ada"));
+        let mut paris = store_at("paris", 1, 1_000_000);
+        let mut ada = Editor::new("ada");
         let delta = ada.append("milk");
         state(&mut paris, "JOIN", &[&delta]);
         let known = bytes(state(&mut paris, "GENERATION", &[]));
         let upload: &[&[u8]] = &[&delta, b"GENERATION", &known];
         assert_eq!(state(&mut paris, "JOIN", upload), Reply::Integer(0));
+
         say(&mut paris, removal);
         paris.set_time(1_005_000);
         assert_eq!(
@@ -230,6 +245,7 @@ fn a_copy_of_a_removed_generation_is_refused_where_the_site_knows_it() {
             "REMOVED",
             "{removal}"
         );
+
         // Another device has begun anew.
         state(&mut paris, "JOIN", &[&Editor::new("bob").append("tea")]);
         assert_eq!(
@@ -240,7 +256,7 @@ fn a_copy_of_a_removed_generation_is_refused_where_the_site_knows_it() {
         assert_eq!(state(&mut paris, "GET", &[]), bulk("\"tea\""), "{removal}");
         assert_eq!(
             state(&mut store("tokyo", 1), "JOIN", upload),
-            NEWS,
+            CHANGED,
             "a site that lags"
         );
     }
@@ -248,9 +264,10 @@ fn a_copy_of_a_removed_generation_is_refused_where_the_site_knows_it() {
 
 #[test]
 fn a_key_created_empty_has_a_generation_before_it_has_content() {
-    let (mut sites, mut ada) = (pair(), Editor::new("ada"));
+    let mut sites = pair();
+    let mut ada = Editor::new("ada");
     let empty = wire::encode(&Text::default());
-    assert_eq!(state(&mut sites[0], "JOIN", &[&empty, b"CREATE"]), NEWS);
+    assert_eq!(state(&mut sites[0], "JOIN", &[&empty, b"CREATE"]), CHANGED);
     let known = bytes(state(&mut sites[0], "GENERATION", &[]));
     heal(&mut sites);
     assert_eq!(
@@ -259,7 +276,7 @@ fn a_key_created_empty_has_a_generation_before_it_has_content() {
     );
 
     let upload: &[&[u8]] = &[&ada.append("milk"), b"GENERATION", &known];
-    assert_eq!(state(&mut sites[1], "JOIN", upload), NEWS);
+    assert_eq!(state(&mut sites[1], "JOIN", upload), CHANGED);
     say(&mut sites[1], "DEL k");
     assert_eq!(code(&state(&mut sites[1], "JOIN", upload)), "REMOVED");
 }
@@ -273,7 +290,8 @@ fn write_as(writer: &str, class: usize, current: &[u8], value: u8) -> Vec<u8> {
         wire::decode(bytes).unwrap_or_default()
     }
 
-    let (writer, text) = (id(writer, 1), value.to_string());
+    let writer = id(writer, 1);
+    let text = value.to_string();
     match class {
         0 => wire::encode(
             &decoded::<Causal<OrSet<String>>>(current)
@@ -296,7 +314,8 @@ fn write_as(writer: &str, class: usize, current: &[u8], value: u8) -> Vec<u8> {
                 .unwrap(),
         ),
         4 => {
-            let (product, quantity) = ((value % 2).to_string(), value + 1);
+            let product = (value % 2).to_string();
+            let quantity = value + 1;
             wire::encode(
                 &decoded::<Causal<Cart<String>>>(current)
                     .add(writer, product, quantity.into())
@@ -331,7 +350,8 @@ fn content(store: &mut Store) -> Vec<u8> {
 fn sites_agree_after_clients_have_shared_a_writer_id() {
     let mut settled = 0;
     for seed in 0..280 {
-        let (mut rng, class) = (Rng::with_seed(seed as u64), seed % CLASSES);
+        let mut rng = Rng::with_seed(seed as u64);
+        let class = seed % CLASSES;
         // The last site is a read replica.
         let mut sites = ["paris", "tokyo", "lima", "replica"].map(|name| store(name, 1));
         let mut frames = Vec::new();
@@ -401,7 +421,8 @@ fn a_delta_that_arrives_at_two_sites_needs_no_settlement_and_a_new_one_no_compar
 
 #[test]
 fn a_reader_gets_the_deltas_after_its_cursor_or_learns_that_it_cannot() {
-    let (mut paris, mut ada) = (store("paris", 1), Editor::new("ada"));
+    let mut paris = store("paris", 1);
+    let mut ada = Editor::new("ada");
     let mut cursor = Vec::new();
     let mut follow = |store: &mut Store| {
         let Reply::Array(mut items) = state(store, "CHANGES", &[&cursor]) else {
@@ -410,20 +431,28 @@ fn a_reader_gets_the_deltas_after_its_cursor_or_learns_that_it_cannot() {
         cursor = bytes(items.remove(0));
         items.remove(0)
     };
+
     state(&mut paris, "JOIN", &[&ada.append("a")]);
     let mut reader = ada.text.clone();
     assert_eq!(
         [follow(&mut paris), follow(&mut paris)],
         [Reply::Null, bulk("")]
     );
+
     for count in [1, 5] {
-        (0..count).for_each(|_| _ = state(&mut paris, "JOIN", &[&ada.append("bc")]));
+        for _ in 0..count {
+            state(&mut paris, "JOIN", &[&ada.append("bc")]);
+        }
         state(&mut paris, "JOIN", &[&ada.delete(0, 1)]);
         reader.join(&wire::decode(&bytes(follow(&mut paris))).unwrap());
         assert_eq!(reader, ada.text);
     }
-    (0..100).for_each(|_| _ = state(&mut paris, "JOIN", &[&ada.append("d")]));
+
+    for _ in 0..100 {
+        state(&mut paris, "JOIN", &[&ada.append("d")]);
+    }
     assert_eq!(follow(&mut paris), Reply::Null, "too many deltas");
+
     let mut tokyo = store("tokyo", 1);
     state(&mut tokyo, "JOIN", &[&Editor::new("bob").append("e")]);
     frames_of(&mut tokyo);
@@ -441,6 +470,7 @@ fn copies_and_dumps_are_states() {
         crate::digest(&mut tokyo, b"k"),
         crate::digest(&mut paris, b"k")
     );
+
     assert_eq!(
         code(&call(
             &mut old_store("old"),
@@ -448,6 +478,7 @@ fn copies_and_dumps_are_states() {
         )),
         "ERR"
     );
+
     say(&mut tokyo, "COPY k l");
     say(&mut tokyo, "RENAME l m");
     assert_eq!(say(&mut tokyo, "QUIPU.STATE GET m"), bulk("\"milk\""));
@@ -474,11 +505,8 @@ fn change(store: &mut Store, rng: &mut Rng) -> String {
         say(store, command);
         return (*command).to_owned();
     }
-    let current = if let Reply::Bulk(bytes) = state(store, "SINCE", &[b""]) {
-        bytes
-    } else {
-        Vec::new()
-    };
+
+    let current = content(store);
     let delta = if rng.u8(..8) == 0 {
         let mut set: Causal<OrSet<String>> = wire::decode(&current).unwrap_or_default();
         let element = rng.u8(..3).to_string();
@@ -490,15 +518,14 @@ fn change(store: &mut Store, rng: &mut Rng) -> String {
     } else {
         let mut text: Text = wire::decode(&current).unwrap_or_default();
         let at = rng.usize(..=text.to_string().len());
-        let deleted = rng.bool().then(|| {
-            text.delete(writer, Offset::Chars(at)..Offset::Chars(at + 1))
-                .ok()
-        });
-        wire::encode(
-            &deleted
-                .flatten()
-                .unwrap_or_else(|| text.insert(writer, Offset::Chars(at), "xy").unwrap()),
-        )
+        let range = Offset::Chars(at)..Offset::Chars(at + 1);
+        if rng.bool()
+            && let Ok(delta) = text.delete(writer, range)
+        {
+            wire::encode(&delta)
+        } else {
+            wire::encode(&text.insert(writer, Offset::Chars(at), "xy").unwrap())
+        }
     };
     format!("JOIN {:?}", state(store, "JOIN", &[&delta]))
 }
@@ -511,7 +538,8 @@ fn sites_converge_by_frames_and_by_snapshots() {
         let mut rng = Rng::with_seed(seed);
         let mut now = 1_000_000;
         let mut sites = ["paris", "tokyo", "lima"].map(|name| store_at(name, 1, now));
-        let (mut frames, mut story) = (Vec::new(), Vec::new());
+        let mut frames = Vec::new();
+        let mut trace = Vec::new();
         for _ in 0..rng.usize(5..50) {
             let at = rng.usize(..sites.len());
             now += rng.u64(..100);
@@ -520,18 +548,21 @@ fn sites_converge_by_frames_and_by_snapshots() {
                 rng.shuffle(&mut frames);
                 receive_all(&mut sites[at], &frames[..frames.len() * 7 / 8]);
             }
-            story.push((at, now, change(&mut sites[at], &mut rng)));
+            trace.push((at, now, change(&mut sites[at], &mut rng)));
             frames.extend(frames_of(&mut sites[at]));
         }
+
         let mut merged = restored(&sites[0], "copy", 1);
-        sites[1..]
-            .iter()
-            .for_each(|site| merged.merge(site.snapshot()).unwrap());
+        for site in &sites[1..] {
+            merged.merge(site.snapshot()).unwrap();
+        }
+
         // A site removes its own TTL from a key that others have emptied, which is one more frame.
         for site in (0..3 * sites.len()).map(|turn| turn % 3) {
             receive_all(&mut sites[site], &frames);
             frames.extend(frames_of(&mut sites[site]));
         }
+
         let values = sites.iter_mut().chain([&mut merged]).map(|site| {
             receive_all(site, &frames);
             site.set_time(now);
@@ -544,7 +575,7 @@ fn sites_converge_by_frames_and_by_snapshots() {
         let values: Vec<_> = values.collect();
         assert!(
             values.iter().all(|value| *value == values[0]),
-            "seed {seed}: {values:?}\n{story:?}"
+            "seed {seed}: {values:?}\n{trace:?}"
         );
         with_state += u32::from(matches!(values[0].1, Reply::Bulk(_)));
     }
@@ -561,10 +592,12 @@ fn samples() -> Vec<Vec<u8>> {
         .text
         .insert(id("bob", 1), Offset::Chars(2), "é")
         .unwrap();
+
     let mut cart = Causal::<Cart<String>>::default();
     cart.add(ada, "milk".to_owned(), 2).unwrap();
     cart.checkout(ada).unwrap();
     cart.add(ada, "tea".to_owned(), 1).unwrap();
+
     let mut document = Causal::<Document>::default();
     let list = Json::List(vec![
         Json::Counter(1),
@@ -572,6 +605,7 @@ fn samples() -> Vec<Vec<u8>> {
         Json::object(),
     ]);
     document.set(ada, &[Step::from("cards")], list).unwrap();
+
     let mut parts = wire::Named::default();
     parts.insert("body", &editor.text);
     parts.insert("cart", &cart);
@@ -584,44 +618,47 @@ fn samples() -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn damaged_bytes_change_nothing_or_replicate_as_a_state() {
+fn corrupt_bytes_change_nothing_or_replicate_as_a_state() {
     let mut rng = Rng::with_seed(1);
-    let (mut refused, mut accepted) = (0, 0);
+    let mut refused = 0;
+    let mut accepted = 0;
     for sample in samples() {
         let mut sites = pair();
         for _ in 0..1500 {
             if rng.u8(..20) == 0 || say(&mut sites[0], "EXISTS k") == Reply::Integer(0) {
                 say(&mut sites[0], "DEL k");
-                assert_eq!(state(&mut sites[0], "JOIN", &[&sample]), NEWS);
+                assert_eq!(state(&mut sites[0], "JOIN", &[&sample]), CHANGED);
             }
+
             let is_version = rng.u8(..5) == 0;
-            let mut damaged = if is_version {
+            let mut corrupt = if is_version {
                 bytes(state(&mut sites[0], "VERSION", &[]))
             } else {
                 sample.clone()
             };
             for _ in 0..rng.usize(1..4) {
-                let at = rng.usize(..damaged.len());
+                let at = rng.usize(..corrupt.len());
                 match rng.u8(..8) {
-                    0 => damaged.truncate(at + 1),
-                    1 => damaged.insert(at, rng.u8(..)),
-                    2..5 => damaged[at] ^= 1 << rng.u8(..3),
-                    _ => damaged[at] = rng.u8(..),
+                    0 => corrupt.truncate(at + 1),
+                    1 => corrupt.insert(at, rng.u8(..)),
+                    2..5 => corrupt[at] ^= 1 << rng.u8(..3),
+                    _ => corrupt[at] = rng.u8(..),
                 }
             }
+
             let before = sites[0].last_number();
             let reply = state(
                 &mut sites[0],
                 if is_version { "SINCE" } else { "JOIN" },
-                &[&damaged],
+                &[&corrupt],
             );
-            if reply == NEWS {
+            if reply == CHANGED {
                 accepted += 1;
                 heal(&mut sites);
                 assert_eq!(
                     restored(&sites[0], "copy", 1).dump(),
                     sites[0].dump(),
-                    "{damaged:?}"
+                    "{corrupt:?}"
                 );
                 bytes(state(&mut sites[0], "GET", &[]));
             } else {
@@ -630,7 +667,7 @@ fn damaged_bytes_change_nothing_or_replicate_as_a_state() {
                     ["", "BADSTATE", "WRONGTYPE"].contains(&code(&reply)),
                     "{reply:?}"
                 );
-                assert_eq!(sites[0].last_number(), before, "{damaged:?}");
+                assert_eq!(sites[0].last_number(), before, "{corrupt:?}");
             }
         }
     }

@@ -139,7 +139,9 @@ impl Cluster {
             .iter()
             .any(|site| site.version() != self.sites[0].version())
         {
-            (0..3).for_each(|from| self.pass(from, (from + 1) % 3));
+            for from in 0..3 {
+                self.pass(from, (from + 1) % 3);
+            }
         }
     }
 
@@ -153,6 +155,7 @@ impl Cluster {
                     Reply::Array(vec![say(site, "PEXPIRETIME k")]),
                 );
             }
+
             let value = say(site, "HGET h f");
             let values = if value == Reply::Null {
                 Vec::new()
@@ -177,7 +180,8 @@ fn history(seed: u64) -> (Vec<Step>, [u64; 3]) {
         let site = rng.usize(..3);
         match rng.u8(..24) {
             0..11 => {
-                let (command, ttl) = (rng.usize(..COMMANDS.len()), rng.u64(1..3 * scale));
+                let command = rng.usize(..COMMANDS.len());
+                let ttl = rng.u64(1..3 * scale);
                 Step::Command {
                     site,
                     command,
@@ -219,7 +223,8 @@ fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
         keys.run(step);
         fields.run(step);
 
-        let (key, field) = (keys.shown(), fields.shown());
+        let key = keys.shown();
+        let field = fields.shown();
         if let Some(site) = (0..3).find(|site| key[*site] != field[*site]) {
             let [key, field] = [(&key, &keys), (&field, &fields)].map(|(shown, cluster)| {
                 format!(
@@ -242,18 +247,19 @@ fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
 fn a_field_has_the_value_and_the_ttl_that_a_key_has_after_the_same_history() {
     for seed in seeds() {
         let (mut steps, leads) = history(seed);
-        let Some(mut problem) = difference(&steps, leads) else {
+        let Some(mut mismatch) = difference(&steps, leads) else {
             continue;
         };
 
+        // Shrink the history: drop every step that the mismatch does not need.
         for at in (0..steps.len()).rev() {
             let step = steps.remove(at);
             match difference(&steps, leads) {
-                Some(same) => problem = same,
+                Some(same) => mismatch = same,
                 None => steps.insert(at, step),
             }
         }
-        panic!("seed {seed}, leads {leads:?}: {steps:?}\n{problem}");
+        panic!("seed {seed}, leads {leads:?}: {steps:?}\n{mismatch}");
     }
 }
 
@@ -262,7 +268,9 @@ fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
     for (seed, is_field) in seeds().flat_map(|seed| [(seed, false), (seed, true)]) {
         let (mut steps, leads) = history(seed);
         let mut rng = Rng::with_seed(seed);
-        (0..3).for_each(|site| steps.insert(rng.usize(..steps.len()), Step::Upgrade(site)));
+        for site in 0..3 {
+            steps.insert(rng.usize(..steps.len()), Step::Upgrade(site));
+        }
 
         let mut cluster = Cluster::new(is_field, FIELD_EXPIRIES, leads);
         for step in &steps {
@@ -275,9 +283,9 @@ fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
 
         // A merge of snapshots is not exact, but must give content that survives a restart.
         let mut merged = restored(&cluster.sites[0], "copy", 1);
-        cluster.sites[1..]
-            .iter()
-            .for_each(|site| merged.merge(site.snapshot()).unwrap());
+        for site in &cluster.sites[1..] {
+            merged.merge(site.snapshot()).unwrap();
+        }
         assert_eq!(
             restored(&merged, "copy", 2).dump(),
             merged.dump(),
@@ -313,9 +321,9 @@ fn a_snapshot_whose_chunks_are_newer_than_its_head_has_the_same_field() {
         for step in rest {
             cluster.run(step);
         }
-        cluster.sites[0]
-            .chunks(1000)
-            .for_each(|chunk| copy.add_chunk(&chunk).unwrap());
+        for chunk in cluster.sites[0].chunks(1000) {
+            copy.add_chunk(&chunk).unwrap();
+        }
         receive_all(&mut copy, &cluster.logs[0]);
         copy.set_time(cluster.sites[0].now());
 

@@ -37,17 +37,16 @@ impl Pair {
             .into_bytes()
     }
 
+    /// Returns a random index, and an argument for it that counts from either end.
     fn index(&mut self) -> (usize, String) {
         let len = self.list.len();
         let index = self.rng.usize(..len.max(1));
-        (
-            index,
-            if self.rng.bool() || len == 0 {
-                index.to_string()
-            } else {
-                format!("-{}", len - index)
-            },
-        )
+        let arg = if self.rng.bool() || len == 0 {
+            index.to_string()
+        } else {
+            format!("-{}", len - index)
+        };
+        (index, arg)
     }
 
     fn expect(&mut self, args: &[&[u8]], reply: &Reply) {
@@ -68,6 +67,7 @@ impl Pair {
         } else {
             self.list.extend(values.iter().cloned());
         }
+
         let name: &[u8] = if is_head { b"LPUSH" } else { b"RPUSH" };
         let args: Vec<&[u8]> = [name, b"l"]
             .into_iter()
@@ -88,6 +88,7 @@ impl Pair {
             };
             return self.expect(&[name, b"l"], &bulk(value.as_ref()));
         }
+
         let len = self.list.len();
         let mut taken: Vec<_> = self
             .list
@@ -114,7 +115,10 @@ impl Pair {
             usize::try_from(count.abs()).unwrap()
         });
         found.sort_unstable();
-        found.iter().rev().for_each(|at| _ = self.list.remove(*at));
+        for at in found.iter().rev() {
+            self.list.remove(*at);
+        }
+
         self.expect(
             &[b"LREM", b"l", count.to_string().as_bytes(), &value],
             &integer(found.len()),
@@ -143,7 +147,8 @@ impl Pair {
             0..=3 => self.pop(),
             4 | 5 => self.insert(),
             6 => {
-                let ((index, number), value) = (self.index(), self.value());
+                let (index, number) = self.index();
+                let value = self.value();
                 if let Some(known) = self.list.get_mut(index) {
                     known.clone_from(&value);
                     self.expect(
@@ -154,7 +159,8 @@ impl Pair {
             }
             7 => self.remove(),
             8 if !grows => {
-                let ((from, first), (until, last)) = (self.index(), self.index());
+                let (from, first) = self.index();
+                let (until, last) = self.index();
                 if from < self.list.len() / 4 && until > self.list.len() / 2 {
                     self.list.truncate(until + 1);
                     self.list.drain(..from);
@@ -163,7 +169,8 @@ impl Pair {
                 }
             }
             9 => {
-                let ((from, first), (until, last)) = (self.index(), self.index());
+                let (from, first) = self.index();
+                let (until, last) = self.index();
                 let until = (until + 1).clamp(from, self.list.len().max(from));
                 let range = self.list.get(from..until).unwrap_or_default().to_vec();
                 self.expect(
@@ -208,11 +215,13 @@ fn a_list_does_what_a_vec_does() {
                 );
             }
         }
-        pair.store
-            .take_frames()
-            .for_each(|frame| _ = other.receive(&frame.bytes));
+
+        for frame in pair.store.take_frames() {
+            _ = other.receive(&frame.bytes);
+        }
         assert_eq!(pair.store.dump(), other.dump(), "seed {seed}");
         pair.expect(&[b"LRANGE", b"l", b"0", b"-1"], &array(&pair.list));
+
         pair.store.take_frames().for_each(drop);
         let (mut snapshot, _) = super::restored(&pair.store, 1000);
         assert_eq!(snapshot.dump(), pair.store.dump(), "seed {seed}");

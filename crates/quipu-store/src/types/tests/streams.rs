@@ -16,10 +16,11 @@ fn parts(reply: Reply) -> Vec<Reply> {
     }
 }
 
+/// Returns the ids in a list of entries.
 fn ids(entries: Reply) -> Vec<String> {
     let id = |entry| match parts(entry).swap_remove(0) {
         Reply::Bulk(id) => String::from_utf8(id).unwrap(),
-        other => panic!("{other:?} is no id"),
+        other => panic!("{other:?} is not an id"),
     };
     parts(entries).into_iter().map(id).collect()
 }
@@ -67,7 +68,7 @@ struct Cluster {
     made: [Vec<Vec<u8>>; 3],
     /// The site that hands out entries to the consumers of the group, and what it has handed out.
     home: usize,
-    given: Vec<String>,
+    delivered: Vec<String>,
     /// True if the home moved before the new one had everything that the old one had done.
     is_forced: bool,
     rng: fastrand::Rng,
@@ -87,14 +88,14 @@ impl Cluster {
             sites: ["a", "b", "c"].map(site).into(),
             made: Default::default(),
             home: 0,
-            given: Vec::new(),
+            delivered: Vec::new(),
             is_forced: false,
             rng: fastrand::Rng::with_seed(seed),
         };
-        let place = if seed.is_multiple_of(2) { "0" } else { "$" };
+        let start = if seed.is_multiple_of(2) { "0" } else { "$" };
         say(
             &mut cluster.sites[0].store,
-            &format!("XGROUP CREATE x g {place} MKSTREAM"),
+            &format!("XGROUP CREATE x g {start} MKSTREAM"),
         );
         cluster.receive_all();
         cluster
@@ -104,15 +105,17 @@ impl Cluster {
         while (0..9).any(|pair| self.receive(pair / 3, pair % 3)) {}
     }
 
-    fn give(&mut self, count: usize) {
+    /// Delivers entries to a consumer at the home.
+    fn deliver(&mut self, count: usize) {
         let store = &mut self.sites[self.home].store;
         let reply = say(
             store,
             &format!("XREADGROUP GROUP g c{count} COUNT {count} STREAMS x >"),
         );
-        self.given.extend(ids_read(reply));
+        self.delivered.extend(ids_read(reply));
     }
 
+    /// Makes another site the home.
     fn move_home(&mut self, to: usize, is_forced: bool) {
         // A move is a change of the old home, so it arrives after everything that this one knew.
         say(&mut self.sites[self.home].store, "INCR moves");
@@ -149,14 +152,16 @@ impl Cluster {
         }
     }
 
+    /// Passes the next frame of `from` to `at`. Returns true if there was one that could be applied.
     fn receive(&mut self, at: usize, from: usize) -> bool {
         self.seal(from);
         self.seal(at);
+        if at == from {
+            return false;
+        }
+
         let site = &mut self.sites[at];
-        let Some(frame) = self.made[from]
-            .get(site.received[from])
-            .filter(|_| at != from)
-        else {
+        let Some(frame) = self.made[from].get(site.received[from]) else {
             return false;
         };
         if site.store.receive(frame).unwrap() == Receipt::Early {
@@ -192,15 +197,17 @@ impl Cluster {
         let Some((snapshot, begin, None)) = site.snapshot.take() else {
             return;
         };
+
         site.incarnations += 1;
         let me = ReplicaId::new(site.store.id().node, site.incarnations);
         let mut new = Store::restore(me, 7, &snapshot[0]).unwrap();
-        snapshot[1..]
-            .iter()
-            .for_each(|chunk| new.add_chunk(chunk).unwrap());
+        for chunk in &snapshot[1..] {
+            new.add_chunk(chunk).unwrap();
+        }
         for frame in &site.log[begin..] {
             assert_eq!(new.receive(frame), Ok(Receipt::Applied));
         }
+
         assert_eq!(new.dump(), site.store.dump());
         assert_eq!(
             read(&mut new, "0", 1000),
@@ -216,7 +223,7 @@ impl Cluster {
         let count = self.rng.usize(1..4);
         let time = 1_000_000 + self.rng.u64(..50);
         match self.rng.u8(..17) {
-            12 | 13 => self.give(count),
+            12 | 13 => self.deliver(count),
             14 | 15 => self.settle_pending(at),
             16 => {
                 let is_forced = self.rng.u8(..4) == 0;
@@ -241,10 +248,13 @@ fn readers_and_groups_miss_nothing_and_repeat_nothing() {
     for seed in 0..200 {
         let mut cluster = Cluster::new(seed);
         let steps = if seed % 40 == 0 { 3000 } else { 100 };
-        (0..steps).for_each(|_| cluster.step());
+        for _ in 0..steps {
+            cluster.step();
+        }
         cluster.receive_all();
-        cluster.give(10_000);
+        cluster.deliver(10_000);
         cluster.receive_all();
+
         let all = ids(say(&mut cluster.sites[0].store, "XRANGE x - +"));
         for site in &mut cluster.sites {
             site.read(10_000);
@@ -260,27 +270,29 @@ fn readers_and_groups_miss_nothing_and_repeat_nothing() {
                 "seed {seed}"
             );
         }
+
         let dumps = [0, 1, 2].map(|at| cluster.sites[at].store.dump());
         assert!(
             dumps[0] == dumps[1] && dumps[1] == dumps[2],
             "seed {seed}: {dumps:#?}"
         );
-        let given: BTreeSet<_> = cluster.given.iter().cloned().collect();
+
+        let delivered: BTreeSet<_> = cluster.delivered.iter().cloned().collect();
         assert_eq!(
-            given,
+            delivered,
             all.iter().cloned().collect(),
             "seed {seed}: the group gets every entry"
         );
-        let is_given_once = given.len() == cluster.given.len();
+        let is_delivered_once = delivered.len() == cluster.delivered.len();
         assert!(
-            cluster.is_forced || is_given_once,
+            cluster.is_forced || is_delivered_once,
             "seed {seed}: an entry was given twice"
         );
     }
 }
 
 #[test]
-fn damaged_snapshots_do_no_harm() {
+fn corrupt_snapshots_do_no_harm() {
     let mut store = store("paris", 1);
     for number in 0..200 {
         store.set_time(1_000_000 + number);
@@ -294,17 +306,18 @@ fn damaged_snapshots_do_no_harm() {
         say(&mut store, "XREADGROUP GROUP g c COUNT 1 STREAMS x >");
     }
     store.take_frames().for_each(drop);
+
     let head = store.snapshot_head();
     let (chunk, _) = store.snapshot_chunk(Cursor::default(), 1 << 20);
     let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..300 {
-        let mut damaged = chunk.to_vec();
+        let mut corrupt = chunk.to_vec();
         for _ in 0..rng.usize(1..4) {
-            let at = rng.usize(..damaged.len());
-            damaged[at] = rng.u8(..);
+            let at = rng.usize(..corrupt.len());
+            corrupt[at] = rng.u8(..);
         }
         let mut snapshot = Store::restore(store.id(), 7, &head).unwrap();
-        if snapshot.add_chunk(&damaged).is_ok() {
+        if snapshot.add_chunk(&corrupt).is_ok() {
             for line in [
                 "XRANGE x - +",
                 "XREAD STREAMS x 0",
@@ -339,6 +352,7 @@ fn a_waiting_reader_begins_after_what_is_there() {
     tokyo.set_time(2000);
     say(&mut paris, "XADD x * f early");
     say(&mut tokyo, "XADD x * f late");
+
     let command = crate::CommandSpec::find(&[b"xread"]).unwrap();
     let args = crate::with_places(
         &tokyo,
@@ -351,9 +365,11 @@ fn a_waiting_reader_begins_after_what_is_there() {
     let wanted = crate::Wanted::of(&tokyo, Database::STORED, command, &args)
         .remove(0)
         .1;
+
     assert!(!wanted.is_offered(&tokyo, b"x"));
     assert_eq!(pass(&mut paris, &mut tokyo), [Receipt::Applied]);
     assert!(wanted.is_offered(&tokyo, b"x"));
+
     let mut replies = Replies::default();
     crate::run(&mut tokyo, Database::STORED, command, &args, &mut replies);
     let found = ids_read(replies.take().remove(0));
@@ -372,6 +388,7 @@ fn a_group_that_has_read_late_entries_lacks_nothing() {
     say(&mut paris, "XADD x * a 1");
     say(&mut tokyo, "XADD x * a 2");
     assert_eq!(pass(&mut tokyo, &mut paris), [Receipt::Applied]);
+
     for (count, lag) in [(1, 1), (1, 0)] {
         say(
             &mut paris,
@@ -402,6 +419,7 @@ fn two_sites_can_empty_a_long_stream_and_its_pending_entries_at_once() {
     }
     say(&mut stores[0], "XREADGROUP GROUP g c STREAMS x >");
     exchange(&mut stores);
+
     for store in &mut stores {
         assert_eq!(
             say(store, &format!("XACK x g {}", all.join(" "))),
@@ -467,13 +485,18 @@ fn a_group_begins_with_what_arrived_after_its_id() {
             exchange(&mut stores);
         }
     }
+
     for (ms, site) in (1..190).zip([0, 1].into_iter().cycle()) {
         let store = &mut stores[site];
         say(store, &format!("XGROUP CREATE x g{ms} {ms}-1"));
-        let given = ids_read(say(
+        let delivered = ids_read(say(
             store,
             &format!("XREADGROUP GROUP g{ms} c NOACK STREAMS x >"),
         ));
-        assert_eq!(given, read(store, &format!("{ms}-1"), 1000), "after {ms}");
+        assert_eq!(
+            delivered,
+            read(store, &format!("{ms}-1"), 1000),
+            "after {ms}"
+        );
     }
 }

@@ -4,12 +4,12 @@ use quipu_store::FORMAT;
 
 use super::{Sites, show};
 
-/// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then answer `question` with `answer`.
-fn case(before: &str, one: &str, other: &str, question: &str, answer: &str) {
+/// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then answer `query` with `answer`.
+fn case(before: &str, one: &str, other: &str, query: &str, answer: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
         let mut sites = Sites::apart(FORMAT, before, (first, one), (second, other), 0);
         for site in 0..2 {
-            let shown = show(&sites.call(site, question));
+            let shown = show(&sites.call(site, query));
             assert_eq!(shown, answer, "{before} | {one} || {other}, site {site}");
         }
     }

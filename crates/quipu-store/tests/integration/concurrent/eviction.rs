@@ -2,20 +2,22 @@
 
 use quipu_store::{COMMANDS, Database, EvictionOrder, FORMAT, Policy, Replies, execute};
 
-use super::{BEGIN, Sites, lines, show};
+use super::{BEGIN, Sites, show};
 
 /// Checks one case: both sites know `before`. Then the first one removes all keys, and the other executes `line`.
-fn case(before: &str, line: &str, question: &str, answer: &str) {
+fn case(before: &str, line: &str, query: &str, answer: &str) {
     let mut sites = Sites::of(FORMAT);
-    lines(before).for_each(|line| _ = sites.call(0, line));
+    sites.call_all(0, before);
     sites.heal();
+
     sites.stores[0].set_policy(Policy::All(EvictionOrder::Random), 5);
     while sites.stores[0].evict().is_some() {}
     sites.call(1, line);
     sites.heal();
+
     for site in 0..2 {
         assert_eq!(
-            show(&sites.call(site, question)),
+            show(&sites.call(site, query)),
             answer,
             "{before} | eviction || {line}, site {site}"
         );
@@ -40,26 +42,29 @@ fn keys_that_another_site_uses_are_not_taken_first() {
         ("allkeys-lfu", "GET KEY"),
     ] {
         let mut sites = Sites::of(FORMAT);
-        sites
-            .stores
-            .iter_mut()
-            .for_each(|store| store.set_policy(policy.parse().unwrap(), 10));
-        (0..100).for_each(|key| _ = sites.call(0, &format!("SET {key} v")));
+        for store in &mut sites.stores {
+            store.set_policy(policy.parse().unwrap(), 10);
+        }
+        for key in 0..100 {
+            sites.call(0, &format!("SET {key} v"));
+        }
         sites.heal();
+
         for minute in 1..20 {
-            sites
-                .stores
-                .iter_mut()
-                .for_each(|store| store.set_time(BEGIN + minute * 60_000));
-            (0..20)
-                .for_each(|key| _ = sites.call(1, &line.replace("KEY", &(key % 10).to_string())));
+            sites.set_time(BEGIN + minute * 60_000);
+            for key in 0..20 {
+                sites.call(1, &line.replace("KEY", &(key % 10).to_string()));
+            }
             let read = sites.stores[1].keys.take_read();
-            // Each key is told once a minute.
+            // Each key is reported once a minute.
             assert_eq!(read.len(), if line.starts_with("GET") { 10 } else { 0 });
             sites.stores[0].keys.note_read_elsewhere(&read);
             sites.heal();
         }
-        (0..80).for_each(|_| _ = sites.stores[0].evict());
+
+        for _ in 0..80 {
+            _ = sites.stores[0].evict();
+        }
         sites.heal();
         let kept = (0..10)
             .filter(|key| show(&sites.call(1, &format!("EXISTS {key}"))) == "1")
@@ -69,7 +74,7 @@ fn keys_that_another_site_uses_are_not_taken_first() {
 }
 
 #[test]
-fn every_command_answers_a_call_with_few_arguments_while_uses_are_noted() {
+fn every_command_answers_a_call_with_few_arguments_while_uses_are_recorded() {
     for command in COMMANDS {
         let mut sites = Sites::of(FORMAT);
         sites.stores[0].set_policy(Policy::All(EvictionOrder::Idle), 5);

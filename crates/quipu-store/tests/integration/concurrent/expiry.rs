@@ -3,31 +3,31 @@
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 use quipu_store::{Cursor, Database, FORMAT, Frame, OLDEST, Receipt, Replies, Store, execute};
 
-use super::{BEGIN, Sites, lines, show};
+use super::{BEGIN, Sites, show};
 
 /// A site that clients call after a number of seconds.
 type At<'a> = (usize, u64, &'a str);
 
-/// Executes commands while both sites are apart. They then exchange their changes and answer the question. `removes` lets both
+/// Executes commands while both sites are apart. They then exchange their changes and answer the query. `removes` lets both
 /// remove what has expired before they answer.
-fn run(before: &str, apart: &[At<'_>], question: &str, removes: bool) -> [String; 2] {
+fn run(before: &str, apart: &[At<'_>], query: &str, removes: bool) -> [String; 2] {
     let mut sites = Sites::of(FORMAT);
-    lines(before).for_each(|line| _ = sites.call(0, line));
+    sites.call_all(0, before);
     sites.heal();
+
     let mut end = 0;
     for (site, seconds, commands) in apart {
         end = end.max(*seconds);
         sites.stores[*site].set_time(BEGIN + 1000 * seconds);
-        lines(commands).for_each(|line| _ = sites.call(*site, line));
+        sites.call_all(*site, commands);
     }
-    for store in &mut sites.stores {
-        store.set_time(BEGIN + 1000 * end);
-    }
+
+    sites.set_time(BEGIN + 1000 * end);
     sites.heal();
     if removes {
         remove_expired(&mut sites, 0, BEGIN + 1000 * end);
     }
-    [0, 1].map(|site| show(&sites.call(site, question)))
+    [0, 1].map(|site| show(&sites.call(site, query)))
 }
 
 /// Lets both sites remove what has expired up to a time.
@@ -39,14 +39,14 @@ fn remove_expired(sites: &mut Sites, since: u64, until: u64) {
     sites.heal();
 }
 
-fn check(before: &str, apart: &[At<'_>], question: &str, answer: &str) {
+fn check(before: &str, apart: &[At<'_>], query: &str, answer: &str) {
     for removes in [false, true] {
         for sites in [[0, 1], [1, 0]] {
             let apart: Vec<At<'_>> = apart
                 .iter()
                 .map(|(site, at, line)| (sites[*site], *at, *line))
                 .collect();
-            let shown = run(before, &apart, question, removes);
+            let shown = run(before, &apart, query, removes);
             assert_eq!(
                 shown,
                 [answer, answer],
@@ -130,18 +130,19 @@ fn what_has_expired_at_both_sites_stays_away() {
 }
 
 #[test]
-fn what_is_written_after_a_expiry_is_kept() {
+fn what_is_written_after_an_expiry_is_kept() {
     // The other site does not know the expiry.
     let apart = |new| [(0, 0, "EXPIRE k 5"), (1, 20, new)];
     check("SADD k x", &apart("SADD k new"), "SMEMBERS k", "{new}");
     check("HSET k f 1", &apart("HSET k g 2"), "HGETALL k", "{2 g}");
     check("SET k x", &apart("SET k new"), "GET k", "new");
+
     // All increments of a site are as old as the last one, and so is what it adds to a sketch.
-    let run = |before, site, new, question| {
+    let run = |before, site, new, query| {
         run(
             before,
             &[(1 - site, 0, "EXPIRE k 5"), (site, 20, new)],
-            question,
+            query,
             false,
         )
     };
@@ -149,14 +150,15 @@ fn what_is_written_after_a_expiry_is_kept() {
     assert_eq!(run("INCRBY k 10", 0, "INCR k", "GET k"), ["11", "11"]);
     assert_eq!(run("PFADD k x", 1, "PFADD k a b", "PFCOUNT k"), ["2", "2"]);
     assert_eq!(run("PFADD k x", 0, "PFADD k a b", "PFCOUNT k"), ["3", "3"]);
+
     // The other site's expiry was set before the new value was written, and has passed.
     let apart = [(1, 1, "EXPIRE k 8"), (0, 10, "SADD k new")];
     check("SADD k x; EXPIRE k 5", &apart, "SMEMBERS k", "{new}");
 }
 
 #[test]
-fn what_was_prolonged_in_time_is_kept_although_another_site_began_anew() {
-    let apart = |prolongs, new| [(1, 1, prolongs), (0, 10, new)];
+fn what_was_extended_in_time_is_kept_although_another_site_began_anew() {
+    let apart = |extends, new| [(1, 1, extends), (0, 10, new)];
     check(
         "SADD k x; EXPIRE k 5",
         &apart("EXPIRE k 500", "SADD k new"),
@@ -200,10 +202,8 @@ fn nothing_is_left_of_what_has_expired() {
         }
     }
     sites.heal();
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.set_time(BEGIN + 10_000));
+    sites.set_time(BEGIN + 10_000);
+
     // One key begins anew, and expires again.
     sites.call(0, "SADD s new");
     sites.heal();
@@ -215,10 +215,8 @@ fn nothing_is_left_of_what_has_expired() {
         [1, 1]
     );
     assert_eq!(show(&sites.call(1, "SMEMBERS s")), "{new}");
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.set_time(BEGIN + 20_000));
+
+    sites.set_time(BEGIN + 20_000);
     remove_expired(&mut sites, 0, BEGIN + 20_000);
     assert_eq!(
         sites.stores.each_ref().map(|store| store.keys.remembered()),
@@ -233,6 +231,7 @@ fn only_what_an_absent_site_can_know_is_kept_for_it() {
         sites.call(0, line);
     }
     sites.heal();
+
     let version = sites.stores[0].version();
     let store = &mut sites.stores[0];
     store.set_time(BEGIN + 30_000);
@@ -243,12 +242,14 @@ fn only_what_an_absent_site_can_know_is_kept_for_it() {
     for line in ["SADD new x", "EXPIRE new 5", "SADD old y"] {
         call(line);
     }
+
     store.set_time(BEGIN + 100_000);
     let known = store.version();
     assert_ne!(known, version);
     store.expire(BEGIN + 20_000, BEGIN + 100_000, &known, 100);
     assert_eq!(store.keys.remembered(), 1);
-    // The other site has prolonged what it knows.
+
+    // The other site has extended what it knows.
     sites.stores[1].set_time(BEGIN + 50_000);
     sites.call(1, "EXPIRE old 500");
     sites.stores[1].set_time(BEGIN + 100_000);
@@ -266,10 +267,12 @@ fn a_snapshot_has_the_hidden_values_and_the_times() {
         sites.call(0, line);
     }
     sites.heal();
+
     sites.stores[0].set_time(BEGIN + 10_000);
     sites.call(0, "SADD k new");
     sites.call(0, "INCR k2");
     let frames: Vec<_> = sites.stores[0].take_frames().collect();
+
     let me = ReplicaId::new(NodeName::new("a"), 2);
     let mut snapshot = Store::restore(me, 3, &sites.stores[0].snapshot_head()).unwrap();
     let mut next = Some(Cursor::default());
@@ -278,10 +281,12 @@ fn a_snapshot_has_the_hidden_values_and_the_times() {
         snapshot.add_chunk(&chunk).unwrap();
         next = after;
     }
-    sites.on_the_way[1].extend(frames.into_iter().map(|frame| frame.bytes.into_vec()));
+    sites.in_flight[1].extend(frames.into_iter().map(|frame| frame.bytes.into_vec()));
+
     sites.stores[0] = snapshot;
     sites.call(0, "SADD k newer");
     assert_eq!(show(&sites.call(0, "SMEMBERS k")), "{new newer}");
+
     // The other site's change brings the old values back.
     sites.call(1, "EXPIRE k 500");
     sites.call(1, "PERSIST k2");
@@ -297,7 +302,7 @@ fn a_snapshot_has_the_hidden_values_and_the_times() {
 }
 
 /// Copies a key in which the other site's old values come after newer ones. After `before` chunks, an expiry of that site sets them
-/// aside, and after the snapshot it is prolonged. Returns the source and its snapshot, unless the snapshot has fewer chunks.
+/// aside, and after the snapshot it is extended. Returns the source and its snapshot, unless the snapshot has fewer chunks.
 fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
     let mut sites = Sites::of(FORMAT);
     sites.stores[0].set_time(BEGIN + 10_000);
@@ -305,6 +310,7 @@ fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
         sites.call(number / 100, &add.replace('#', &format!("{number:0100}")));
     }
     _ = sites.stores[0].take_frames().count();
+
     let [old, expire, persist] = ["EXISTS k", "EXPIRE k 5", "PERSIST k"].map(|line| {
         sites.call(1, line);
         sites.stores[1].take_frames().collect::<Vec<_>>()
@@ -316,6 +322,7 @@ fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
                 .all(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied))
         );
     };
+
     let source = &mut sites.stores[0];
     let me = ReplicaId::new(NodeName::new("c"), 1);
     receive(source, &old);
@@ -328,11 +335,13 @@ fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
         }
         let (chunk, after) = source.snapshot_chunk(from, 5000);
         assert_eq!(snapshot.add_chunk(&chunk), Ok(()));
-        (next, chunks) = (after, chunks + 1);
+        next = after;
+        chunks += 1;
     }
     if chunks <= before {
         return None;
     }
+
     receive(source, &persist);
     receive(&mut snapshot, &expire);
     receive(&mut snapshot, &persist);
@@ -362,8 +371,9 @@ fn a_snapshot_misses_nothing_if_values_are_set_aside_between_its_chunks() {
 #[test]
 fn a_flush_of_each_key_removes_a_persist_whose_value_is_gone() {
     let mut sites = Sites::of(OLDEST);
-    lines("INCR k; EXPIRE k 5").for_each(|line| _ = sites.call(0, line));
+    sites.call_all(0, "INCR k; EXPIRE k 5");
     sites.heal();
+
     // This site would remove its expiry by itself, but it never learns of the removal.
     sites.call(0, "PERSIST k");
     sites.call(1, "DEL k");
@@ -401,10 +411,14 @@ fn a_call_gives_up_if_too_many_expiries_are_not_known_everywhere() {
         execute(store, Database::STORED, &args, &mut Replies::default());
         store.take_frames().for_each(drop);
     };
+
     set(&mut store, "known", "9");
     let known = store.version();
-    (0..100).for_each(|key| set(&mut store, &key.to_string(), "5"));
+    for key in 0..100 {
+        set(&mut store, &key.to_string(), "5");
+    }
     store.set_time(BEGIN + 60_000);
+
     // The other site has returned, and lacks 100 expiries that are earlier than the known one.
     assert_eq!(store.expire(0, BEGIN + 60_000, &known, 10), 0);
     assert_eq!(store.expire(0, BEGIN + 60_000, &known, 11), 1);

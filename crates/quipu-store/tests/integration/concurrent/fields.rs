@@ -3,17 +3,15 @@
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Cursor, Database, EventFilter, FORMAT, OLDEST, Replies, Store, execute};
 
-use super::{BEGIN, Sites, lines, show};
+use super::{BEGIN, Sites, show};
 
-fn answers(sites: &mut Sites, question: &str) -> [String; 2] {
-    [0, 1].map(|site| show(&sites.call(site, question)))
+fn answers(sites: &mut Sites, query: &str) -> [String; 2] {
+    [0, 1].map(|site| show(&sites.call(site, query)))
 }
 
-fn pass(sites: &mut Sites, seconds: u64) {
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.set_time(BEGIN + 1000 * seconds));
+/// Sets both clocks to some seconds after the start.
+fn advance_to(sites: &mut Sites, seconds: u64) {
+    sites.set_time(BEGIN + 1000 * seconds);
 }
 
 fn known(commands: &str) -> Sites {
@@ -22,7 +20,8 @@ fn known(commands: &str) -> Sites {
 
 /// Lets the first site remove what has expired, as if members were absent since a time.
 fn remove_expired(sites: &mut Sites, since: u64) -> usize {
-    let (version, now) = (sites.stores[0].version(), sites.stores[0].now());
+    let version = sites.stores[0].version();
+    let now = sites.stores[0].now();
     let count = sites.stores[0].expire(since, now, &version, 100);
     sites.heal();
     count
@@ -104,7 +103,7 @@ fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
                     (second, other),
                     1000 * seconds,
                 );
-                pass(&mut sites, seconds);
+                advance_to(&mut sites, seconds);
                 let ttl = format!("{{{ttl}}}");
                 let case = format!("{before} | {one} || {other}");
                 assert_eq!(answers(&mut sites, "HGET h f"), [value, value], "{case}");
@@ -121,8 +120,8 @@ fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
 #[test]
 fn an_increment_after_an_expiry_that_its_site_did_not_know_begins_anew() {
     let mut sites = Sites::apart(FORMAT, "SET other 1", (0, ""), (1, ""), 0);
-    lines("HINCRBY h f 100; HEXPIRE h 1 FIELDS 1 f").for_each(|line| _ = sites.call(0, line));
-    pass(&mut sites, 4);
+    sites.call_all(0, "HINCRBY h f 100; HEXPIRE h 1 FIELDS 1 f");
+    advance_to(&mut sites, 4);
     sites.call(1, "HINCRBY h f 1");
 
     sites.heal();
@@ -148,10 +147,11 @@ fn a_ttl_covers_all_values_that_its_author_had_seen() {
 fn no_command_shows_an_expired_field() {
     let mut sites =
         known("HSET h goes 1 stays 2; HEXPIRE h 5 FIELDS 1 goes; HSETEX all EX 5 FIELDS 1 a 1");
-    pass(&mut sites, 5);
-    lines("COPY h copy; EXPIRE all 100").for_each(|line| _ = sites.call(0, line));
+    advance_to(&mut sites, 5);
+    sites.call_all(0, "COPY h copy; EXPIRE all 100");
     sites.heal();
-    for (question, answer) in [
+
+    for (query, answer) in [
         ("HGETALL h", "{2 stays}"),
         ("HGETALL copy", "{2 stays}"),
         ("HLEN h", "1"),
@@ -166,18 +166,14 @@ fn no_command_shows_an_expired_field() {
         ("HSETNX h goes 3", "1"),
         ("SADD all x", "1"),
     ] {
-        assert_eq!(
-            answers(&mut sites, question),
-            [answer, answer],
-            "{question}"
-        );
+        assert_eq!(answers(&mut sites, query), [answer, answer], "{query}");
     }
 }
 
 #[test]
 fn a_field_appears_again_if_a_wrong_clock_is_set_back() {
     let mut sites = known("HSETEX h EX 5 FIELDS 1 f 1");
-    pass(&mut sites, 10);
+    advance_to(&mut sites, 10);
     sites.stores[0].set_time_back(BEGIN);
     assert_eq!(answers(&mut sites, "DBSIZE"), ["1", "0"]);
     assert_eq!(answers(&mut sites, "HLEN h"), ["1", "0"]);
@@ -193,7 +189,7 @@ fn nothing_is_left_of_expired_fields_or_of_a_ttl_without_a_value() {
         (1, "HPERSIST i FIELDS 1 f; HINCRBY h b 1"),
         0,
     );
-    pass(&mut sites, 10);
+    advance_to(&mut sites, 10);
     // The site of the `HPERSIST` has removed its TTL when the `HDEL` arrived.
     assert_eq!(remove_expired(&mut sites, 0), 2);
     assert_eq!(
@@ -227,9 +223,9 @@ fn a_flush_of_each_key_removes_expired_fields() {
 #[test]
 fn only_the_fields_that_an_absent_site_can_know_are_kept_for_it() {
     let mut sites = known("HSETEX h EX 60 FIELDS 1 old 1");
-    pass(&mut sites, 30);
+    advance_to(&mut sites, 30);
     sites.call(0, "HSETEX h EX 5 FIELDS 1 new 1");
-    pass(&mut sites, 100);
+    advance_to(&mut sites, 100);
     assert_eq!(
         [BEGIN + 20_000, BEGIN + 20_000, 0].map(|since| remove_expired(&mut sites, since)),
         [1, 0, 1]
@@ -240,6 +236,7 @@ fn only_the_fields_that_an_absent_site_can_know_are_kept_for_it() {
 fn a_snapshot_has_the_expiries_and_the_hidden_fields() {
     let mut sites = known("HSET h a 1 b 2 c 3; HEXPIRE h 5 FIELDS 2 a b; HEXPIRE h 60 FIELDS 1 c");
     sites.stores[0].set_time(BEGIN + 10_000);
+
     let me = ReplicaId::new(NodeName::new("a"), 2);
     let mut restored = Store::restore(me, 3, &sites.stores[0].snapshot_head()).unwrap();
     let mut next = Some(Cursor::default());
@@ -248,10 +245,11 @@ fn a_snapshot_has_the_expiries_and_the_hidden_fields() {
         restored.add_chunk(&chunk).unwrap();
         next = after;
     }
+
     sites.stores[0] = restored;
     assert_eq!(show(&sites.call(0, "HKEYS h")), "{c}");
     sites.call(1, "HEXPIRE h 30 FIELDS 1 a");
-    pass(&mut sites, 10);
+    advance_to(&mut sites, 10);
     sites.heal();
     assert_eq!(
         answers(&mut sites, "HTTL h FIELDS 3 a b c"),
@@ -268,6 +266,7 @@ fn each_site_reports_expired_fields_to_its_own_clients() {
         has_remote_writes: false,
     });
     let changes = store.watches.watch(b"h");
+
     for (seconds, wanted) in [(4, &[][..]), (5, &["hexpired"]), (9, &["hexpired", "del"])] {
         store.set_time(BEGIN + 1000 * seconds);
         assert_eq!(
@@ -280,6 +279,7 @@ fn each_site_reports_expired_fields_to_its_own_clients() {
             wanted
         );
     }
+
     assert_eq!(
         (
             store.watches.changes_of(b"h"),

@@ -52,6 +52,7 @@ fn a_removal_takes_the_event_and_not_the_id() {
     case("", &format!("{once}; SET k 100"), once, "100");
     // The removal had not seen it.
     case("INCRBY k 10", "DEL k", once, "5");
+
     let mut sites = Sites::of(FORMAT);
     for (line, sum) in [
         (once, 5),
@@ -75,6 +76,7 @@ fn an_id_belongs_to_one_counter_and_one_number() {
         execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
         show(&replies.take()[0])
     };
+
     for (line, reply) in [
         ("QUIPU.INCRBY k 5 ID x", "5"),
         ("QUIPU.INCRBY other 6 ID x", "6"),
@@ -110,15 +112,13 @@ fn an_expired_counter_begins_anew_without_the_events_that_it_had() {
             sites.call(0, line);
         }
         sites.heal();
-        sites
-            .stores
-            .iter_mut()
-            .for_each(|store| store.set_time(super::BEGIN + 10_000));
+        sites.set_time(super::BEGIN + 10_000);
         if removes {
             let version = sites.stores[0].version();
             sites.stores[0].expire(0, super::BEGIN + 10_000, &version, 100);
             sites.heal();
         }
+
         for (line, sum) in [
             ("QUIPU.INCRBY k 5 ID x", 0),
             ("QUIPU.INCRBY k 2 ID y", 2),

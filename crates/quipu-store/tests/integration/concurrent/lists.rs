@@ -2,7 +2,7 @@
 
 use quipu_store::{Database, FORMAT, Receipt, Replies, Reply, execute};
 
-use super::{Sites, lines, show};
+use super::{Sites, show};
 
 /// Shows a reply with its parts in order.
 fn in_order(reply: &Reply) -> String {
@@ -69,7 +69,7 @@ fn of_two_elements_at_one_index_the_later_stays() {
 }
 
 #[test]
-fn inserted_elements_stay_at_their_place() {
+fn inserted_elements_stay_at_their_position() {
     case_of_both(
         "RPUSH l 1 x 2",
         "LINSERT l BEFORE x a",
@@ -82,6 +82,7 @@ fn inserted_elements_stay_at_their_place() {
         "RPUSH l 3",
         "1 a 2 3",
     );
+
     for (one, other) in [("BEFORE x", "AFTER 1"), ("BEFORE x", "BEFORE x")] {
         let mut sites = Sites::of(FORMAT);
         sites.call(0, "RPUSH l 1 x 2");
@@ -148,6 +149,7 @@ fn a_removal_of_many_elements_is_a_small_change() {
             sites.call(0, &format!("RPUSH l {}", "x ".repeat(5000).trim()));
         }
         sites.heal();
+
         sites.call(0, removal);
         let frames: Vec<_> = sites.stores[0].take_frames().collect();
         let size: usize = frames.iter().map(|frame| frame.bytes.len()).sum();
@@ -176,7 +178,7 @@ fn nothing_is_left_of_a_removed_list() {
             sites.call(site, "LSET l 0 a");
         }
         sites.heal();
-        lines(removal).for_each(|line| _ = sites.call(0, line));
+        sites.call_all(0, removal);
         sites.heal();
         assert_eq!(
             sites.stores.each_ref().map(|store| store.keys.remembered()),

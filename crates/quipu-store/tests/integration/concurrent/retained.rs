@@ -3,7 +3,7 @@
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Cursor, FORMAT, Store, keys_of};
 
-use super::{BEGIN, Sites, lines, show};
+use super::{BEGIN, Sites, show};
 
 /// For each type: the first value, a further write, and the removal of the first value.
 const TYPES: [[&str; 3]; 12] = [
@@ -21,15 +21,13 @@ const TYPES: [[&str; 3]; 12] = [
     ["PFADD k x", "PFADD k y", "DEL k"],
 ];
 
-fn answers(sites: &mut Sites, question: &str) -> [String; 2] {
-    [0, 1].map(|site| show(&sites.call(site, question)))
+fn answers(sites: &mut Sites, query: &str) -> [String; 2] {
+    [0, 1].map(|site| show(&sites.call(site, query)))
 }
 
-fn pass(sites: &mut Sites, seconds: u64) {
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.set_time(BEGIN + 1000 * seconds));
+/// Sets both clocks to some seconds after the start.
+fn advance_to(sites: &mut Sites, seconds: u64) {
+    sites.set_time(BEGIN + 1000 * seconds);
 }
 
 /// Checks the TTL after two concurrent commands on a key that had a TTL of 600 seconds.
@@ -110,14 +108,14 @@ fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
         (1, "SADD k late"),
         20_000,
     );
-    pass(&mut sites, 20);
+    advance_to(&mut sites, 20);
     assert_eq!(answers(&mut sites, "TTL k"), ["580", "580"]);
     sites.call(0, "EXPIRE k 900");
     sites.heal();
     assert_eq!(answers(&mut sites, "SMEMBERS k"), ["{late}", "{late}"]);
 
     let mut sites = Sites::apart(FORMAT, before, (0, "EXPIRE k 10"), (1, "SADD k early"), 0);
-    pass(&mut sites, 20);
+    advance_to(&mut sites, 20);
     sites.call(0, "SADD k new");
     sites.heal();
     assert_eq!(answers(&mut sites, "SMEMBERS k"), ["{new}", "{new}"]);
@@ -125,19 +123,21 @@ fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
 }
 
 #[test]
-fn a_snapshot_tells_a_retained_ttl_from_one_that_was_set() {
+fn a_snapshot_distinguishes_a_retained_ttl_from_one_that_was_set() {
     let mut sites = Sites::apart(FORMAT, "INCR k; EXPIRE k 600", (0, "INCR k"), (1, ""), 0);
     sites.call(0, "INCR k");
-    sites.on_the_way[1].extend(
+    sites.in_flight[1].extend(
         sites.stores[0]
             .take_frames()
             .map(|frame| frame.bytes.into_vec()),
     );
+
     let me = ReplicaId::new(NodeName::new("a"), 2);
     let mut restored = Store::restore(me, 3, &sites.stores[0].snapshot_head()).unwrap();
     restored
         .add_chunk(&sites.stores[0].snapshot_chunk(Cursor::default(), 1 << 20).0)
         .unwrap();
+
     sites.stores[0] = restored;
     sites.call(1, "EXPIRE k 10");
     sites.heal();
@@ -148,7 +148,7 @@ fn a_snapshot_tells_a_retained_ttl_from_one_that_was_set() {
 fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
     let before = "SADD k x; EXPIRE k 600";
     let mut sites = Sites::apart(FORMAT, before, (0, "DEL k"), (1, "SADD k y"), 0);
-    pass(&mut sites, 700);
+    advance_to(&mut sites, 700);
     let version = sites.stores[0].version();
     sites.stores[0].expire(0, BEGIN + 700_000, &version, 10);
     sites.heal();
@@ -156,6 +156,7 @@ fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
         sites.stores.each_ref().map(|store| store.keys.remembered()),
         [0, 0]
     );
+
     let sites = Sites::apart(FORMAT, before, (0, "DEL k"), (1, "SADD k y; SREM k y"), 0);
     assert_eq!(
         sites.stores.each_ref().map(|store| store.keys.remembered()),
@@ -183,7 +184,7 @@ fn a_frame_repeats_a_ttl_once_and_only_if_it_must() {
         if is_alone {
             sites.stores[0].settle(&[]);
         }
-        lines(commands).for_each(|line| _ = sites.call(0, line));
+        sites.call_all(0, commands);
         let count: usize = sites.stores[0]
             .take_frames()
             .map(|frame| keys_of(&frame.bytes).0.len())

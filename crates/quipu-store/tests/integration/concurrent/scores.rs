@@ -5,21 +5,21 @@ use quipu_store::{Database, FORMAT, Replies, execute};
 use super::{Sites, show};
 
 /// Checks one case: both sites know `before`, execute `early` and a moment later `late` concurrently, and then answer
-/// `question` with `answer`.
-fn case(before: &str, early: &str, late: &str, question: &str, answer: &str) {
+/// `query` with `answer`.
+fn case(before: &str, early: &str, late: &str, query: &str, answer: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
         let mut sites = Sites::apart(FORMAT, before, (first, early), (second, late), 1);
         for site in 0..2 {
-            let shown = show(&sites.call(site, question));
+            let shown = show(&sites.call(site, query));
             assert_eq!(shown, answer, "{before} | {early} || {late}, site {site}");
         }
     }
 }
 
 /// Checks a case in which the order of the clocks does not matter.
-fn case_of_both(before: &str, one: &str, other: &str, question: &str, answer: &str) {
-    case(before, one, other, question, answer);
-    case(before, other, one, question, answer);
+fn case_of_both(before: &str, one: &str, other: &str, query: &str, answer: &str) {
+    case(before, one, other, query, answer);
+    case(before, other, one, query, answer);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Stocks that two sites change at the same time.
 
-use super::{BEGIN, Cursor, FORMAT, NodeName, ReplicaId, Replies, Reply, Sites, Store, lines};
+use super::{BEGIN, Cursor, FORMAT, NodeName, ReplicaId, Replies, Reply, Sites, Store};
 use quipu_store::{Database, RaceKind, execute};
 
 /// Returns two linked sites, of which the first has ten units.
@@ -175,10 +175,7 @@ fn the_next_stock_gets_no_refund_of_a_removed_one() {
 #[test]
 fn a_gift_does_not_outlive_the_removal_of_a_stock_from_before_generations() {
     let mut sites = shops_of(5);
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.write_format(FORMAT));
+    sites.write_format(FORMAT);
 
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.call(1, "DEL k");
@@ -216,7 +213,7 @@ fn the_giver_reports_a_removal_beside_a_gift_without_a_generation() {
 }
 
 #[test]
-fn a_gift_beside_any_removal_is_no_part_of_the_next_stock() {
+fn a_gift_beside_any_removal_is_not_part_of_the_next_stock() {
     for removal in [
         "DEL k",
         "UNLINK k",
@@ -229,7 +226,7 @@ fn a_gift_beside_any_removal_is_no_part_of_the_next_stock() {
         let mut sites = shops();
         sites.call(0, "QUIPU.STOCK GIVE k 7 b");
         sites.call(0, "QUIPU.STOCK TAKE k 1");
-        lines(removal).for_each(|line| _ = sites.call(1, line));
+        sites.call_all(1, removal);
         sites.call(1, "QUIPU.STOCK ADD k 3");
         assert_eq!(shown(&mut sites), [(0, 3), (3, 3)], "{removal}");
         assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 4"), Reply::Null);
@@ -249,10 +246,7 @@ fn an_addition_beside_a_removal_is_shown_as_lost() {
 fn a_sale_after_an_unknown_expiry_brings_no_units_back() {
     let mut sites = shops();
     sites.call(1, "PEXPIRE k 1000");
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.set_time(BEGIN + 2000));
+    sites.set_time(BEGIN + 2000);
     sites.call(0, "QUIPU.STOCK TAKE k 1");
     sites.call(1, "QUIPU.STOCK ADD k 3");
     assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
@@ -292,13 +286,14 @@ fn a_stock_gets_another_name_only_at_a_site_that_has_all_of_it() {
             matches!(&replies.take()[..], [Reply::Error(error)] if error.starts_with("ERR a has units"))
         );
     }
+
     sites.call(0, "RENAME k j");
     sites.call(0, "RENAME j k");
     assert_eq!(shown(&mut sites), [(10, 10), (0, 10)]);
 }
 
 #[test]
-fn a_gift_beside_a_restore_is_no_part_of_the_restored_stock() {
+fn a_gift_beside_a_restore_is_not_part_of_the_restored_stock() {
     for is_dump in [false, true] {
         let mut sites = shops();
         let Reply::Bulk(dump) = sites.call(1, "DUMP k") else {
@@ -327,12 +322,11 @@ fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
         panic!("a stock is a hash")
     };
     assert_eq!(fields, [Reply::Bulk(b"a:0000000000000001".to_vec())]);
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.write_format(FORMAT));
+
+    sites.write_format(FORMAT);
     sites.call(1, "QUIPU.STOCK ADD k 2");
     assert_eq!(shown(&mut sites), [(10, 12), (2, 12)]);
+
     sites.call(0, "QUIPU.STOCK GIVE k 7 b");
     sites.call(1, "DEL k");
     sites.call(1, "QUIPU.STOCK ADD k 3");
@@ -349,6 +343,7 @@ fn no_mix_of_removals_and_expiries_makes_units() {
         let mut sold = 0;
         let mut now = BEGIN;
         let leads = [0, 1].map(|_| rng.u64(..1500));
+
         for _ in 0..60 {
             let site = rng.usize(..2);
             let count = rng.i64(1..8);
@@ -371,6 +366,7 @@ fn no_mix_of_removals_and_expiries_makes_units() {
                     continue;
                 }
             };
+
             let mut replies = Replies::default();
             execute(
                 &mut sites.stores[site],
@@ -388,10 +384,8 @@ fn no_mix_of_removals_and_expiries_makes_units() {
                 _ => {}
             }
         }
-        sites
-            .stores
-            .iter_mut()
-            .for_each(|store| store.set_time(now + 1500));
+
+        sites.set_time(now + 1500);
         let left: i64 = shown(&mut sites).iter().map(|(here, _)| here).sum();
         let sum = |all: bool| {
             added
@@ -409,11 +403,12 @@ fn no_mix_of_removals_and_expiries_makes_units() {
 
 /// The absent site knows the units, but not the sale.
 #[test]
-fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
+fn a_sale_stays_while_an_absent_site_can_extend_the_ttl_of_the_stock() {
     let mut sites = shops();
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.call(0, "PEXPIRE k 5000");
     sites.heal();
+
     let id = ReplicaId::new(NodeName::new("c"), 1);
     let source = &sites.stores[0];
     let mut absent = Store::restore(id, 7, &source.snapshot_head()).unwrap();
@@ -426,6 +421,7 @@ fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
         &[b"PERSIST", b"k"],
         &mut Replies::default(),
     );
+
     sites.stores[1].set_time(BEGIN + 2000);
     sites.call(1, "QUIPU.STOCK TAKE k 5");
     sites.heal();
@@ -433,11 +429,11 @@ fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
         store.set_time(BEGIN + 9000);
         store.expire(BEGIN + 1000, BEGIN + 9000, &store.version(), 10);
     }
+
     for frame in absent.take_frames() {
-        sites
-            .on_the_way
-            .iter_mut()
-            .for_each(|frames| frames.push(frame.bytes.to_vec()));
+        for frames in &mut sites.in_flight {
+            frames.push(frame.bytes.to_vec());
+        }
     }
     assert_eq!(shown(&mut sites), [(5, 5), (0, 5)]);
 }

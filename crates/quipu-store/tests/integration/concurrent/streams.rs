@@ -2,7 +2,7 @@
 
 use quipu_store::{FORMAT, Receipt, Reply};
 
-use super::{BEGIN, Sites, lines, show};
+use super::{BEGIN, Sites, show};
 
 /// Returns the entries of the stream `x`: each id without the marks of sites, and the texts.
 fn entries(sites: &mut Sites, site: usize) -> String {
@@ -10,6 +10,7 @@ fn entries(sites: &mut Sites, site: usize) -> String {
         Reply::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
         other => format!("{other:?}"),
     };
+
     let Reply::Array(entries) = sites.call(site, "XRANGE x - +") else {
         panic!("a range is a list")
     };
@@ -101,6 +102,7 @@ fn sites_never_choose_the_same_id() {
         }
         sites.heal();
     }
+
     // The first site counted as Redis does until it knew the other one.
     assert_eq!(
         (&*known[0], &*known[2]),
@@ -123,8 +125,11 @@ fn a_trim_is_a_small_change() {
         "DEL x",
     ] {
         let mut sites = Sites::of(FORMAT);
-        (0..5000).for_each(|_| _ = sites.call(0, "XADD x * f v"));
+        for _ in 0..5000 {
+            sites.call(0, "XADD x * f v");
+        }
         sites.heal();
+
         sites.call(0, trim);
         let frames: Vec<_> = sites.stores[0].take_frames().collect();
         let size: usize = frames.iter().map(|frame| frame.bytes.len()).sum();
@@ -148,7 +153,8 @@ fn an_empty_stream_exists_until_it_is_removed() {
         sites.call(0, "XTRIM x MAXLEN 0");
         sites.heal();
         assert_eq!(sites.call(1, "EXISTS x"), Reply::Integer(1));
-        lines(removal).for_each(|line| _ = sites.call(0, line));
+
+        sites.call_all(0, removal);
         sites.heal();
         assert_eq!(
             sites.stores.each_ref().map(|store| store.keys.remembered()),
@@ -211,6 +217,7 @@ fn entries_of_a_group_belong_to_the_last_who_took_them() {
         "XCLAIM x g d 0 1-1",
         Some("1-1 d"),
     );
+
     for removal in ["DEL x; XADD x 9-1 f v", "XGROUP DESTROY x g"] {
         for command in [
             "XACK x g 1-1",
@@ -232,6 +239,7 @@ fn a_late_entry_is_kept_until_the_group_has_read_it() {
         (1, "XADD s 2-1 a 2"),
         0,
     );
+
     assert_eq!(show(&sites.call(0, "XDELEX s ACKED IDS 1 2-1")), "{2}");
     sites.call(0, "XREADGROUP GROUP g c STREAMS s >");
     assert_eq!(

@@ -9,10 +9,7 @@ const NOW: u64 = 1_700_000_040_000;
 
 fn sites(format: u8) -> Sites {
     let mut sites = Sites::of(format);
-    sites
-        .stores
-        .iter_mut()
-        .for_each(|store| store.set_time(NOW));
+    sites.set_time(NOW);
     sites
 }
 
@@ -24,6 +21,7 @@ fn the_events_of_both_sites_add_up_also_late_ones() {
         assert_eq!(sites.call(1, "QUIPU.WINDOW ADD views 3"), Reply::Integer(3));
         let late = format!("QUIPU.WINDOW ADD views 4 AT {}", NOW - 600_000);
         assert_eq!(sites.call(1, &late), Reply::Integer(7));
+
         // An hour has passed, and a clock is ahead.
         assert_eq!(
             sites.call(
@@ -36,6 +34,7 @@ fn the_events_of_both_sites_add_up_also_late_ones() {
             sites.call(1, &format!("QUIPU.WINDOW ADD views 1 AT {}", NOW + 5_000)),
             Reply::Integer(8)
         );
+
         sites.heal();
         for site in 0..2 {
             assert_eq!(
@@ -72,10 +71,12 @@ fn a_wrong_option_is_refused() {
             "{option}"
         );
     };
+
     for time in [NOW / 1000, NOW * 1000, 0] {
         let unit = "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds";
         refused(&format!("AT {time}"), unit);
     }
+
     // A local time instead of UTC.
     let ahead = "ERR AT is more than ten minutes ahead of the server's clock";
     refused(&format!("AT {}", NOW + 3_600_000), ahead);
@@ -102,12 +103,10 @@ fn a_window_keeps_its_length() {
             Reply::Integer(1)
         );
         sites.heal();
+
         // Another site removes the window. The next bucket brings its length again.
         sites.call(0, "DEL day");
-        sites
-            .stores
-            .iter_mut()
-            .for_each(|store| store.set_time(NOW + 3_600_000));
+        sites.set_time(NOW + 3_600_000);
         assert_eq!(sites.call(1, "QUIPU.WINDOW ADD day 2"), Reply::Integer(8));
         sites.heal();
         sites.stores[0].set_time(NOW + 10_800_000);
@@ -120,10 +119,7 @@ fn old_buckets_go_by_themselves() {
     let mut sites = sites(FORMAT);
     for minute in 0..300 {
         let site = minute % 2;
-        sites
-            .stores
-            .iter_mut()
-            .for_each(|store| store.set_time(NOW + 60_000 * minute as u64));
+        sites.set_time(NOW + 60_000 * minute as u64);
         sites.call(site, "QUIPU.WINDOW ADD views 1");
         sites.heal();
         let Reply::Integer(buckets) = sites.call(site, "HLEN views") else {
@@ -131,6 +127,7 @@ fn old_buckets_go_by_themselves() {
         };
         assert!(buckets <= 62, "{buckets} buckets");
     }
+
     assert_eq!(
         sites.call(0, "QUIPU.WINDOW COUNT views"),
         Reply::Integer(60)
@@ -153,7 +150,7 @@ fn a_window_can_have_any_length() {
 }
 
 #[test]
-fn another_hash_is_no_window() {
+fn another_hash_is_not_a_window() {
     let mut sites = sites(FORMAT);
     for (key, field) in [("user", "name"), ("ids", "42")] {
         sites.call(0, &format!("HSET {key} {field} 1"));

@@ -33,6 +33,7 @@ impl Sites {
             sizes: (size, shorter),
             last: Vec::new(),
         };
+
         Script::load(
             &mut sites.stores[0],
             b"return redis.call('HGET', KEYS[1], 'f1')",
@@ -57,15 +58,17 @@ impl Sites {
                 self.database = self.stores[0].database(number.parse().unwrap()).unwrap();
             }
             Some(("wait", millis)) => {
-                self.stores
-                    .iter_mut()
-                    .for_each(|store| store.set_time(store.now() + millis.parse::<u64>().unwrap()));
+                for store in &mut self.stores {
+                    store.set_time(store.now() + millis.parse::<u64>().unwrap());
+                }
             }
-            Some(("both", line)) => [0, 1]
-                .into_iter()
-                .for_each(|site| self.repeat(site, line, run)),
+            Some(("both", line)) => {
+                self.repeat(0, line, run);
+                self.repeat(1, line, run);
+            }
             _ => self.repeat(0, line, run),
         }
+
         for (from, to) in [(0, 1), (1, 0)] {
             let frames: Vec<_> = self.stores[from].take_frames().collect();
             receive(&mut self.stores[to], &frames);
@@ -81,8 +84,10 @@ impl Sites {
     ) -> bool {
         let args = self.args(line, run);
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-        let ([here, there], mut replies, mut frames) =
-            (&mut self.stores, Replies::default(), Vec::new());
+        let [here, there] = &mut self.stores;
+        let mut replies = Replies::default();
+        let mut frames = Vec::new();
+
         measured(&mut || {
             execute(here, self.database, &args, &mut replies);
             frames.extend(here.take_frames());
@@ -100,6 +105,7 @@ impl Sites {
         let (count, line) = counted.map_or((1, line), |(count, line)| (self.count(count), line));
         let args = self.args(line, run);
         let mut replies = Replies::default();
+
         for number in 1..=count {
             let args: Vec<_> = args
                 .iter()
@@ -133,7 +139,7 @@ impl Sites {
         match name {
             "N" => self.sizes.0,
             "M" => self.sizes.1,
-            _ => panic!("{name} is no count"),
+            _ => panic!("{name} is not a count"),
         }
     }
 
@@ -153,6 +159,7 @@ impl Sites {
             .fold(line.to_owned(), |line, (name, value)| {
                 line.replace(name, &value.to_string())
             });
+
         let split = |text: &str| -> Vec<Vec<u8>> {
             let arg = |arg: &str| {
                 if arg == "$REPLY" {
@@ -163,6 +170,7 @@ impl Sites {
             };
             text.split_whitespace().map(arg).collect()
         };
+
         let mut parts = line.split('{');
         let mut args = split(parts.next().unwrap());
         for part in parts {

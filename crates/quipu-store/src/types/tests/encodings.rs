@@ -62,6 +62,7 @@ impl Cluster {
         let old = &self.stores[site];
         let mut new = store(site, incarnation, old.format());
         new.set_time(old.now());
+
         let mut rest: Vec<_> = (0..SITES)
             .flat_map(|from| {
                 let until = if from == site {
@@ -72,6 +73,7 @@ impl Cluster {
                 self.logs[from][..until].to_vec()
             })
             .collect();
+
         while !rest.is_empty() {
             rest.retain(|frame| new.receive(&frame.bytes) == Ok(Receipt::Early));
         }
@@ -89,8 +91,10 @@ fn sorted(reply: Reply) -> Reply {
     Reply::Array(crate::types::sorted(parts.into_iter().map(sorted)))
 }
 
+/// Returns a random command for one of a few keys.
 fn command(rng: &mut fastrand::Rng) -> String {
-    let (key, other) = (rng.u8(..3), rng.u8(..3));
+    let key = rng.u8(..3);
+    let other = rng.u8(..3);
     let part = rng.u8(..5);
     let number = rng.i32(-9..99);
     match rng.u8(..36) {
@@ -171,18 +175,18 @@ fn blocks_do_what_tables_do() {
             FORMAT
         };
         let mut both = [false, true].map(|has_tables| Cluster::new(format, has_tables));
-        let mut story = Vec::new();
+        let mut trace = Vec::new();
         for step in 0..rng.u64(10..80) {
             let site = rng.usize(..SITES);
             let from = (site + rng.usize(1..SITES)) % SITES;
             let results = match rng.u8(..12) {
                 0..=3 => {
-                    story.push(format!("s{site} reads s{from}"));
+                    trace.push(format!("s{site} reads s{from}"));
                     both.each_mut()
                         .map(|cluster| Reply::Integer(cluster.deliver(from, site).into()))
                 }
                 4 if rng.u8(..4) == 0 => {
-                    story.push(format!("s{site} starts again"));
+                    trace.push(format!("s{site} starts again"));
                     both.each_mut().map(|cluster| {
                         cluster.restart(site, step + 2);
                         Reply::Null
@@ -190,7 +194,7 @@ fn blocks_do_what_tables_do() {
                 }
                 5 => {
                     let time = both[0].stores[site].now() + rng.u64(..3000);
-                    story.push(format!("s{site}: it is {time}"));
+                    trace.push(format!("s{site}: it is {time}"));
                     both.each_mut().map(|cluster| {
                         cluster.stores[site].set_time(time);
                         cluster.settle(site);
@@ -199,31 +203,32 @@ fn blocks_do_what_tables_do() {
                 }
                 _ => {
                     let line = command(&mut rng);
-                    story.push(format!("s{site}: {line}"));
+                    trace.push(format!("s{site}: {line}"));
                     both.each_mut().map(|cluster| cluster.call(site, &line))
                 }
             };
-            let story = || format!("seed {seed}\n{}", story.join("\n"));
-            assert_eq!(results[0], results[1], "{}", story());
-            let [few, many] = &both;
+
+            let trace = || format!("seed {seed}\n{}", trace.join("\n"));
+            assert_eq!(results[0], results[1], "{}", trace());
+            let [with_blocks, with_tables] = &both;
             assert_eq!(
-                few.stores[site].dump(),
-                many.stores[site].dump(),
+                with_blocks.stores[site].dump(),
+                with_tables.stores[site].dump(),
                 "{}",
-                story()
+                trace()
             );
-            let sizes = [few, many].map(|cluster| {
+            let sizes = [with_blocks, with_tables].map(|cluster| {
                 cluster.logs[site]
                     .last()
                     .map(|frame| (frame.last, frame.bytes.len()))
             });
-            assert_eq!(sizes[0], sizes[1], "{}", story());
+            assert_eq!(sizes[0], sizes[1], "{}", trace());
         }
+
         for store in &both[0].stores {
-            blocks
-                .iter_mut()
-                .zip(store.keys.blocks())
-                .for_each(|(all, blocks)| *all += blocks);
+            for (all, blocks) in blocks.iter_mut().zip(store.keys.blocks()) {
+                *all += blocks;
+            }
         }
         assert!(
             both[1]
@@ -231,13 +236,14 @@ fn blocks_do_what_tables_do() {
                 .iter()
                 .all(|store| store.keys.blocks() == [0; 3])
         );
+
         for cluster in &both {
             let (snapshot, _) = super::restored(&cluster.stores[0], rng.usize(1..3000));
             assert_eq!(
                 snapshot.dump(),
                 cluster.stores[0].dump(),
                 "seed {seed}\n{}",
-                story.join("\n")
+                trace.join("\n")
             );
         }
     }
