@@ -8,8 +8,8 @@ use std::fmt;
 use std::rc::Rc;
 use std::str::FromStr;
 
-use quipu_site::IN_SYNC;
-use quipu_store::{SiteNames, Store};
+use quipu_site::{IN_SYNC, Site};
+use quipu_store::SiteNames;
 
 use events::EventCollector;
 
@@ -114,8 +114,8 @@ impl Logger {
     }
 
     /// Learns the long names of the sites in a store.
-    pub(crate) fn read_names(&self, store: &Store) {
-        self.long_names.borrow_mut().read(store);
+    pub(crate) fn read_names(&self, site: &Site) {
+        site.collect_long_names(&mut self.long_names.borrow_mut());
     }
 
     /// Writes a message, unless its level is too low.

@@ -8,7 +8,7 @@
 //! ```
 //! use quipu_crdt::{NodeName, ReplicaId};
 //! use quipu_site::{Effect, Input, MemoryWal, Now, Settings, Site};
-//! use quipu_store::{Database, Replies, Store, execute};
+//! use quipu_store::{Database, Replies, Store};
 //!
 //! let site = |name: &str| {
 //!     let store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
@@ -18,8 +18,8 @@
 //! let hello = (paris.hello(1, Vec::new()), tokyo.hello(2, Vec::new()));
 //! assert_eq!((paris.link(&hello.1), tokyo.link(&hello.0)), (Ok(true), Ok(true)));
 //!
-//! // Commands go straight to the store. The link then offers room, and the site says what to send.
-//! execute(&mut paris.store, Database::STORED, &[b"INCR", b"likes"], &mut Replies::default());
+//! // A command runs at once. The link then offers room, and the site says what to send.
+//! paris.execute(Database::STORED, &[b"INCR", b"likes"], &mut Replies::default());
 //! let (mut wals, mut effects) = ([MemoryWal::default(), MemoryWal::default()], Vec::new());
 //! paris.step(Input::Room("tokyo".into(), 1 << 20), &mut wals[0], Now::default(), &mut effects);
 //! for effect in effects {
@@ -28,7 +28,7 @@
 //!         tokyo.step(input, &mut wals[1], Now::default(), &mut Vec::new());
 //!     }
 //! }
-//! assert!(tokyo.store.has(b"likes"));
+//! assert!(tokyo.has_key(b"likes"));
 //! ```
 //!
 //! A **site** is a replica that accepts writes. An **incarnation** is one start of a site. A **change** is
@@ -90,5 +90,9 @@ pub use protocol::{
 pub use replica::{CausalBuffer, Refusal};
 pub use replication::{Audience, Backlog, Peer, Syncs};
 pub use settings::{ON_SHARED_LOG, Settings};
-pub use site::{Opened, Site};
+pub use site::{
+    CommandClient, DatabaseStats, EvictionResult, EvictionSettings, KeyspaceStats, LfuSettings,
+    MetadataVersion, Opened, ScriptHost, ScriptStats, Site, TrackingLimits, TrackingScope,
+    WatchedKey,
+};
 pub use wal::{Entry, MemoryWal, Wal};

@@ -8,7 +8,7 @@ use quipu_site::{
     CausalBuffer, Effect, Hello, Input, MemoryWal, Now, Opened, Peer, Settings, Site, SteadyTime,
     Wal, WallTime,
 };
-use quipu_store::{Database, Frame, Replies, Reply as Answer, Store, execute};
+use quipu_store::{Database, Frame, Replies, Reply as Answer, Store};
 
 use super::settings::Settings as NodeSettings;
 use crate::message::{Change, ChangeKind, ErrorKind};
@@ -106,7 +106,7 @@ impl StoreNode {
     /// Executes a command.
     fn call(&mut self, args: &[&[u8]]) -> Answer {
         let mut replies = Replies::default();
-        execute(&mut self.site.store, Database::STORED, args, &mut replies);
+        self.site.execute(Database::STORED, args, &mut replies);
         replies.take().pop().unwrap_or(Answer::Null)
     }
 
@@ -147,7 +147,7 @@ impl StoreNode {
                 .collect()
         };
 
-        let removed = names(&self.site.store);
+        let removed = names(self.site.inspect());
         let command: &[u8] = if kind == ChangeKind::Add {
             b"SADD"
         } else {
@@ -157,7 +157,7 @@ impl StoreNode {
 
         Reply::Changed(Change {
             kind,
-            added: names(&self.site.store),
+            added: names(self.site.inspect()),
             removed,
         })
     }
@@ -318,7 +318,7 @@ fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -
 
 impl Node for StoreNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        self.site.store.set_time(clocks(cx).wall.0);
+        self.site.set_trusted_time(clocks(cx).wall);
         match event {
             Event::Start { recovered } => self.start(cx, recovered),
             Event::Request { from, request } => self.request(cx, from, &request),

@@ -1,8 +1,9 @@
 //! The errors of reading and changing users.
 
-use std::borrow::Cow;
 use std::io;
 use std::path::PathBuf;
+
+use quipu_store::ErrorReply;
 
 /// An error that leaves the users as they were.
 #[derive(Debug, thiserror::Error)]
@@ -25,7 +26,7 @@ pub(crate) enum UserError {
 }
 
 /// The error reply, with its code.
-impl From<UserError> for Cow<'static, str> {
+impl From<UserError> for ErrorReply {
     fn from(error: UserError) -> Self {
         match error {
             UserError::WritesRefused(reply) => reply.into(),

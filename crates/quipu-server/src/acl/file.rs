@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
-use quipu_store::Store;
+use quipu_site::Site;
 
 use super::error::LineError;
 use super::{Catalog, User, UserError, Users, user};
@@ -166,23 +166,22 @@ pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
 }
 
 /// Returns true if the cluster has users, or has had some from a file.
-pub(crate) fn has_users(store: &Store) -> bool {
-    store.reserved_field(LATEST).is_some() || !store.reserved_fields(super::FIELD).is_empty()
+pub(crate) fn has_users(site: &Site) -> bool {
+    site.metadata(LATEST).is_some() || !site.metadata_with_prefix(super::FIELD).is_empty()
 }
 
 /// Returns true if the cluster has read or written this text last.
-pub(crate) fn is_latest(store: &Store, source: &UserSource) -> bool {
-    store
-        .reserved_field(LATEST)
+pub(crate) fn is_latest(site: &Site, source: &UserSource) -> bool {
+    site.metadata(LATEST)
         .is_some_and(|known| *known == *source.hash().as_bytes())
 }
 
-pub(crate) fn note_latest(store: &mut Store, source: &UserSource) {
-    note(store, LATEST, &source.hash());
+pub(crate) fn note_latest(site: &mut Site, source: &UserSource) {
+    note(site, LATEST, &source.hash());
 }
 
-pub(crate) fn applied_at(store: &Store, site: &str) -> Option<Applied> {
-    let noted = noted(store, &[APPLIED, site.as_bytes()].concat())?;
+pub(crate) fn applied_at(site: &Site) -> Option<Applied> {
+    let noted = noted(site, &own_field(site, APPLIED))?;
     let (kind, hash) = noted.split_once(' ')?;
     let kind = if kind == "lines" {
         UserSourceKind::Lines
@@ -196,40 +195,37 @@ pub(crate) fn applied_at(store: &Store, site: &str) -> Option<Applied> {
 }
 
 /// Notes the source of a site. A site that has never had users in its configuration writes nothing.
-pub(crate) fn note_applied(store: &mut Store, site: &str, source: &UserSource) {
+pub(crate) fn note_applied(site: &mut Site, source: &UserSource) {
     let kind = match source.kind {
         UserSourceKind::File => "file",
-        UserSourceKind::Lines if !source.text.is_empty() || applied_at(store, site).is_some() => {
-            "lines"
-        }
+        UserSourceKind::Lines if !source.text.is_empty() || applied_at(site).is_some() => "lines",
         UserSourceKind::Lines | UserSourceKind::None => return,
     };
-    note(
-        store,
-        &[APPLIED, site.as_bytes()].concat(),
-        &format!("{kind} {}", source.hash()),
-    );
+    let field = own_field(site, APPLIED);
+    note(site, &field, &format!("{kind} {}", source.hash()));
 }
 
-pub(crate) fn password_at(store: &Store, site: &str) -> Option<String> {
-    noted(store, &[PASSWORD, site.as_bytes()].concat())
+pub(crate) fn password_at(site: &Site) -> Option<String> {
+    noted(site, &own_field(site, PASSWORD))
 }
 
-pub(crate) fn note_password(store: &mut Store, site: &str, password: &str) {
-    note(
-        store,
-        &[PASSWORD, site.as_bytes()].concat(),
-        &user::hash(password.as_bytes()),
-    );
+pub(crate) fn note_password(site: &mut Site, password: &str) {
+    let field = own_field(site, PASSWORD);
+    note(site, &field, &user::hash(password.as_bytes()));
 }
 
-fn noted(store: &Store, field: &[u8]) -> Option<String> {
-    String::from_utf8(store.reserved_field(field)?.into_owned()).ok()
+/// Returns the metadata field that consists of a prefix and the site's name.
+fn own_field(site: &Site, prefix: &[u8]) -> Vec<u8> {
+    [prefix, site.name().as_str().as_bytes()].concat()
 }
 
-fn note(store: &mut Store, field: &[u8], value: &str) {
-    if noted(store, field).as_deref() != Some(value) {
-        store.write_reserved(field, value.as_bytes());
+fn noted(site: &Site, field: &[u8]) -> Option<String> {
+    String::from_utf8(site.metadata(field)?.into_owned()).ok()
+}
+
+fn note(site: &mut Site, field: &[u8], value: &str) {
+    if noted(site, field).as_deref() != Some(value) {
+        site.set_metadata(field, value.as_bytes());
     }
 }
 

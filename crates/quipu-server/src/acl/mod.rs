@@ -18,9 +18,8 @@ mod user;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quipu_crdt::ReplicaId;
-use quipu_site::Guard;
-use quipu_store::{CommandSpec, Gauges, RESERVED, Store, flag};
+use quipu_site::{Guard, MetadataVersion, Site};
+use quipu_store::{CommandSpec, Gauges, flag};
 
 use crate::cluster::route::IN_SCRIPT;
 use crate::config::Config;
@@ -62,7 +61,7 @@ pub(crate) struct Acl {
     pub(crate) log: DenialLog,
     pub(crate) renames: Arc<Renames>,
     /// The incarnation of the store and its number of changes when the users were read.
-    read: Option<(ReplicaId, u64)>,
+    read: Option<MetadataVersion>,
 }
 
 impl Acl {
@@ -91,24 +90,24 @@ impl Acl {
     }
 
     /// Returns true if the users of a store may have changed since they were read.
-    pub(crate) fn is_outdated(&self, store: &Store) -> bool {
-        self.read != Some(revision(store))
+    pub(crate) fn is_outdated(&self, site: &Site) -> bool {
+        self.read != Some(site.metadata_version())
     }
 
     /// Takes the users of a store, or the `provisional` ones in their place.
     pub(crate) fn read(
         &mut self,
-        store: &Store,
+        site: &Site,
         config: &Config,
         provisional: Option<&BTreeMap<String, User>>,
     ) {
         let catalog = self.catalog();
         let users = provisional
             .cloned()
-            .unwrap_or_else(|| stored_users(catalog, store));
+            .unwrap_or_else(|| stored_users(catalog, site));
         self.users = Arc::new(Users::new(catalog, users, config));
         self.is_on = self.users.iter().any(|(_, user)| !user.is_unlimited());
-        self.read = Some(revision(store));
+        self.read = Some(site.metadata_version());
     }
 
     /// Returns the rules for the scripts that the home of a range runs for clients of other sites.
@@ -259,31 +258,29 @@ impl Guard for ScriptGuard {
     }
 }
 
-fn revision(store: &Store) -> (ReplicaId, u64) {
-    (store.id(), store.watches.changes_of(RESERVED))
-}
-
 /// Returns the users of a store, without the additions of this site to `default`.
-pub(crate) fn stored_users(catalog: &'static Catalog, store: &Store) -> BTreeMap<String, User> {
-    let users = store.reserved_pairs().filter_map(|(field, rules)| {
-        let name = std::str::from_utf8(field.strip_prefix(FIELD)?).ok()?;
-        let mut user = User::new(catalog);
-        // A later release can have rules that this one does not know. Such a user may do nothing here.
-        let _ = user.apply_all(
-            &std::str::from_utf8(&rules)
-                .ok()?
-                .split(' ')
-                .collect::<Vec<_>>(),
-        );
-        Some((name.to_owned(), user))
-    });
+pub(crate) fn stored_users(catalog: &'static Catalog, site: &Site) -> BTreeMap<String, User> {
+    let users = site
+        .metadata_with_prefix(FIELD)
+        .into_iter()
+        .filter_map(|(field, rules)| {
+            let name = std::str::from_utf8(field.strip_prefix(FIELD)?).ok()?;
+            let mut user = User::new(catalog);
+            // A later release can have rules that this one does not know. Such a user may do nothing here.
+            let _ = user.apply_all(
+                &std::str::from_utf8(&rules)
+                    .ok()?
+                    .split(' ')
+                    .collect::<Vec<_>>(),
+            );
+            Some((name.to_owned(), user))
+        });
     users.collect()
 }
 
-pub(crate) fn store_user(store: &mut Store, name: &str, user: Option<&User>) {
+pub(crate) fn store_user(site: &mut Site, name: &str, user: Option<&User>) {
     let rules = user.map(User::to_rules);
-    quipu_store::set_shared(
-        store,
+    site.set_shared_metadata(
         &[FIELD, name.as_bytes()].concat(),
         rules.as_deref().map(str::as_bytes),
     );

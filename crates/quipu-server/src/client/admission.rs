@@ -1,7 +1,7 @@
 //! The checks before a command: whether it runs, waits or is refused.
 
-use quipu_site::{Place, Publication};
-use quipu_store::{CommandSpec, ScriptSource, Store, flag};
+use quipu_site::{Place, Publication, Site};
+use quipu_store::{CommandSpec, flag};
 use tokio::time::sleep;
 
 use super::commands::Result;
@@ -42,7 +42,7 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     let shard = server.shard(range)?;
     let max = server.global.config.max_commands;
     if max > 0
-        && let Err(error) = session.client().check_rate(max, shard.site.store.now())
+        && let Err(error) = session.client().check_rate(max, shard.site.now())
     {
         return Ok(Admission::Refuse(error.to_string()));
     }
@@ -149,12 +149,12 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
 #[cold]
 fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<'_>) -> bool {
     let Routed { command, args, .. } = call;
-    let store = &shard.site.store;
+    let site = &shard.site;
     if command.has(flag::RUNS_QUEUE) {
         session
             .transaction()
             .commands()
-            .any(|(command, args)| may_publish(store, command, args))
+            .any(|(command, args)| may_publish(site, command, args))
     } else if session.transaction().is_open() {
         false
     } else if let Some(message) = Publication::of_call(args) {
@@ -166,19 +166,17 @@ fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<
         let is_forwarded = || shard.site.place_of_pubsub(args) != Place::Everywhere;
         pressure.is_full && !bypasses || pressure.is_overloaded_elsewhere && is_forwarded()
     } else {
-        may_publish(store, command, args)
+        may_publish(site, command, args)
     }
 }
 
 /// Returns true for `PUBLISH`, and for a script that mentions it. Other scripts are not held up.
-fn may_publish(store: &Store, command: &CommandSpec, args: &[impl AsRef<[u8]>]) -> bool {
-    let first = args.get(1).map_or(&[][..], AsRef::as_ref);
-    let code = match command.script {
-        None => return command.publishes(),
-        Some(ScriptSource::Text) => Some(first),
-        Some(ScriptSource::Hash) => store.scripts.text(first),
-        Some(ScriptSource::Function) => store.libraries().code_of(first),
+fn may_publish(site: &Site, command: &CommandSpec, args: &[impl AsRef<[u8]>]) -> bool {
+    let Some(source) = command.script else {
+        return command.publishes();
     };
+
+    let code = site.script_code(source, args.get(1).map_or(&[][..], AsRef::as_ref));
     let is_publish = |text: &[u8]| text.eq_ignore_ascii_case(b"publish");
     code.is_some_and(|code| code.windows(7).any(is_publish))
         || args

@@ -333,7 +333,7 @@ impl<'a> Connection<'a> {
         let range = expected_range(&server, self.session);
         let (shard, global) = server.shard_mut(range)?;
         shard.set_time(global);
-        Ok(shard.site.store.now())
+        Ok(shard.site.now())
     }
 
     /// Sends everything. Keeps reading if the client does not: it may write a whole pipeline first.

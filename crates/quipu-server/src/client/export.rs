@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, Seek};
 use std::path::Path;
 
 use quipu_rdb::{Writer, join};
-use quipu_store::Store;
+use quipu_site::Site;
 
 /// The content that a client has chosen with `REPLCONF rdb-filter-only`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -16,10 +16,10 @@ pub(super) enum ExportFilter {
     Nothing,
 }
 
-/// Returns a file without keys, with the functions of a store if there is one.
-pub(super) fn without_keys(store: Option<&Store>) -> io::Result<Vec<u8>> {
+/// Returns a file without keys, with the functions of a site if there is one.
+pub(super) fn without_keys(site: Option<&Site>) -> io::Result<Vec<u8>> {
     let mut writer = Writer::new(Vec::new())?;
-    writer.add(&store.map(Store::save_libraries).unwrap_or_default())?;
+    writer.add(&site.map(Site::export_libraries).unwrap_or_default())?;
     writer.finish()
 }
 

@@ -1,7 +1,7 @@
 //! The shards of a command, on a server that has several.
 
 use quipu_site::Place;
-use quipu_store::{CommandSpec, Database, Output, Routing, count_keys, matching_keys, scan_keys};
+use quipu_store::{CommandSpec, Database, Output, Routing};
 
 use super::commands::{self, Response, Result};
 use super::session::Session;
@@ -100,7 +100,7 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
         }
         Routing::All
             if session.is_touring()
-                || command.needs_home(&server.shard(range)?.site.store, Database::STORED, &args[1..])
+                || server.site(range)?.needs_home(Database::STORED, command, &args[1..])
                     && server.shards.iter().any(|shard| shard.site.may_forward())
                 || !session.transaction().is_running() && flushes_strong_keys(server, call) =>
         {
@@ -154,14 +154,14 @@ pub(super) fn read_keys(
         }),
         Routing::CountKeys => {
             let counts = in_each_shard(server, session, range, |Shard { site, .. }, _| {
-                let database = site.store.database(database)?;
-                Ok(count_keys(&mut site.store, database))
+                let database = site.database(database)?;
+                Ok(site.count_keys(database))
             });
             counts.map(|counts| counts.iter().sum::<usize>().into())
         }
         Routing::ListKeys => {
             let lists = in_each_shard(server, session, range, |Shard { site, .. }, _| {
-                let keys = matching_keys(&site.store, site.store.database(database)?, args[1]);
+                let keys = site.matching_keys(site.database(database)?, args[1]);
                 Ok(keys.into_iter().map(Response::from).collect::<Vec<_>>())
             });
             lists.map(|lists| Response::array(lists.into_iter().flatten()))
@@ -188,14 +188,10 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     };
     let first = u64::from(range) << CURSOR;
     let within = cursor.saturating_sub(first).to_string();
-    let store = &session.use_shard(server, range)?.0.site.store;
-    let database = store.database(session.database())?;
+    let site = &session.use_shard(server, range)?.0.site;
+    let database = site.database(session.database())?;
     Ok(
-        match scan_keys(
-            store,
-            database,
-            &[&[within.as_bytes()], &args[1..]].concat(),
-        )? {
+        match site.scan_keys(database, &[&[within.as_bytes()], &args[1..]].concat())? {
             (0, keys) => page(
                 rest.next()
                     .map_or(0, |following| u64::from(following) << CURSOR),
@@ -208,7 +204,7 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
 
 /// Chooses a shard by its number of keys, so that each key is as likely as the others.
 fn random_range(server: &Server, database: usize) -> Option<u16> {
-    let size = |shard: &Shard| shard.site.store.keys_in(database).0;
+    let size = |shard: &Shard| shard.site.database_stats(database).keys;
     let mut place = fastrand::usize(..server.shards.iter().map(size).sum::<usize>().max(1));
     let is_chosen = |shard: &&Shard| {
         place

@@ -292,8 +292,7 @@ impl Session {
             .database(self.database)?
             .name_of(key)
             .into_owned();
-        self.transaction
-            .watch(shard.range(), &mut shard.site.store, name);
+        self.transaction.watch(shard.range(), &mut shard.site, name);
         self.show_state();
         Ok(())
     }
@@ -333,7 +332,8 @@ impl Session {
             names: &[channel],
         };
         self.subscriptions
-            .change(server, call, true, &mut Writer::default())?;
+            .change(server, call, true, &mut Writer::default())
+            .map_err(|error| error.to_string())?;
         self.show_state();
         Ok(())
     }
@@ -396,7 +396,7 @@ impl Session {
             following.progress.note_write(self.client.is_own());
         }
         self.dependencies.note_write(shard);
-        shard.backlog.note_write(&shard.site.store);
+        shard.backlog.note_write(&shard.site);
     }
 
     /// Notes a write, and serves the clients that it unblocks. In a transaction they wait for its end.
@@ -470,7 +470,7 @@ impl Session {
     pub(super) fn save_all(&mut self, shards: &mut Shards, sends: bool) {
         let saves = shards
             .iter_mut()
-            .map(|shard| (shard.range(), shard.saves.request(&mut shard.site.store)));
+            .map(|shard| (shard.range(), shard.saves.request(&mut shard.site)));
         self.stop = Some(Stop::Saves(saves.collect(), sends));
     }
 

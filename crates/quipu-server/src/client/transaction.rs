@@ -1,6 +1,7 @@
 //! The state of a client's transaction. `commands/transaction.rs` runs it.
 
-use quipu_store::{CommandSpec, Store};
+use quipu_site::{Site, WatchedKey};
+use quipu_store::CommandSpec;
 
 use crate::server::Shards;
 
@@ -10,7 +11,7 @@ pub(super) struct Transaction {
     stage: TransactionStage,
     /// True if a command could not be queued.
     is_broken: bool,
-    watched: Vec<Watched>,
+    watched: Vec<WatchedKey>,
     /// The range of the watched keys.
     range: u16,
     /// The approximate memory of the queued commands, and of the watched keys.
@@ -35,13 +36,6 @@ enum TransactionStage {
     Queueing(Vec<Queued>),
     /// `EXEC` executes the commands.
     Running,
-}
-
-struct Watched {
-    key: Vec<u8>,
-    /// The number of changes of the key when the watch began.
-    changes: u64,
-    was_there: bool,
 }
 
 impl Transaction {
@@ -120,7 +114,7 @@ impl Transaction {
 
     /// Returns the stored names of the watched keys.
     pub(super) fn watched(&self) -> impl ExactSizeIterator<Item = &[u8]> {
-        self.watched.iter().map(|watched| &watched.key[..])
+        self.watched.iter().map(WatchedKey::name)
     }
 
     /// Drops the queue and the watched keys.
@@ -133,22 +127,18 @@ impl Transaction {
         if let Some(shard) = shards.get_mut(self.range) {
             self.watched
                 .iter()
-                .for_each(|watched| shard.site.store.watches.unwatch(&watched.key));
+                .for_each(|watched| shard.site.unwatch(watched));
         }
         self.watched.clear();
         self.watched_bytes = 0;
     }
 
     /// Watches a key of the shard of a range. The key has its stored name.
-    pub(super) fn watch(&mut self, range: u16, store: &mut Store, key: Vec<u8>) {
+    pub(super) fn watch(&mut self, range: u16, site: &mut Site, key: Vec<u8>) {
         self.range = range;
-        if self.watched.iter().all(|watched| watched.key != key) {
+        if self.watched.iter().all(|watched| watched.name() != key) {
             self.watched_bytes += 2 * (OVERHEAD + key.len());
-            self.watched.push(Watched {
-                changes: store.watches.watch(&key),
-                was_there: store.has(&key),
-                key,
-            });
+            self.watched.push(site.watch(key));
         }
     }
 
@@ -156,16 +146,8 @@ impl Transaction {
         !self.watched.is_empty() && self.range != range
     }
 
-    pub(super) fn has_changed_key(&self, store: &Store) -> bool {
-        self.watched.iter().any(
-            |Watched {
-                 key,
-                 changes,
-                 was_there,
-             }| {
-                store.watches.changes_of(key) != *changes || *was_there && !store.has(key)
-            },
-        )
+    pub(super) fn has_changed_key(&self, site: &Site) -> bool {
+        self.watched.iter().any(|key| site.has_changed(key))
     }
 }
 

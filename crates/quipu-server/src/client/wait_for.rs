@@ -122,7 +122,7 @@ impl WaitFor {
 }
 
 fn knows(shard: &Shard, version: &VersionVector) -> bool {
-    !shard.site.is_loading() && shard.site.store.knows(version)
+    !shard.site.is_loading() && shard.site.knows(version)
 }
 
 /// Returns whether this site has the WAL on disk up to a position, and how many other sites have.

@@ -146,7 +146,7 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
         while shard.get()?.saves.is_running() {
             // The changes of a script belong together.
             wait_for_script(shard.server()).await;
-            shard.with(|shard, _| shard.saves.begin(&mut shard.site.store))?;
+            shard.with(|shard, _| shard.saves.begin(&mut shard.site))?;
             let result = save(&shard).await;
             shard.with(|shard, _| {
                 shard.saves.end(result);
@@ -159,18 +159,18 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
 
 async fn save(shard: &ShardHandle) -> io::Result<()> {
     let directory = shard.get()?.directory().to_owned();
-    let version = shard.get()?.site.store.save_version();
+    let version = shard.get()?.site.export_version();
     let (sender, chunks) = sync_channel(MAX_QUEUED_CHUNKS);
     let file = spawn_blocking(move || write_rdb(&directory, version, &chunks));
     loop {
-        let chunk = shard.get()?.site.store.save_chunk(CHUNK);
+        let chunk = shard.get()?.site.export_chunk(CHUNK);
         let mut chunk = chunk.ok_or_else(|| {
             io::Error::other("the data was replaced by a snapshot from another site")
         })?;
         let is_last = chunk.1;
         while let Err(error) = sender.try_send(chunk) {
             let TrySendError::Full(same) = error else {
-                shard.get()?.site.store.end_save();
+                shard.get()?.site.cancel_export();
                 return file.await?;
             };
             chunk = same;

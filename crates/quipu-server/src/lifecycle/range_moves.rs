@@ -127,13 +127,14 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     let Global { config, logger, .. } = &server.global;
     let (mut shard, opened) =
         start::open(config, server.startup.port, range, logger, &mut Vec::new())?;
-    let (policy, samples) = server.shards.first().site.store.eviction.policy();
-    shard.site.store.set_policy(policy, samples);
+    shard
+        .site
+        .set_eviction_settings(server.shards.first().site.eviction_settings());
     save_held(config, &[server.shards.ranges(), vec![range]].concat())?;
     for (kind, name, _) in server.global.broker.subscribers() {
         shard.site.audience_mut().note(kind, name, true);
     }
-    server.global.tracking.configure(&mut shard.site.store);
+    server.global.tracking.configure(&mut shard.site);
     server.shards.add(shard);
     // The new shard needs the rules for scripts.
     server.read_users();

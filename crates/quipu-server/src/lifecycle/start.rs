@@ -96,7 +96,7 @@ pub(crate) fn open(
     check_witness(config, &content.store, is_new)?;
     let mut site = Site::open(content, settings(config, port, &name), fastrand::u64(..));
     if is_new && config.is_witness() {
-        site.store.write_reserved(WITNESS, b"1");
+        site.set_metadata(WITNESS, b"1");
     }
     // Sites can have joined since the backup.
     let is_restored = is_behind && !is_new && !site.is_loading() && config.shared_log.is_none();

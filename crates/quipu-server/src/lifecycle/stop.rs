@@ -165,11 +165,11 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
 /// Gives all stock units to another site, or nobody could sell them. Returns false if none can take them.
 pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
-    while begin < shard.get()?.site.store.keys.end() {
+    while begin < shard.get()?.site.cell_count() {
         let cells = begin
             ..begin
                 .saturating_add(CELLS_PER_TURN)
-                .min(shard.get()?.site.store.keys.end());
+                .min(shard.get()?.site.cell_count());
         begin = cells.end;
         let are_given = shard.get()?.site.give_stocks_away(cells);
         shard.with(Shard::commit)?;

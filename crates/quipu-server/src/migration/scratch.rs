@@ -54,7 +54,7 @@ impl Scratch {
         );
         store.write_format(FORMAT);
         store.set_time(clock::wall());
-        store.recent.forget(|_, _| true, true);
+        store.set_standalone();
         Self {
             store,
             database: 0,
@@ -69,9 +69,7 @@ impl Scratch {
         }
         self.replies
             .push_back(out.take().pop().unwrap_or(Reply::Null));
-        // Nobody needs the changes, or what they have removed.
-        self.store.take_frames().for_each(drop);
-        drop(self.store.keys.take_lazy_free());
+        self.store.discard_frames();
     }
 
     fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), String> {

@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use quipu_store::{Stale, StaleKey, Store};
+use quipu_site::{Site, TrackingLimits, TrackingScope};
+use quipu_store::{Stale, StaleKey};
 
 use crate::registry::{Buffer, Client, Clients, Push};
 
@@ -165,18 +166,13 @@ impl Tracking {
         true
     }
 
-    /// Asks a store for changed keys, with those that nobody has read if a client follows prefixes.
-    pub(crate) fn configure(&self, store: &mut Store) {
-        if self.is_on() {
-            store
-                .tracking
-                .report_changes(self.prefixes().next().is_some());
-            store
-                .tracking
-                .report_requests(self.clients.values().any(|mode| mode.skips_own));
-        } else {
-            store.tracking.end_reports();
-        }
+    /// Asks a site for changed keys, with those that nobody has read if a client follows prefixes.
+    pub(crate) fn configure(&self, site: &mut Site) {
+        let scope = TrackingScope {
+            all_keys: self.prefixes().next().is_some(),
+            requests: self.clients.values().any(|mode| mode.skips_own),
+        };
+        site.set_tracking(self.is_on().then_some(scope));
     }
 
     /// Returns true if the keys that a client reads with its running command are tracked.
@@ -191,21 +187,21 @@ impl Tracking {
 
     pub(crate) fn note_reads(
         &self,
-        store: &mut Store,
+        site: &mut Site,
         max_memory: u64,
         client: u64,
         database: usize,
         keys: &[&[u8]],
     ) {
-        let Some(database) = store
-            .database(database)
-            .ok()
-            .filter(|_| self.mode(client).is_some())
-        else {
+        if self.mode(client).is_none() {
+            return;
+        }
+        let Ok(database) = site.database(database) else {
             return;
         };
+
         // 0 means no limit, as in Redis.
-        let max = if self.max_keys == 0 {
+        let max_keys = if self.max_keys == 0 {
             usize::MAX
         } else {
             self.max_keys
@@ -215,11 +211,15 @@ impl Tracking {
         } else {
             (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES)
         };
-        for key in keys {
-            store
-                .tracking
-                .note_reader(&database.name_of(key), client, max, max_bytes);
-        }
+        site.track_reads(
+            client,
+            database,
+            keys,
+            TrackingLimits {
+                max_keys,
+                max_bytes,
+            },
+        );
     }
 
     /// Begins or ends the effect of `CLIENT CACHING`.
@@ -229,18 +229,18 @@ impl Tracking {
         }
     }
 
-    /// Invalidates a store's changed keys.
+    /// Invalidates a site's changed keys.
     #[inline]
     pub(crate) fn invalidate(
         &mut self,
-        store: &mut Store,
+        site: &mut Site,
         clients: &Clients,
         author_of: &AuthorOf<'_>,
     ) {
         if self.is_on()
-            && let Some(stale) = store.tracking.take_stale()
+            && let Some(stale) = site.take_invalidations()
         {
-            self.invalidate_stale(stale, store, clients, author_of);
+            self.invalidate_stale(stale, site, clients, author_of);
         }
     }
 
@@ -255,7 +255,7 @@ impl Tracking {
     fn invalidate_stale(
         &mut self,
         stale: Stale,
-        store: &mut Store,
+        site: &mut Site,
         clients: &Clients,
         author_of: &AuthorOf<'_>,
     ) {
@@ -269,7 +269,7 @@ impl Tracking {
             result,
         } in stale.keys
         {
-            let key = store.database_of(&name).1.to_vec();
+            let key = site.key_of(&name).to_vec();
             let request = result.and_then(|serial| stale.requests.get(&serial).copied());
             let author = author_of(request, &key);
             let keys: Rc<[Vec<u8>]> = [key.clone()].into();
@@ -279,8 +279,7 @@ impl Tracking {
                 };
                 let is_spared = mode.skips_own && author == Some(client);
                 // The author stays a reader, because its request can have read the key after the change.
-                let is_due =
-                    result.is_none() || !is_spared && store.tracking.remove_reader(&name, client);
+                let is_due = result.is_none() || !is_spared && site.untrack_read(client, &name);
                 if is_due && !is_spared && !mode.scope.has_prefixes() {
                     self.send(clients, client, Some(Rc::clone(&keys)));
                 }

@@ -89,7 +89,7 @@ pub(crate) async fn publish_all(
         shard.with(|shard, global| shard.update_congestion(global))?;
         feed.ready().await;
         wait_for_script(shard.server()).await;
-        let format = shard.get()?.site.store.format();
+        let format = shard.get()?.site.format();
         // Each batch has a stamp, because a read replica can begin to listen at any time.
         let stamp = shard.with(|shard, global| {
             shard.commit(global);

@@ -25,11 +25,11 @@ pub(super) struct Pending {
 impl Pending {
     /// Returns true if the configured users must replace the stored ones.
     fn replaces(&self, site: &Site) -> bool {
-        let (store, source) = (&site.store, &self.source);
+        let source = &self.source;
         if site.only_reads() {
             return false;
         }
-        match (source.kind, file::applied_at(store, site.name().as_str())) {
+        match (source.kind, file::applied_at(site)) {
             (UserSourceKind::None, _) => false,
             // The last `user` line may have been removed, or there never was one.
             (UserSourceKind::Lines, applied) if source.users.is_empty() => {
@@ -37,9 +37,9 @@ impl Pending {
                     applied.kind == UserSourceKind::Lines && !applied.is_of(source)
                 })
             }
-            (_, Some(applied)) => !applied.is_of(source) && !file::is_latest(store, source),
-            (_, None) if self.is_new => !file::has_users(store),
-            (_, None) => !file::is_latest(store, source),
+            (_, Some(applied)) => !applied.is_of(source) && !file::is_latest(site, source),
+            (_, None) if self.is_new => !file::has_users(site),
+            (_, None) => !file::is_latest(site, source),
         }
     }
 
@@ -155,7 +155,7 @@ impl Server {
         if pending.replaces(site) {
             self.replace_users(range, source)?;
         } else if Self::check_format(site).is_ok() {
-            if pending.is_new && !source.users.is_empty() && !file::is_latest(&site.store, source) {
+            if pending.is_new && !source.users.is_empty() && !file::is_latest(site, source) {
                 self.global.logger.warn(format!(
                     "this site has taken the users of its cluster, not those of {}: ACL LIST shows them",
                     source.name
@@ -182,12 +182,7 @@ impl Server {
     fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), UserError> {
         let before = stored_users(
             self.acl.catalog(),
-            &self
-                .shards
-                .get(range)
-                .ok_or(UserError::RangeMoved)?
-                .site
-                .store,
+            &self.shards.get(range).ok_or(UserError::RangeMoved)?.site,
         );
         let removed: Vec<_> = before
             .keys()
@@ -230,7 +225,7 @@ impl Server {
         if config.acl_file.is_some() || site.is_loading() {
             return None;
         }
-        let text = file::text(stored_users(catalog, &site.store).iter());
+        let text = file::text(stored_users(catalog, site).iter());
         let configured = UserSource::of(catalog, config).ok()?;
         (text != file::text(configured.users.iter())).then_some(text)
     }
@@ -247,7 +242,7 @@ impl Server {
     /// Makes the site's password the only one of `default`, if that user has passwords of its own.
     pub(crate) fn apply_password(&mut self) -> Result<(), UserError> {
         let first = self.shards.first();
-        let stored = stored_users(self.acl.catalog(), &first.site.store).remove(DEFAULT);
+        let stored = stored_users(self.acl.catalog(), &first.site).remove(DEFAULT);
         let Some(mut default) = stored.filter(|user| !user.needs_no_password()) else {
             return Ok(());
         };
@@ -263,11 +258,10 @@ impl Server {
         let Some(site) = self.shards.get(range).map(|shard| &shard.site) else {
             return Ok(());
         };
-        let Some(mut default) = stored_users(self.acl.catalog(), &site.store).remove(DEFAULT)
-        else {
+        let Some(mut default) = stored_users(self.acl.catalog(), site).remove(DEFAULT) else {
             return Ok(());
         };
-        let former = file::password_at(&site.store, site.name().as_str());
+        let former = file::password_at(site);
         if former.is_some_and(|former| default.replace_password(&former, password)) {
             self.store_users(range, &[(DEFAULT, Some(&default))])?;
             self.global.logger.notice(
@@ -285,10 +279,9 @@ impl Server {
         else {
             return;
         };
-        let default = stored_users(self.acl.catalog(), &shard.site.store).remove(DEFAULT);
+        let default = stored_users(self.acl.catalog(), &shard.site).remove(DEFAULT);
         if default.is_some_and(|default| default.has_password(password)) {
-            let name = shard.site.name();
-            file::note_password(&mut shard.site.store, name.as_str(), password);
+            file::note_password(&mut shard.site, password);
         }
     }
 
@@ -299,15 +292,14 @@ impl Server {
             .get_mut(range)
             .filter(|shard| !shard.site.only_reads())
         {
-            file::note_latest(&mut shard.site.store, source);
+            file::note_latest(&mut shard.site, source);
             self.note_applied(range, source);
         }
     }
 
     fn note_applied(&mut self, range: u16, source: &UserSource) {
         if let Some(shard) = self.shards.get_mut(range) {
-            let name = shard.site.name();
-            file::note_applied(&mut shard.site.store, name.as_str(), source);
+            file::note_applied(&mut shard.site, source);
             shard.request_commit();
         }
     }

@@ -1,12 +1,12 @@
 //! The access of tasks to the server and to one shard. No borrow lasts across an `await`.
 
-use std::borrow::Cow;
 use std::cell::{Ref, RefCell, RefMut};
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_site::Input;
+use quipu_store::ErrorReply;
 use tokio::time::sleep;
 
 use super::Server;
@@ -30,7 +30,7 @@ pub(crate) struct ShardMoved;
 
 const MOVED: &str = "the range has moved to another server";
 
-impl From<ShardMoved> for Cow<'static, str> {
+impl From<ShardMoved> for ErrorReply {
     fn from(_: ShardMoved) -> Self {
         format!("CLUSTERDOWN {MOVED}").into()
     }

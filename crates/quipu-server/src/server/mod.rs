@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use quipu_site::TopicKind;
+use quipu_site::{Site, TopicKind};
 use quipu_store::Store;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::{Notify, mpsc};
@@ -148,9 +148,19 @@ impl Server {
         Ok(&mut self.shard_mut(range)?.0.site.store)
     }
 
+    #[inline]
+    pub(crate) fn site(&self, range: u16) -> Result<&Site, ShardMoved> {
+        Ok(&self.shard(range)?.site)
+    }
+
+    #[inline]
+    pub(crate) fn site_mut(&mut self, range: u16) -> Result<&mut Site, ShardMoved> {
+        Ok(&mut self.shard_mut(range)?.0.site)
+    }
+
     /// Returns the time of the first shard, in milliseconds since 1970.
-    pub(crate) fn now(&self) -> u64 {
-        self.shards.first().site.store.now()
+    pub(crate) const fn now(&self) -> u64 {
+        self.shards.first().site.now()
     }
 
     /// Does the periodic work of one shard. The first one also does that of the whole server.
@@ -212,10 +222,9 @@ impl Server {
         let is_replaying = migration.retain_replayers(&|id| clients.get(id).is_some());
         for shard in self.shards.iter_mut() {
             if is_replaying {
-                // A snapshot from another site replaces the store.
-                shard.site.store.replay.begin();
+                shard.site.begin_replay();
             } else if shard.refusal(config, true, false).is_none() {
-                shard.site.store.release_expiries(MAX_RELEASED);
+                shard.site.release_expiries(MAX_RELEASED);
             }
         }
         let held = self.shards.ranges();
@@ -260,8 +269,8 @@ impl Server {
     pub(crate) fn set_tracking(&mut self, client: &Client, mode: Option<TrackingMode>) {
         if self.global.tracking.set_mode(client, mode) {
             self.shards
-                .stores_mut()
-                .for_each(|store| self.global.tracking.configure(store));
+                .sites_mut()
+                .for_each(|site| self.global.tracking.configure(site));
         }
     }
 

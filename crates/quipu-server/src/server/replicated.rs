@@ -1,7 +1,7 @@
 //! The state that all ranges of a server share: users and functions. If they differ, the latest change wins.
 
-use quipu_crdt::ReplicaId;
-use quipu_store::{RESERVED, Revisions, Store};
+use quipu_site::{MetadataVersion, Site};
+use quipu_store::Revisions;
 
 use super::Server;
 use crate::cluster::Ranges;
@@ -10,8 +10,8 @@ use crate::shard::Shard;
 /// The beginnings of the fields of the reserved key that hold users, libraries and the hash of the ACL file.
 const FIELDS: [&[u8]; 3] = [b"\0user ", b"\0function ", b"\0aclfile"];
 
-/// The state of the reserved key of each shard that has its data.
-pub(crate) type Merged = Vec<(ReplicaId, u64, u8)>;
+/// The metadata version and the format of each shard that has its data.
+pub(crate) type Merged = Vec<(MetadataVersion, u8)>;
 
 impl Server {
     /// Gives the latest users and functions to all shards, if those of one have changed.
@@ -28,7 +28,7 @@ impl Server {
             .iter_mut()
             .filter(|shard| has_content(shard) && Some(shard.range()) != releasing)
         {
-            quipu_store::apply_revisions(&mut shard.site.store, &latest);
+            shard.site.apply_revisions(&latest);
             shard.request_commit();
         }
         self.read_users();
@@ -40,46 +40,43 @@ impl Server {
     /// Prepares a shard that has its data. It also gets the entries of older releases, without revisions.
     pub(crate) fn share_with(&mut self, range: u16) {
         let latest = self.revisions();
-        let first = &mut self.shards.first_mut().site.store;
-        let node = first.stream_node();
-        let fields = FIELDS.map(|prefix| first.reserved_fields(prefix)).concat();
+        let first = &self.shards.first().site;
+        let entries = first.stream_node_entries();
+        let fields = FIELDS
+            .map(|prefix| first.metadata_with_prefix(prefix))
+            .concat();
         if let Some(shard) = self.shards.get_mut(range) {
-            shard.site.store.set_stream_node(node);
-            for user in unmatched_users(&fields, &shard.site.store, &latest) {
+            shard.site.set_stream_node_entries(entries);
+            for user in unmatched_users(&fields, &shard.site, &latest) {
                 self.global.logger.warn(format!(
                     "range {range} and this server differ about the user {user}, whose last change is from before \
                      format 6: if you had deleted the user at one server, it can be back, so delete it again"
                 ));
             }
             for (field, value) in fields.iter().filter(|(field, _)| !latest.has(field)) {
-                shard.site.store.write_reserved(field, value);
+                shard.site.set_metadata(field, value);
             }
         }
         self.merge_shared();
     }
 
-    fn loaded_stores(&self) -> impl Iterator<Item = &Store> {
+    fn loaded_sites(&self) -> impl Iterator<Item = &Site> {
         self.shards
             .iter()
             .filter(|shard| has_content(shard))
-            .map(|shard| &shard.site.store)
+            .map(|shard| &shard.site)
     }
 
     fn revisions(&self) -> Revisions {
         let mut latest = Revisions::default();
-        self.loaded_stores().for_each(|store| latest.add(store));
+        self.loaded_sites()
+            .for_each(|site| site.collect_revisions(&mut latest));
         latest
     }
 
     fn shared_state(&self) -> Merged {
-        let version = |store: &Store| {
-            (
-                store.id(),
-                store.watches.changes_of(RESERVED),
-                store.format(),
-            )
-        };
-        let mut state: Merged = self.loaded_stores().map(version).collect();
+        let version = |site: &Site| (site.metadata_version(), site.format());
+        let mut state: Merged = self.loaded_sites().map(version).collect();
         state.sort();
         state
     }
@@ -87,18 +84,15 @@ impl Server {
 
 /// Returns the users without a revision that either a server's `fields` or an arriving range has. Nothing tells
 /// whether the other one has deleted them. A range without keys may be new.
-fn unmatched_users(
-    fields: &[(Vec<u8>, Vec<u8>)],
-    range: &Store,
-    latest: &Revisions,
-) -> Vec<String> {
-    let theirs = range.reserved_fields(FIELDS[0]);
+fn unmatched_users(fields: &[(Vec<u8>, Vec<u8>)], range: &Site, latest: &Revisions) -> Vec<String> {
+    let theirs = range.metadata_with_prefix(FIELDS[0]);
     let added = theirs
         .iter()
         .filter(|(field, _)| fields.iter().all(|(own, _)| own != field));
+    let has_keys = range.keyspace_stats().keys > 0;
     let lacked = fields
         .iter()
-        .filter(|(field, _)| !range.is_empty() && range.reserved_field(field).is_none());
+        .filter(|(field, _)| has_keys && range.metadata(field).is_none());
 
     let unmatched = added.chain(lacked).filter(|(field, _)| !latest.has(field));
     unmatched
@@ -112,22 +106,24 @@ fn has_content(shard: &Shard) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quipu_store::{Database, Replies, execute};
+    use quipu_crdt::ReplicaId;
+    use quipu_site::Settings;
+    use quipu_store::{Database, Replies, Store};
 
     use super::*;
 
     #[test]
     fn users_of_an_earlier_release_that_only_one_side_has_are_named() {
         let user = |name: &str| ([FIELDS[0], name.as_bytes()].concat(), b"on".to_vec());
-        let mut range = Store::new(ReplicaId::new("paris".into(), 1), 7);
-        execute(
-            &mut range,
+        let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
+        let mut range = Site::open(store.into(), Settings::new("paris"), 7);
+        range.execute(
             Database::STORED,
             &[b"SET".as_slice(), b"k", b"v"],
             &mut Replies::default(),
         );
         for (field, rules) in ["both", "eve"].map(user) {
-            range.write_reserved(&field, &rules);
+            range.set_metadata(&field, &rules);
         }
 
         let users = unmatched_users(&["both", "bob"].map(user), &range, &Revisions::default());

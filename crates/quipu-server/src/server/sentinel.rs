@@ -95,11 +95,7 @@ fn choose(server: &mut Server) -> Option<Member> {
     if site.only_reads() || site.is_witness() || site.is_loading() {
         return None;
     }
-    let is_elected = site
-        .store
-        .homes
-        .home_of(b"")
-        .is_some_and(|(_, home)| home.site == ELECTED);
+    let is_elected = site.home_of(b"") == Some(ELECTED);
     let deciding = shard.deciding_site();
     let is_lost = if is_elected {
         deciding.is_none()
@@ -134,8 +130,7 @@ fn can_stand_in(site: &Site) -> bool {
         .count();
     2 * reached >= members.len()
         && site
-            .store
-            .homes
+            .home_map()
             .modes()
             .any(|(_, mode)| mode != Mode::Strong)
 }

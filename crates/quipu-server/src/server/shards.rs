@@ -1,6 +1,7 @@
 //! The shards of a server, by their ranges.
 
-use quipu_store::{SiteNames, Store};
+use quipu_site::Site;
+use quipu_store::SiteNames;
 
 use crate::shard::Shard;
 
@@ -62,8 +63,8 @@ impl Shards {
         std::iter::once(&mut self.first).chain(&mut self.rest)
     }
 
-    pub(crate) fn stores_mut(&mut self) -> impl Iterator<Item = &mut Store> {
-        self.iter_mut().map(|shard| &mut shard.site.store)
+    pub(crate) fn sites_mut(&mut self) -> impl Iterator<Item = &mut Site> {
+        self.iter_mut().map(|shard| &mut shard.site)
     }
 
     pub(crate) fn sum(&self, number: impl Fn(&Shard) -> u64) -> u64 {
@@ -73,7 +74,8 @@ impl Shards {
     /// Returns the names of sites that operators must see in place of their hashes.
     pub(crate) fn long_names(&self) -> SiteNames {
         let mut names = SiteNames::default();
-        self.iter().for_each(|shard| names.read(&shard.site.store));
+        self.iter()
+            .for_each(|shard| shard.site.collect_long_names(&mut names));
         names
     }
 

@@ -115,7 +115,7 @@ impl Server {
         }
 
         for (name, user) in users {
-            store_user(&mut shard.site.store, name, *user);
+            store_user(&mut shard.site, name, *user);
         }
         self.note_password(range);
         self.read_users();
@@ -123,7 +123,7 @@ impl Server {
     }
 
     pub(super) fn check_format(site: &Site) -> Result<(), UserError> {
-        if site.store.format() < FORMAT {
+        if site.format() < FORMAT {
             return Err(UserError::OldFormat);
         }
         Ok(())
@@ -131,7 +131,7 @@ impl Server {
 
     pub(super) fn refresh_users(&mut self) {
         self.settle_users();
-        if self.acl.is_outdated(&self.shards.first().site.store) {
+        if self.acl.is_outdated(&self.shards.first().site) {
             self.read_users();
         }
     }
@@ -149,7 +149,7 @@ impl Server {
         let provisional = pending_users
             .get(&first.range())
             .and_then(|pending| pending.provisional(&first.site));
-        acl.read(&first.site.store, &global.config, provisional);
+        acl.read(&first.site, &global.config, provisional);
         for shard in shards.iter_mut() {
             shard.site.set_guard(Some(
                 acl.guard(global.config.range(shard.range()), gauges(&global.config)),

@@ -4,8 +4,7 @@
 
 use std::rc::Rc;
 
-use quipu_site::Wal;
-use quipu_store::Store;
+use quipu_site::{Site, Wal};
 use tokio::sync::Notify;
 
 use crate::storage::wal::FileWal;
@@ -36,21 +35,21 @@ impl Backpressure {
 
     /// Notes a write. Further ones wait if the uncommitted changes are large.
     #[inline]
-    pub(crate) fn note_write(&mut self, store: &Store) {
-        if store.outbox.uncommitted_bytes() > MAX_UNCOMMITTED {
+    pub(crate) fn note_write(&mut self, site: &Site) {
+        if site.pending_bytes() > MAX_UNCOMMITTED {
             self.is_on = true;
         }
     }
 
     /// Decides whether writes may continue, after a commit or a sync.
-    pub(super) fn update(&mut self, store: &Store, wal: &FileWal, max_memory: u64) {
+    pub(super) fn update(&mut self, site: &Site, wal: &FileWal, max_memory: u64) {
         let is_unsynced = wal.end().since(wal.synced()) > max_unsynced(max_memory);
         // A disk that fails makes the server refuse writes instead.
         let waits_for_disk = is_unsynced && !wal.disk().has_problem();
         if waits_for_disk {
             wal.disk().sync_once();
         }
-        let is_on = waits_for_disk || store.outbox.uncommitted_bytes() > MAX_UNCOMMITTED;
+        let is_on = waits_for_disk || site.pending_bytes() > MAX_UNCOMMITTED;
         if std::mem::replace(&mut self.is_on, is_on) && !is_on {
             self.cleared.notify_waiters();
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quipu_crdt::NodeName;
 use quipu_site::{Effect, Input, Message, Publication, Site, SnapshotStep, Wal, WalOffset};
-use quipu_store::{Mode, Rope, SiteNames};
+use quipu_store::{Mode, Rope};
 
 use super::Shard;
 use super::backlog::max_unsynced;
@@ -39,9 +39,7 @@ impl Shard {
         let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.wal);
         let begin = global.latency.begin();
         self.wal.write(is_urgent);
-        global
-            .latency
-            .end("aof-write", begin, self.site.store.now());
+        global.latency.end("aof-write", begin, self.site.now());
         if self.site.has_unsynced_escrow(&self.wal) {
             self.wal.disk().sync();
         } else if self.site.syncs.is_due(&self.wal) {
@@ -53,7 +51,7 @@ impl Shard {
         self.held.note_commit(self.wal.end());
         self.release_replies(&global.config);
         self.backlog
-            .update(&self.site.store, &self.wal, global.config.max_memory);
+            .update(&self.site, &self.wal, global.config.max_memory);
         self.free_lazily();
         self.share_excluded_memory(global);
     }
@@ -61,7 +59,7 @@ impl Shard {
     /// Moves a large transaction's or script's complete frames to disk. It cannot yield, so this blocks.
     #[inline]
     pub(crate) fn spill(&mut self, config: &Config) {
-        if self.site.store.outbox.uncommitted_bytes() as u64 > max_unsynced(config.max_memory) {
+        if self.site.pending_bytes() as u64 > max_unsynced(config.max_memory) {
             self.spill_frames();
         }
     }
@@ -71,9 +69,7 @@ impl Shard {
         if self.wal.disk().has_problem() {
             return;
         }
-        for frame in self.site.store.outbox.take_sealed() {
-            self.wal.append(frame, now().steady);
-        }
+        self.site.spill(&mut self.wal, now().steady);
         self.wal.write(true);
         self.wal.disk().wait_for_sync(SYNC_TIMEOUT);
         self.wal.free_frames(WalOffset::ZERO);
@@ -94,7 +90,7 @@ impl Shard {
         decided: WalOffset,
     ) {
         let waits_for_others = matches!(config.fsync, Fsync::Always | Fsync::SharedLog)
-            || self.site.store.homes.mode_of(b"") == Mode::Strong;
+            || self.site.home_map().mode_of(b"") == Mode::Strong;
         if waits_for_others || wrote > self.wal.written() {
             self.held.push(outgoing, wrote, decided);
             self.request_commit();
@@ -133,7 +129,7 @@ impl Shard {
         let config = &global.config;
         self.release_replies(config);
         self.backlog
-            .update(&self.site.store, &self.wal, config.max_memory);
+            .update(&self.site, &self.wal, config.max_memory);
         if self.site.is_snapshotting() {
             self.request_commit();
         }
@@ -170,7 +166,7 @@ impl Shard {
         act: impl FnOnce(&mut Site, &mut FileWal, &mut Vec<Effect>),
     ) -> bool {
         let end = self.wal.end();
-        let removed = self.site.store.lookups().removed;
+        let removed = self.site.remote_removals();
         let mut effects = std::mem::take(&mut self.effects);
         self.logger
             .log_events(|| act(&mut self.site, &mut self.wal, &mut effects));
@@ -352,9 +348,9 @@ impl Shard {
         let may_write =
             !self.site.is_clock_unverified() && self.refusal(config, true, false).is_none();
         if let Some(name) = config.site.as_ref().filter(|_| may_write) {
-            SiteNames::declare(&mut self.site.store, name);
+            self.site.declare_long_name(name);
         }
-        self.logger.read_names(&self.site.store);
+        self.logger.read_names(&self.site);
     }
 
     fn log_disk_problems(&mut self) {
@@ -394,9 +390,7 @@ impl Shard {
         }
         let begin = global.latency.begin();
         let has_more = self.site.expire(now());
-        global
-            .latency
-            .end("expire-cycle", begin, self.site.store.now());
+        global.latency.end("expire-cycle", begin, self.site.now());
         self.commit(global);
         has_more
     }

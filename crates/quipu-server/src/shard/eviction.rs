@@ -12,8 +12,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use quipu_site::{Input, Refusal};
-use quipu_store::{Policy, SharedBytes};
+use quipu_site::{EvictionResult, Input, Refusal};
+use quipu_store::SharedBytes;
 use tokio::sync::Notify;
 
 use super::Shard;
@@ -108,7 +108,7 @@ impl Shard {
     }
 
     fn excluded_memory(&self, global: &Global) -> u64 {
-        let own = self.site.store.keys.spare_memory() + self.site.uncommitted_bytes();
+        let own = self.site.spare_memory() + self.site.uncommitted_bytes();
         own as u64 + self.link_memory(global) + self.wal_memory()
     }
 
@@ -131,9 +131,7 @@ impl Shard {
 
     /// Returns the memory of the changes on their way to the WAL, and of large values in transit, in bytes.
     pub(crate) fn wal_memory(&self) -> u64 {
-        (self.site.store.outbox.unsent_memory()
-            + self.wal.memory()
-            + SharedBytes::memory_in_transit()) as u64
+        (self.site.pending_memory() + self.wal.memory() + SharedBytes::memory_in_transit()) as u64
     }
 
     /// Compares the memory with the limit. Returns `None` while nothing may change.
@@ -218,12 +216,12 @@ impl Shard {
 
     /// Returns true if this site evicts keys when its memory is full.
     pub(crate) fn may_evict(&self, config: &Config) -> bool {
-        config.max_memory > 0 && self.site.store.eviction.policy().0 != Policy::None
+        config.max_memory > 0 && self.site.has_eviction_policy()
     }
 
     /// Counts the keys removed by other sites since the count was `before`, if that can be eviction.
     pub(super) fn count_remote_evictions(&mut self, global: &mut Global, before: u64) {
-        let removed = self.site.store.lookups().removed.saturating_sub(before);
+        let removed = self.site.remote_removals().saturating_sub(before);
         let keeping = self.links.all().filter(|link| !link.may_evict());
         if removed > 0 && keeping.count() + 1 < self.site.members().len() {
             global.migration.count_removed(removed);
@@ -272,14 +270,18 @@ impl Shard {
     /// Returns true if the policy removes keys now. A snapshot needs its memory only for a while, and an evicted
     /// key is gone at all sites.
     fn has_eviction(&self) -> bool {
-        self.site.store.eviction.policy().0 != Policy::None && !self.site.is_receiving_snapshot()
+        self.site.has_eviction_policy() && !self.site.is_receiving_snapshot()
     }
 
     /// Returns the rank of the key that this range would remove next, or `None` if it can remove none.
     pub(crate) fn eviction_rank(&mut self) -> Option<u64> {
         let is_able =
             self.has_eviction() && !self.site.is_loading() && !self.wal.disk().has_problem();
-        is_able.then(|| self.site.store.eviction_rank()).flatten()
+        if is_able {
+            self.site.eviction_rank()
+        } else {
+            None
+        }
     }
 
     /// Removes a few keys, or fewer if that suffices.
@@ -293,16 +295,12 @@ impl Shard {
 
     /// Removes a key. Returns `None` if the next one should follow.
     fn evict_one(&mut self, global: &Global) -> Option<Room> {
-        let store = &mut self.site.store;
-        let Some(name) = store.evict() else {
-            return Some(if store.eviction.is_searching(&store.keys) {
-                Room::NotYet
-            } else {
-                Room::Full
-            });
-        };
+        match self.site.evict() {
+            EvictionResult::Evicted(_) => {}
+            EvictionResult::Searching => return Some(Room::NotYet),
+            EvictionResult::Exhausted => return Some(Room::Full),
+        }
 
-        store.raise('e', "evicted", &name);
         self.publish_events(global);
         self.free_lazily();
         (!self.is_over(global)).then_some(Room::Enough)
@@ -320,7 +318,7 @@ impl Shard {
 
     /// Frees large removed values in a thread of its own: millions of keys take seconds.
     pub(super) fn free_lazily(&mut self) {
-        let lazy_free = self.site.store.keys.take_lazy_free();
+        let lazy_free = self.site.take_lazy_free();
         if !lazy_free.is_empty() {
             let freeing = Arc::clone(&self.eviction.freeing);
             std::thread::spawn(move || {

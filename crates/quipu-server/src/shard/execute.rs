@@ -31,21 +31,21 @@ impl Shard {
         args: &[&[u8]],
         out: &mut dyn Output,
     ) {
-        quipu_store::run(&mut self.site.store, database, command, &args[1..], out);
+        self.site.run(database, command, &args[1..], out);
         self.publish_events(global);
     }
 
     /// Publishes the keyspace events that the store has raised or received.
     #[inline]
     pub(crate) fn publish_events(&mut self, global: &Global) {
-        if self.site.store.events.has_any() {
+        if self.site.has_events() {
             self.publish_raised(global);
         }
     }
 
     #[cold]
     fn publish_raised(&mut self, global: &Global) {
-        for event in self.site.store.events.take() {
+        for event in self.site.take_events() {
             global
                 .broker
                 .events()
@@ -82,7 +82,7 @@ impl Shard {
         if is_tracked {
             self.track_keys(global, client, database, &command.keys_of(args));
         }
-        is_tracked && self.site.store.format() >= SCRIPT_READS
+        is_tracked && self.site.format() >= SCRIPT_READS
     }
 
     /// Notes the undeclared keys that the scripts of a task have read, and invalidates those that have changed since.
@@ -125,7 +125,7 @@ impl Shard {
 
     fn track_keys(&mut self, global: &Global, client: u64, database: usize, keys: &[&[u8]]) {
         global.tracking.note_reads(
-            &mut self.site.store,
+            &mut self.site,
             global.config.max_memory,
             client,
             database,
@@ -142,7 +142,7 @@ impl Shard {
         };
         global
             .tracking
-            .invalidate(&mut self.site.store, &global.clients, &author_of);
+            .invalidate(&mut self.site, &global.clients, &author_of);
     }
 
     /// Invalidates all keys when the home of strong ones is lost, because their changes no longer arrive.
@@ -155,10 +155,11 @@ impl Shard {
                 .is_some_and(|status| status.leader.is_none()),
             _ => !home.is_empty() && !site.is_reachable(home),
         };
-        let homes = &site.store.homes;
-        let strong = homes.modes().filter(|(_, mode)| *mode == Mode::Strong);
-        let used: BTreeSet<&str> = strong
-            .filter_map(|(prefix, _)| Some(homes.home_of(prefix)?.1.site.as_str()))
+        let used: BTreeSet<&str> = site
+            .home_map()
+            .modes()
+            .filter(|(_, mode)| *mode == Mode::Strong)
+            .filter_map(|(prefix, _)| site.home_of(prefix))
             .collect();
         let lost: BTreeSet<NodeName> = used
             .into_iter()
@@ -167,7 +168,7 @@ impl Shard {
             .collect();
         // A read replica has no links, and its clients accept stale data.
         if !lost.is_subset(&self.lost_homes) && !site.only_reads() {
-            self.site.store.tracking.note_all();
+            self.site.invalidate_all();
             self.invalidate(global, None);
         }
         self.lost_homes = lost;
@@ -175,27 +176,24 @@ impl Shard {
 
     /// Reports newly expired keys to subscribers and tracking clients. Each site does so for itself.
     pub(super) fn report_expired(&mut self, global: &mut Global) {
-        let store = &mut self.site.store;
-        let now = store.now();
+        let now = self.site.now();
         let since = std::mem::replace(&mut self.expired_until, now);
         if now < since {
             // The clock was set back, and expired keys have appeared again.
-            store.tracking.note_all();
+            self.site.invalidate_all();
         }
         if global.tracking.is_on() {
-            for name in store.keys.expired(since, now) {
-                store.tracking.note(&name);
-            }
+            self.site.invalidate_expired(since);
             self.invalidate(global, None);
         }
-        quipu_store::raise_expired(&mut self.site.store);
+        self.site.raise_expired();
         self.publish_events(global);
     }
 
     /// Serves the clients that wait for elements which the last command has added.
     #[inline]
     pub(crate) fn serve_blocked(&mut self, global: &mut Global) {
-        if self.site.store.watches.has_ready() {
+        if self.site.can_serve_waiting() {
             self.serve_ready(global);
         }
     }
@@ -210,12 +208,12 @@ impl Shard {
 
     /// Passes `maxmemory` to the store's scripts, and logs the messages of `redis.log`.
     pub(crate) fn sync_scripts(&mut self, config: &Config) {
-        self.site.store.scripts.limit(
+        self.site.limit_script_memory(
             usize::try_from(config.max_memory)
                 .ok()
                 .filter(|max| *max > 0),
         );
-        let log = self.site.store.scripts.take_log();
+        let log = self.site.take_script_log();
         for (level, text) in log.messages {
             let level = [Level::Debug, Level::Verbose, Level::Notice]
                 .get(usize::from(level))

@@ -6,7 +6,7 @@ use std::path::Path;
 use quipu_crdt::NodeName;
 use quipu_site::data_dir::mark_behind;
 use quipu_site::{HomeState, Peer, Site, Wal, WalOffset};
-use quipu_store::{AwaitedElection, ELECTED, HOMES, MODES, Mode, Store, presets};
+use quipu_store::{AwaitedElection, ELECTED, HOMES, HomeMap, MODES, Mode, presets};
 
 use super::election;
 use crate::clock::steady;
@@ -112,13 +112,12 @@ impl HomeHealth {
         self.homes = fixed.chain(elected).collect();
         self.is_suspended =
             is_member && site.awaited_election() == Some(AwaitedElection::Suspended);
-        self.is_missing = has_others
-            && site.store.format() >= HOMES
-            && !site.store.homes.all().contains_key(&b""[..]);
+        self.is_missing =
+            has_others && site.format() >= HOMES && !site.home_map().all().contains_key(&b""[..]);
         if has_others
-            && site.store.format() >= MODES
+            && site.format() >= MODES
             && !std::mem::replace(&mut self.has_checked_modes, true)
-            && let Some(advice) = missing_presets(&site.store)
+            && let Some(advice) = missing_presets(site.home_map())
         {
             logger.warn(advice);
         }
@@ -152,7 +151,7 @@ impl HomeHealth {
             .keys()
             .chain(old.keys().filter(|prefix| !new.contains_key(*prefix)))
         {
-            let mode = site.store.homes.mode_of(prefix);
+            let mode = site.home_map().mode_of(prefix);
             if old.get(prefix) != new.get(prefix) {
                 logger.notice(format!(
                     "the consistency of {}* is now {mode}",
@@ -220,10 +219,9 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
 }
 
 /// Returns the advice for a cluster that lacks modes which a new one has, unless an operator has decided.
-fn missing_presets(store: &Store) -> Option<String> {
-    let is_missing = |prefix: &[u8]| {
-        store.homes.mode_of(prefix) == Mode::Decisions && !store.homes.has_choice(prefix)
-    };
+fn missing_presets(homes: &HomeMap) -> Option<String> {
+    let is_missing =
+        |prefix: &[u8]| homes.mode_of(prefix) == Mode::Decisions && !homes.has_choice(prefix);
     let missing =
         presets().filter(|preset| preset.is_default && is_missing(preset.prefix.as_bytes()));
     let mut packages: Vec<&str> = missing.map(|preset| preset.package).collect();
@@ -234,8 +232,7 @@ fn missing_presets(store: &Store) -> Option<String> {
 
 fn modes_of(site: &Site) -> Option<BTreeMap<Vec<u8>, Mode>> {
     let modes = site
-        .store
-        .homes
+        .home_map()
         .modes()
         .map(|(prefix, mode)| (prefix.to_vec(), mode));
     (!site.is_loading()).then(|| modes.collect())

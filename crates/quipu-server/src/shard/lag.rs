@@ -81,11 +81,10 @@ impl Lag {
                 .latest_report()
                 .filter(|_| site.is_reachable(name.as_str()))
             {
-                self.sources.entry(name).or_default().update(
-                    reported,
-                    |it| site.store.knows(it),
-                    now,
-                );
+                self.sources
+                    .entry(name)
+                    .or_default()
+                    .update(reported, |it| site.knows(it), now);
             } else if let Some(source) = self.sources.get_mut(&name) {
                 // Nothing can arrive, and a partition must not stop local commands.
                 *source = LagSource::default();

@@ -229,7 +229,7 @@ impl Shard {
 
     /// Returns the site that decides about all keys: the fixed home, or the leader that this site hears of.
     pub(crate) fn deciding_site(&self) -> Option<NodeName> {
-        match self.site.store.homes.home_of(b"")?.1.site.as_str() {
+        match self.site.home_of(b"")? {
             "" => None,
             ELECTED => self.site.election()?.leader,
             fixed => Some(fixed.into()),

@@ -99,10 +99,10 @@ impl Shard {
     /// A message cannot get its stamp when it is published. Increments have no number before the commit, and
     /// a commit at that moment would split a transaction.
     pub(crate) fn stamp(&mut self) -> Rc<[u8]> {
-        let state = (self.site.store.id(), self.wal.end());
+        let state = (self.site.id(), self.wal.end());
         self.stamp.take_if(|stamp| stamp.state != state);
         let stamp = self.stamp.get_or_insert_with(|| {
-            let version = wire::encode(&self.site.store.frontier());
+            let version = wire::encode(&self.site.frontier());
             let signal = Signal::After {
                 range: self.range,
                 version: Bytes::new(&version),
@@ -276,5 +276,5 @@ impl Shard {
 
 /// Returns true if the clients of a site can read all changes of a version.
 fn serves(site: &Site, version: &VersionVector) -> bool {
-    !site.is_loading() && site.store.knows(version)
+    !site.is_loading() && site.knows(version)
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use quipu_crdt::NodeName;
-use quipu_site::{Outcome, Task};
-use quipu_store::{CommandSpec, Store};
+use quipu_site::{Outcome, Site, Task};
+use quipu_store::CommandSpec;
 
 use tokio::sync::Notify;
 
@@ -163,12 +163,12 @@ impl WaitingClients {
     }
 
     /// Describes each queue for `INFO`: its home, its length, and the clients of this site that wait for it.
-    pub(crate) fn describe_queues(&self, store: &Store) -> impl Iterator<Item = String> {
+    pub(crate) fn describe_queues(&self, site: &Site) -> impl Iterator<Item = String> {
         self.queues.iter().map(|queue @ (database, key)| {
-            let home = store.homes.home_of(key).map_or("", |(_, home)| &home.site);
-            let length = store
+            let home = site.home_of(key).unwrap_or_default();
+            let length = site
                 .database(*database)
-                .map_or(0, |database| store.queue_length(&database.name_of(key)));
+                .map_or(0, |database| site.queue_length(&database.name_of(key)));
             let waiting = self.waiting.get(queue).unwrap_or(&0);
             let [home, key] = [home.as_bytes(), key].map(|name| percent_encode(name, SPECIAL));
             format!("home={home},db={database},key={key},length={length},waiting_clients={waiting}")

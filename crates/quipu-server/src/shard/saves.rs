@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::mpsc::Receiver;
 
 use quipu_rdb::Writer;
-use quipu_store::Store;
+use quipu_site::Site;
 use tokio::sync::Notify;
 
 use crate::clock;
@@ -67,18 +67,18 @@ impl Saves {
     }
 
     /// Requests a save, and returns its number. It begins at once, unless another one is running.
-    pub(crate) fn request(&mut self, store: &mut Store) -> u64 {
+    pub(crate) fn request(&mut self, site: &mut Site) -> u64 {
         self.wanted = self.begun + 1;
-        self.begin(store);
+        self.begin(site);
         self.wake.notify_one();
         self.wanted
     }
 
     /// Begins the next save, unless one has begun.
-    pub(crate) fn begin(&mut self, store: &mut Store) {
+    pub(crate) fn begin(&mut self, site: &mut Site) {
         if self.begun == self.ended {
             self.begun += 1;
-            store.begin_save();
+            site.begin_export();
         }
     }
 

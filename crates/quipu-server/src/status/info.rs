@@ -4,8 +4,7 @@ use std::fmt::{Display, Write as _};
 use std::net::IpAddr;
 
 use quipu_crdt::NodeName;
-use quipu_site::TopicKind;
-use quipu_site::Wal;
+use quipu_site::{DatabaseStats, TopicKind, Wal};
 use quipu_store::{DATABASES, Output, RaceKind};
 
 use super::election::{awaits_voters, elections, role_name};
@@ -178,7 +177,7 @@ fn server(server: &Server, info: &mut Info) {
 }
 
 fn run_id(server: &Server) -> String {
-    format!("{:040x}", server.shards.first().site.store.id().incarnation)
+    format!("{:040x}", server.shards.first().site.id().incarnation)
 }
 
 fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
@@ -224,7 +223,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     );
     info.add(
         "total_watched_keys",
-        shards.sum(|shard| shard.site.store.watches.count_watched() as u64),
+        shards.sum(|shard| shard.site.count_watched_keys() as u64),
     );
     info.add(
         "total_blocking_keys",
@@ -239,7 +238,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
 fn memory(server: &Server, info: &mut Info) {
     let memory = MemoryUsage::of(server);
     let shard = server.shards.first();
-    let (scripts, script_memory) = shard.site.store.scripts.cached();
+    let scripts = shard.site.script_stats();
     info.add_size("used_memory", memory.used);
     info.add_size("used_memory_rss", memory.resident);
     info.add_size("used_memory_peak", memory.peak);
@@ -269,12 +268,11 @@ fn memory(server: &Server, info: &mut Info) {
         memory.resident.saturating_sub(memory.allocated),
     );
     info.add_flag("lazyfree_pending_objects", shard.is_freeing());
-    info.add("number_of_cached_scripts", scripts);
-    info.add_size("used_memory_scripts", script_memory as u64);
-    info.add("used_memory_scripts_eval", script_memory);
-    let (libraries, functions) = shard.site.store.libraries().counts();
-    info.add("number_of_libraries", libraries);
-    info.add("number_of_functions", functions);
+    info.add("number_of_cached_scripts", scripts.cached_scripts);
+    info.add_size("used_memory_scripts", scripts.cached_bytes as u64);
+    info.add("used_memory_scripts_eval", scripts.cached_bytes);
+    info.add("number_of_libraries", scripts.libraries);
+    info.add("number_of_functions", scripts.functions);
     // Scripts leave no memory in the interpreter.
     info.add_size("used_memory_lua", 0);
     info.add_size("used_memory_vm_total", 0);
@@ -288,7 +286,7 @@ fn memory(server: &Server, info: &mut Info) {
         "mem_total_replication_buffers",
         "active_defrag_running",
     ]);
-    info.add("maxmemory_policy", shard.site.store.eviction.policy().0);
+    info.add("maxmemory_policy", shard.site.eviction_settings().policy);
     info.add(
         "mem_fragmentation_ratio",
         format!("{:.2}", memory.fragmentation()),
@@ -401,7 +399,7 @@ fn stats(
     info.add("pubsub_weakened", global.broker.weakened());
     info.add(
         "tracking_total_keys",
-        shards.first().site.store.tracking.read_keys(),
+        shards.first().site.keyspace_stats().tracked_keys,
     );
     info.add("tracking_total_prefixes", global.tracking.count_prefixes());
     acl.log
@@ -473,7 +471,7 @@ fn replication(server: &Server, info: &mut Info) {
     info.add("connected_slaves", 0_u64);
     info.add("site", site.name());
     info.add("site_role", role_name(global.config.role()));
-    info.add("format", site.store.format());
+    info.add("format", site.format());
     // Offsets count the bytes of this site's WAL, so they are comparable only within one run.
     info.add("master_replid", run_id(server));
     info.add("master_replid2", "0".repeat(40));
@@ -527,7 +525,7 @@ fn peers(
             "name={name},link={},lag_bytes={},last_heard_ms={},reads_format={},tls={}",
             link_status(peer.is_linked()),
             wal.end().since(peer.known()),
-            site.store.now().saturating_sub(peer.heard()),
+            site.now().saturating_sub(peer.heard()),
             peer.reads(),
             u8::from(links.get(name).is_some_and(Link::is_encrypted))
         )
@@ -620,7 +618,7 @@ fn queues(server: &Server, info: &mut Info) {
     let queues = server
         .shards
         .iter()
-        .flat_map(|shard| shard.requests.describe_queues(&shard.site.store));
+        .flat_map(|shard| shard.requests.describe_queues(&shard.site));
     queues
         .enumerate()
         .for_each(|(number, queue)| info.add(&format!("queue{number}"), queue));
@@ -677,17 +675,15 @@ fn cluster(server: &Server, info: &mut Info) {
 
 fn keyspace(server: &Server, info: &mut Info) {
     for database in 0..DATABASES {
-        let counts = server
-            .shards
-            .iter()
-            .map(|shard| shard.site.store.keys_in(database));
-        let (keys, expires) = counts.fold((0, 0), |(keys, expires), more| {
-            (keys + more.0, expires + more.1)
-        });
-        if keys > 0 {
-            let hashes = server
+        let sum = |count: fn(DatabaseStats) -> usize| {
+            server
                 .shards
-                .sum(|shard| shard.site.store.hashes_with_expiries_in(database) as u64);
+                .sum(|shard| count(shard.site.database_stats(database)) as u64)
+        };
+        let keys = sum(|stats| stats.keys);
+        if keys > 0 {
+            let expires = sum(|stats| stats.expiring_keys);
+            let hashes = sum(|stats| stats.hashes_with_expiring_fields);
             info.add(
                 &format!("db{database}"),
                 format!("keys={keys},expires={expires},avg_ttl=0,subexpiry={hashes}"),

@@ -24,7 +24,7 @@ pub(crate) const SHARED_LOG: &str = "log";
 
 /// Returns one count of the lookups, summed over all shards.
 fn lookups(shards: &Shards, count: fn(Lookups) -> u64) -> u64 {
-    shards.sum(|shard| count(shard.site.store.lookups()))
+    shards.sum(|shard| count(shard.site.keyspace_stats().lookups))
 }
 
 /// Returns the status of each home. Of several ranges, a problem counts.

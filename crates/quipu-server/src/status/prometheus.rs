@@ -5,7 +5,7 @@ use std::fmt::{Display, Write as _};
 use std::net::SocketAddr;
 
 use quipu_site::{Peer, Wal, WalOffset};
-use quipu_store::{Policy, RaceKind};
+use quipu_store::RaceKind;
 
 use super::election::{ShardElection, awaits_voters, elections};
 use super::{
@@ -113,12 +113,15 @@ fn totals(
     let blocked = shards.sum(|shard| shard.requests.blocked_clients() as u64);
     let wal_size = shards.sum(|shard| shard.wal.end().since(shard.wal.begin()));
     let disk_errors = shards.sum(|shard| shard.wal.disk().errors());
-    let starts = shards.iter().map(|shard| shard.site.store.starts()).max();
+    let starts = shards
+        .iter()
+        .map(|shard| shard.site.keyspace_stats().starts)
+        .max();
     let is_writable = shards
         .iter()
         .all(|shard| shard.wal.disk().problem().is_none());
     let is_ready = !shards.iter().any(Shard::awaits_snapshot);
-    let evicts = shards.first().site.store.eviction.policy().0 != Policy::None;
+    let evicts = shards.first().site.has_eviction_policy();
     for (name, help, value) in [
         (
             "quipu_commands_total",
@@ -148,7 +151,7 @@ fn totals(
         (
             "quipu_keys",
             "Keys visible to clients",
-            shards.sum(|shard| shard.site.store.len() as u64),
+            shards.sum(|shard| shard.site.keyspace_stats().keys as u64),
         ),
         (
             "quipu_memory_bytes",

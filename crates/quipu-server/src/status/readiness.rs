@@ -54,15 +54,14 @@ fn is_behind_shared_log(shard: &Shard) -> bool {
 fn serves_some_key(shard: &Shard) -> bool {
     shard
         .site
-        .store
-        .homes
+        .home_map()
         .modes()
         .any(|(prefix, mode)| mode != Mode::Strong || has_home(shard, prefix))
 }
 
 /// Returns true if the home of a prefix decides for the clients of this site, or there is none.
 fn has_home(Shard { site, election, .. }: &Shard, prefix: &[u8]) -> bool {
-    let Some((_, home)) = site.store.homes.home_of(prefix) else {
+    let Some(home) = site.home_of(prefix) else {
         return true;
     };
     // Commands wait for a short election. Before the first leader, nothing shows that it will be short.
@@ -70,7 +69,7 @@ fn has_home(Shard { site, election, .. }: &Shard, prefix: &[u8]) -> bool {
         election.latest_leader().is_some() || site.election().is_some_and(|it| it.leader.is_some())
     };
     site.home_states()
-        .get(home.site.as_str())
+        .get(home)
         .is_none_or(|state| *state == HomeState::Up)
-        && (home.site != ELECTED || has_had_leader())
+        && (home != ELECTED || has_had_leader())
 }

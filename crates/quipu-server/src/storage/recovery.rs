@@ -87,25 +87,22 @@ pub(crate) fn recover(
         Err(error) if !is_full(&error) => return Err(unusable(dir)(error)),
         written => written.err(),
     };
-    let new = content.store.directories.own();
+    let new = content.directory_number();
     match identify(&writer, snapshot, new, config) {
-        Ok(numbers) => content.store.directories.set_own(numbers),
+        Ok(numbers) => content.set_directory_numbers(numbers),
         // Without a number the site adds to no stock.
-        Err(error) if is_full(&error) => content.store.directories.set_own(Vec::new()),
+        Err(error) if is_full(&error) => content.set_directory_numbers(Vec::new()),
         Err(error) => return Err(unusable(dir)(error)),
     }
     if let lost @ 1.. = Watermark::read(dir).saturating_sub(writer.end()) {
-        content
-            .store
-            .directories
-            .set_own(data_dir::renumber(&files, new).map_err(unusable(dir))?);
+        content.set_directory_numbers(data_dir::renumber(&files, new).map_err(unusable(dir))?);
         notes.push(format!(
             "the write-ahead log has lost {lost} bytes that were on disk: the site fetches them from the others, \
              and votes only after a leader has added it again"
         ));
     }
     let is_behind = is_torn
-        || content.store.directories.own() == 0
+        || content.directory_number() == 0
         || data_dir::is_behind(&files).map_err(unusable(dir))?;
     let end = writer.end();
     let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());

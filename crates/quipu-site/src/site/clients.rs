@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quipu_crdt::NodeName;
-use quipu_store::{CommandSpec, Database, ELECTED, EventFilter, Mode, Output, Term};
+use quipu_store::{CommandSpec, Database, ELECTED, ErrorReply, HomeMap, Mode, Output, Term};
 
 use super::Site;
 use crate::election::ElectionStatus;
@@ -32,6 +32,33 @@ impl Site {
     #[inline]
     pub const fn may_forward(&self) -> bool {
         self.homes.readiness.may_forward(&self.store, &self.replica)
+    }
+
+    /// Returns the homes and the consistency modes of all prefixes.
+    #[inline]
+    pub const fn home_map(&self) -> &HomeMap {
+        &self.store.homes
+    }
+
+    /// Returns the site that is the home of a stored name, or [`ELECTED`]. The name is empty if an operator has
+    /// chosen that the key has no home.
+    pub fn home_of(&self, name: &[u8]) -> Option<&str> {
+        let (_, home) = self.store.homes.home_of(name)?;
+        Some(&home.site)
+    }
+
+    /// Moves or removes a home as `QUIPU.HOME prefix site` does.
+    ///
+    /// # Errors
+    /// This site cannot make the move, or `site` cannot be a home.
+    pub fn move_home(&mut self, prefix: &[u8], site: &[u8]) -> Result<(), ErrorReply> {
+        Ok(quipu_store::move_home(&mut self.store, prefix, site)?)
+    }
+
+    /// Returns true if a call is a coordinated command, which runs at the home of its keys.
+    #[inline]
+    pub fn needs_home(&self, database: Database, command: &CommandSpec, args: &[&[u8]]) -> bool {
+        command.needs_home(&self.store, database, args)
     }
 
     /// Returns true if a command on one key runs at every site. It is a quick test for most calls:
@@ -243,6 +270,12 @@ impl Site {
         )
     }
 
+    /// Returns true if a key has changed on which clients are blocked. The host then calls [`Site::serve_waiting`].
+    #[inline]
+    pub const fn can_serve_waiting(&self) -> bool {
+        self.store.watches.has_ready()
+    }
+
     /// Serves the blocked clients for whom there are elements now.
     pub fn serve_waiting(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let cx = &mut Cx {
@@ -315,12 +348,6 @@ impl Site {
         self.homes.executor.guard = guard;
     }
 
-    /// Sets the keyspace events that the store raises for the host, and asks the other sites for theirs.
-    pub fn set_event_filter(&mut self, filter: EventFilter) {
-        self.store.events.set_filter(filter);
-        self.replica.register(&mut self.store);
-    }
-
     /// Lowers the limit of the reply to a request that runs here, in bytes.
     pub fn limit_replies(&mut self, bytes: usize) {
         self.homes.executor.max_reply = Some(bytes);
@@ -368,6 +395,11 @@ impl Site {
         self.homes
             .readiness
             .hand_over(&mut self.store, sources, now)
+    }
+
+    /// Returns the number of cells in the table of keys, for [`Site::give_stocks_away`].
+    pub fn cell_count(&self) -> u32 {
+        self.store.keys.end()
     }
 
     /// Transfers all units of the bounded counters at some cells to another site. Returns false if none can.

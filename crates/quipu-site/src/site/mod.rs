@@ -1,14 +1,27 @@
 //! The state machine. It owns the parts, and calls them in the right order.
 //!
 //! This file has the inputs, the tick and the consequences of the clock's decisions. `links.rs` has what
-//! links send and receive, and `clients.rs` what the host calls for its clients.
+//! links send and receive. The other files have the operations that the host calls for its clients:
+//!
+//! - `commands.rs`, `transactions.rs`, `scripts.rs`: running commands at this site.
+//! - `clients.rs`: finding the home of a command, and sending it there.
+//! - `notifications.rs`: keyspace events and invalidations. `memory.rs`: eviction.
+//! - `metadata.rs`: users and libraries. `export.rs`: RDB files. `stats.rs`: statistics.
 
 mod clients;
+mod commands;
+mod export;
 mod links;
+mod memory;
+mod metadata;
+mod notifications;
+mod scripts;
+mod stats;
+mod transactions;
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::{NodeName, VersionVector};
+use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 use quipu_store::{ChainReport, Frame, FrameError, Store};
 
 use crate::bootstrap::Bootstrap;
@@ -18,18 +31,25 @@ use crate::election::{self, Election};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{self, Membership, ValueRequests, expiry};
-use crate::protocol::{Effect, Input, Now, Reading, WalOffset};
+use crate::protocol::{Effect, Input, Now, Reading, WalOffset, WallTime};
 use crate::replica::{CausalBuffer, Cx, Replica, members};
 use crate::replication::{Peers, Syncs};
 use crate::settings::Settings;
 use crate::shared_log::SharedLog;
 use crate::snapshot::Snapshots;
 use crate::wal::Wal;
+pub use commands::CommandClient;
+pub use memory::{EvictionResult, EvictionSettings, LfuSettings};
+pub use metadata::MetadataVersion;
+pub use notifications::{TrackingLimits, TrackingScope};
+pub use scripts::ScriptHost;
+pub use stats::{DatabaseStats, KeyspaceStats, ScriptStats};
+pub use transactions::WatchedKey;
 
 /// One site of a replicated store.
 ///
-/// Commands of clients go straight to the [`store`](Site::store). The runtime calls [`Site::commit`] after each
-/// batch of them, and [`Site::step`] with all other events. It carries out the effects in their order.
+/// The runtime [executes](Site::execute) the commands of clients, calls [`Site::commit`] after each batch of
+/// them, and [`Site::step`] with all other events. It carries out the effects in their order.
 pub struct Site {
     /// The content.
     pub store: Store,
@@ -59,6 +79,16 @@ pub struct Opened {
 }
 
 impl Opened {
+    /// Returns the number of the data directory, or 0 if it has none. A new store has a random number.
+    pub fn directory_number(&self) -> u64 {
+        self.store.directories.own()
+    }
+
+    /// Sets the numbers that [`identify`](crate::data_dir::identify) has found for the data directory.
+    pub fn set_directory_numbers(&mut self, numbers: Vec<u64>) {
+        self.store.directories.set_own(numbers);
+    }
+
     /// Applies the next record of the WAL.
     ///
     /// # Errors
@@ -273,6 +303,46 @@ impl Site {
     /// Returns the site's name.
     pub fn name(&self) -> NodeName {
         self.store.id().node
+    }
+
+    /// Returns the id of the incarnation that the site writes as.
+    pub fn id(&self) -> ReplicaId {
+        self.store.id()
+    }
+
+    /// Returns the format in which the site writes. Every member reads it.
+    pub const fn format(&self) -> u8 {
+        self.store.format()
+    }
+
+    /// Returns the latest changes that the site has. A site that [knows](Site::knows) them has all the others too.
+    pub fn frontier(&self) -> VersionVector {
+        self.store.frontier()
+    }
+
+    /// Returns true if the site has all changes of a version.
+    pub fn knows(&self, version: &VersionVector) -> bool {
+        self.store.knows(version)
+    }
+
+    /// Returns the store, for tests and checkers that examine a site's internals. A server never needs it.
+    pub const fn inspect(&self) -> &Store {
+        &self.store
+    }
+
+    /// Returns the number of entries that `MAXLEN ~` and `MINID ~` remove from a stream together.
+    pub const fn stream_node_entries(&self) -> usize {
+        self.store.stream_node()
+    }
+
+    /// Sets [that number](Site::stream_node_entries). 0 stands for the default.
+    pub const fn set_stream_node_entries(&mut self, entries: usize) {
+        self.store.set_stream_node(entries);
+    }
+
+    /// Sets the time for which an increment with an id counts only once, in milliseconds.
+    pub const fn set_id_retention(&mut self, millis: u64) {
+        self.store.remember_ids(millis);
     }
 
     /// Returns true while the site lacks its cluster's content: at first, and after a snapshot replaced it.
@@ -500,6 +570,18 @@ impl Site {
         }
         let now = self.read_clock(now);
         self.store.set_time(now.wall.0);
+    }
+
+    /// Sets the time for the next commands as it is, without comparing it with the clocks of other sites. A
+    /// runtime with real clocks calls [`Site::set_time`] instead.
+    pub fn set_trusted_time(&mut self, time: WallTime) {
+        self.store.set_time(time.0);
+    }
+
+    /// Returns the time at which commands run, in milliseconds since 1970.
+    #[inline]
+    pub const fn now(&self) -> u64 {
+        self.store.now()
     }
 
     /// Tells the site whether its runtime has a connection. On a slow link, a handshake takes seconds.

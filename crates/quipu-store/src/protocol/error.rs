@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Deref;
 
 /// The result of a command, or of a part of one.
 pub(crate) type Result<T = (), E = ErrorReply> = std::result::Result<T, E>;
@@ -159,6 +160,14 @@ impl From<String> for ErrorReply {
 impl From<&'static str> for ErrorReply {
     fn from(text: &'static str) -> Self {
         Self::new(text)
+    }
+}
+
+impl Deref for ErrorReply {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
     }
 }
 

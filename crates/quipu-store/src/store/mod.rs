@@ -286,6 +286,18 @@ impl Store {
         self.history.follow(&source.history, self.me);
     }
 
+    /// Declares that this store never has a peer. It then keeps no frames for the `FLUSHALL` of another site.
+    pub fn set_standalone(&mut self) {
+        self.recent.forget(|_, _| true, true);
+    }
+
+    /// Drops the frames of all changes so far, and the values that they have removed. A host without a WAL
+    /// calls this in place of [`Store::take_frames`].
+    pub fn discard_frames(&mut self) {
+        self.take_frames().for_each(drop);
+        drop(self.keys.take_lazy_free());
+    }
+
     /// Makes this the store of one range. It then writes [revisions](crate::Revisions).
     pub const fn set_range(&mut self) {
         self.is_range = true;

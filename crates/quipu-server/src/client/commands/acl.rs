@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use quipu_store::{Store, category};
+use quipu_site::Site;
+use quipu_store::category;
 
 use super::{OK, Response, Result, catalog, find, integer, is, map, text, wrong_subcommand};
 use crate::acl::{DEFAULT, Denial, User, stored_users};
@@ -96,7 +97,7 @@ pub(super) fn setuser(
     user.apply_all(rules)
         .map_err(|error| format!("ERR {error}"))?;
     if *name == DEFAULT {
-        user = without_site_password(&server.shard(range)?.site.store, rules).unwrap_or(user);
+        user = without_site_password(server.site(range)?, rules).unwrap_or(user);
     }
     server.store_users(range, &[(name, Some(&user))])?;
     let (shard, global) = server.shard_mut(range)?;
@@ -105,8 +106,8 @@ pub(super) fn setuser(
 }
 
 /// Applies rules to the stored `default`, if that leaves it without a password. Each site then keeps its own.
-fn without_site_password(store: &Store, rules: &[&str]) -> Option<User> {
-    let stored = stored_users(catalog(), store).remove(DEFAULT);
+fn without_site_password(site: &Site, rules: &[&str]) -> Option<User> {
+    let stored = stored_users(catalog(), site).remove(DEFAULT);
     let mut user = stored.unwrap_or_else(|| User::unlimited(catalog()));
     user.apply_all(rules).ok()?;
     user.needs_no_password().then_some(user)

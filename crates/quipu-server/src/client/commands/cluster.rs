@@ -1,6 +1,6 @@
 //! `CLUSTER`: the servers over which the keys are spread.
 
-use quipu_store::{matching_keys, parse_integer};
+use quipu_store::parse_integer;
 
 use super::{OK, Response, Result, array, map, text};
 use crate::client::session::Session;
@@ -255,10 +255,10 @@ fn keys_in_slot(server: &Server, wanted: u16) -> Vec<&[u8]> {
     let Some(shard) = range.and_then(|range| server.shards.get(range)) else {
         return Vec::new();
     };
-    let store = &shard.site.store;
-    let mut keys = store
+    let site = &shard.site;
+    let mut keys = site
         .database(0)
-        .map(|database| matching_keys(store, database, b"*"))
+        .map(|database| site.matching_keys(database, b"*"))
         .unwrap_or_default();
     keys.retain(|key| slot(key) == wanted);
     keys

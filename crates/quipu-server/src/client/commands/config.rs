@@ -95,7 +95,7 @@ pub(super) fn resetstat(server: &mut Server, _: &mut Session, range: u16, _: &[&
     server.command_stats.reset();
     super::races::reset(server);
     server.global.clients.reset_counts();
-    server.store_mut(range)?.forget_lookups();
+    server.site_mut(range)?.reset_lookups();
     OK
 }
 

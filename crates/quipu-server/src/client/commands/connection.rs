@@ -34,13 +34,13 @@ pub(super) fn select(
     args: &[&[u8]],
 ) -> Result {
     let database = usize::try_from(integer(args[0])?).unwrap_or(usize::MAX);
-    server.store_mut(range)?.database(database)?;
+    server.site(range)?.database(database)?;
     session.select(database);
     OK
 }
 
 pub(super) fn time(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
-    let now = server.store_mut(range)?.now();
+    let now = server.site(range)?.now();
     Ok(array![
         (now / 1000).to_string(),
         (now % 1000 * 1000).to_string()

@@ -1,6 +1,6 @@
 //! `MEMORY` about the server. `MEMORY USAGE` is a command of the store.
 
-use quipu_site::WalOffset;
+use quipu_site::{DatabaseStats, KeyspaceStats, WalOffset};
 use quipu_store::DATABASES;
 
 use super::{OK, Response, Result, map};
@@ -17,14 +17,16 @@ const SMALL: u64 = 5 << 20;
 
 pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
-    let store = &server.shard(range)?.site.store;
-    let keys = store.len() as u64;
+    let site = server.site(range)?;
+    let keys = site.keyspace_stats().keys as u64;
     let net = memory.used.saturating_sub(memory.startup);
     let share = |part: u64, whole: u64| Response::Double(part as f64 * 100.0 / whole.max(1) as f64);
     let databases = (0..DATABASES).filter_map(|database| {
-        let (keys @ 1.., expiring) = store.keys_in(database) else { return None };
+        let DatabaseStats { keys: keys @ 1.., expiring_keys, .. } = site.database_stats(database) else {
+            return None;
+        };
         let sizes =
-            map!("overhead.hashtable.main" => keys * KEY, "overhead.hashtable.expires" => expiring * EXPIRY);
+            map!("overhead.hashtable.main" => keys * KEY, "overhead.hashtable.expires" => expiring_keys * EXPIRY);
         Some((format!("db.{database}"), sizes))
     });
     let stats = map! {
@@ -36,7 +38,7 @@ pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]
         "clients.normal" => memory.clients,
         "cluster.links" => 0,
         "aof.buffer" => memory.wal,
-        "lua.caches" => store.scripts.cached().1,
+        "lua.caches" => site.script_stats().cached_bytes,
         "overhead.total" => memory.overhead(),
         "keys.count" => keys,
         "keys.bytes-per-key" => net.checked_div(keys).unwrap_or(0),
@@ -55,17 +57,18 @@ pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]
 pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
     let site = &server.shard(range)?.site;
-    let store = &site.store;
     let clients = server.global.clients.len().max(1) as u64;
     let limit = server.global.config.max_memory;
-    let gone = store.keys.remembered().saturating_sub(store.len());
+    let KeyspaceStats {
+        keys, tombstones, ..
+    } = site.keyspace_stats();
     let away = site.peers().filter(|(_, peer)| !peer.is_linked()).count();
     let findings = [
         (limit > 0 && memory.used > limit / 10 * 9, "Memory is nearly full. Raise --maxmemory, or choose an eviction policy (maxmemory-policy).".to_owned()),
         (memory.peak > memory.used / 2 * 3, format!("Peak memory use was {} MB. Memory returns to the system only after a restart, but is reused for new data.", memory.peak >> 20)),
         (memory.fragmentation() > 1.5 && memory.resident > memory.allocated + (10 << 20), "Memory is fragmented: the process holds much more than it uses. This follows a peak, or many changes of size. A restart frees it.".to_owned()),
         (memory.clients / clients > 200 << 10, "Clients have large buffers: they send long pipelines, or do not read what they have subscribed to. CLIENT LIST shows them.".to_owned()),
-        (gone > store.len() / 4 + 1000, format!("{gone} tombstones of deleted or expired keys are kept until all sites have seen them; {away} known sites are not linked.")),
+        (tombstones > keys / 4 + 1000, format!("{tombstones} tombstones of deleted or expired keys are kept until all sites have seen them; {away} known sites are not linked.")),
     ];
     let lines: Vec<_> = findings
         .iter()

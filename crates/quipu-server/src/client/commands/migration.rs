@@ -38,7 +38,7 @@ pub(super) fn bgsave(
         _ => return Err(SYNTAX.into()),
     };
     let (shard, _) = server.shard_mut(range)?;
-    shard.saves.request(&mut shard.site.store);
+    shard.saves.request(&mut shard.site);
     Ok(Response::status(status))
 }
 
@@ -59,7 +59,7 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
             session.save_all(&mut server.shards, true);
             return Ok(Response::Written);
         }
-        ExportFilter::Functions => Some(&server.shards.first().site.store),
+        ExportFilter::Functions => Some(&server.shards.first().site),
         ExportFilter::Nothing => None,
     };
     let file =
@@ -159,7 +159,7 @@ pub(super) fn replicaof(
     if server
         .shards
         .iter()
-        .any(|shard| !shard.site.store.is_empty())
+        .any(|shard| shard.site.keyspace_stats().keys > 0)
     {
         return Err(
             "ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL".into(),

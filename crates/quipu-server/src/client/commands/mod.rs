@@ -26,7 +26,7 @@ mod table;
 mod tracking;
 mod transaction;
 
-use std::borrow::Cow;
+use quipu_store::ErrorReply;
 
 pub(crate) use config::set_all;
 use response::{OK, array, map};
@@ -54,7 +54,7 @@ fn timeout(arg: &[u8]) -> Result<u64> {
     Ok(u64::try_from(millis).map_err(|_| "ERR timeout is negative")?)
 }
 
-fn wrong_subcommand(command: &str, subcommand: &str) -> Cow<'static, str> {
+fn wrong_subcommand(command: &str, subcommand: &str) -> ErrorReply {
     format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try {command} HELP.")
         .into()
 }

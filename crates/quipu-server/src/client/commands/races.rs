@@ -1,5 +1,7 @@
 //! `QUIPU.RACES`: concurrent writes whose replies cannot both come from one Redis.
 
+use quipu_site::Site;
+
 use super::{Response, Result, is, map};
 use crate::client::session::Session;
 use crate::server::Server;
@@ -28,8 +30,5 @@ pub(super) fn races(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Res
 }
 
 pub(super) fn reset(server: &mut Server) {
-    server
-        .shards
-        .stores_mut()
-        .for_each(|store| store.races.found.reset());
+    server.shards.sites_mut().for_each(Site::reset_races);
 }

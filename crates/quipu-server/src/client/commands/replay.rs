@@ -3,7 +3,8 @@
 //! The server holds the TTLs of replayed commands for as long as a connection that has replayed one is open.
 //! So no signal, crash or restart leaves keys that never expire.
 
-use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key, translate};
+use quipu_site::Site;
+use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key};
 
 use super::{OK, Response, Result, SYNTAX, find, is, text};
 use crate::acl::Occasion;
@@ -68,7 +69,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
         shard
             .refusal(&global.config, true, false)
             .map_or(Ok(()), Err)?;
-        has_more |= shard.site.store.release_expiries(MAX_RELEASED);
+        has_more |= shard.site.release_expiries(MAX_RELEASED);
         session.note_write(shard, global);
     }
     Ok(has_more)
@@ -140,8 +141,8 @@ fn run(
     database: usize,
     args: &[&[u8]],
 ) -> Result<()> {
-    let store = &mut session.use_shard(server, range)?.0.site.store;
-    let Translation { calls, lacks, .. } = translate(store, store.database(database)?, args);
+    let site = &mut session.use_shard(server, range)?.0.site;
+    let Translation { calls, lacks, .. } = site.translate_replayed(site.database(database)?, args);
     let result = first_error(
         calls
             .iter()
@@ -159,12 +160,12 @@ fn run_call(
     database: usize,
     call: &ReplayCall<'_>,
 ) -> Result<()> {
-    let database = server.store_mut(range)?.database(database)?;
+    let database = server.site(range)?.database(database)?;
     let args = call.args();
     let Some(command) =
         find(&args).filter(|command| command.is_store() && command.takes(args.len()))
     else {
-        return Ok(call.run(server.store_mut(range)?, database)?);
+        return server.site_mut(range)?.run_replayed(database, call);
     };
     if command.is_script() || command.has_reserved_key(&args) {
         return Err("ERR a script or a reserved key cannot be replayed".into());
@@ -182,16 +183,13 @@ fn run_call(
             .refusal_of_call(&global.config, command, &args)
             .map_or(Ok(()), Err)?;
     }
-    let result = call.run(&mut shard.site.store, database);
+    let result = shard.site.run_replayed(database, call);
     shard.publish_events(global);
-    Ok(result?)
+    result
 }
 
 fn add_replayer(server: &mut Server, session: &Session) {
     if server.global.migration.add_replayer(session.client().id) {
-        server
-            .shards
-            .stores_mut()
-            .for_each(|store| store.replay.begin());
+        server.shards.sites_mut().for_each(Site::begin_replay);
     }
 }

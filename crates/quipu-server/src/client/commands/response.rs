@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use quipu_store::Output;
+use quipu_store::{ErrorReply, Output};
 
 use crate::net::resp::Writer;
 
-/// The result of a handler. The error is the text of an error reply.
-pub(crate) type Result<T = Response, E = Cow<'static, str>> = std::result::Result<T, E>;
+/// The result of a handler. The client receives the error as its reply.
+pub(crate) type Result<T = Response, E = ErrorReply> = std::result::Result<T, E>;
 
 pub(super) const OK: Result = Ok(Response::status("OK"));
 

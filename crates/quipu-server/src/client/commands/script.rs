@@ -1,7 +1,6 @@
 //! `SCRIPT` and `FUNCTION`. The store runs code and has the libraries, which change at the home.
 
-use quipu_store::host_commands::run_script_command;
-use quipu_store::{Output, run_function_command};
+use quipu_store::Output;
 
 use super::{OK, Response, Result, is, map};
 use crate::client::fan_out::Routed;
@@ -16,11 +15,9 @@ pub(super) fn cache(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    run_script_command(
-        server.store_mut(range)?,
-        &[&[name.as_bytes()], args].concat(),
-        session.out(),
-    );
+    server
+        .site_mut(range)?
+        .run_script_command(&[&[name.as_bytes()], args].concat(), session.out());
     Ok(Response::Written)
 }
 
@@ -71,7 +68,7 @@ pub(super) fn function(
         }
     }
     let (shard, global) = server.shard_mut(range)?;
-    run_function_command(&mut shard.site.store, &call[1..], session.out());
+    shard.site.run_function_command(&call[1..], session.out());
     if change.is_some() {
         session.note_write(shard, global);
     }
@@ -84,12 +81,14 @@ pub(super) fn function_stats(
     range: u16,
     _: &[&[u8]],
 ) -> Result {
-    let (libraries, functions) = server.store_mut(range)?.libraries().counts();
+    let stats = server.site(range)?.script_stats();
     session.out().map(2);
     session.out().bulk(b"running_script");
     if !server.global.script.show_function(session.out()) {
         session.out().null();
     }
     session.out().bulk(b"engines");
-    Ok(map!("LUA" => map!("libraries_count" => libraries, "functions_count" => functions)))
+    Ok(
+        map!("LUA" => map!("libraries_count" => stats.libraries, "functions_count" => stats.functions)),
+    )
 }

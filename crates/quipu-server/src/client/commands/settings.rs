@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use quipu_site::Role;
-use quipu_store::{DATABASES, Store, parse_integer};
+use quipu_site::{EvictionSettings, LfuSettings, Role, Site};
+use quipu_store::{DATABASES, parse_integer};
 
 use crate::cluster::HoldError;
 use crate::cluster::Ranges;
@@ -113,8 +113,16 @@ const SETTINGS: &[Setting] = &[
         size(value).map(|bytes| server.tunables.http_max_key_size = bytes).ok_or("argument must be a memory value")
     }),
     number!("http-timeout", 1, tunables.http_timeout),
-    setting("lfu-decay-time", |server| store(server).keys.counting()[1].to_string(), set_counting::<1>),
-    setting("lfu-log-factor", |server| store(server).keys.counting()[0].to_string(), set_counting::<0>),
+    setting("lfu-decay-time", |server| site(server).lfu_settings().decay_minutes.to_string(), |server, value| {
+        let settings = LfuSettings { decay_minutes: number(value, 0)?, ..site(server).lfu_settings() };
+        server.shards.sites_mut().for_each(|site| site.set_lfu_settings(settings));
+        Ok(())
+    }),
+    setting("lfu-log-factor", |server| site(server).lfu_settings().log_factor.to_string(), |server, value| {
+        let settings = LfuSettings { log_factor: number(value, 0)?, ..site(server).lfu_settings() };
+        server.shards.sites_mut().for_each(|site| site.set_lfu_settings(settings));
+        Ok(())
+    }),
     setting("loglevel", |server| server.global.logger.level().to_string(), |server, value| {
         let level = value.parse().map_err(|_| "argument must be one of the following: debug, verbose, notice, warning");
         level.map(|level| server.global.logger.set_level(level))
@@ -138,14 +146,16 @@ const SETTINGS: &[Setting] = &[
     setting("maxmemory-clients", |server| server.global.clients.budget().max_total(), |server, value| {
         server.global.clients.budget().set_max_total(value).map_err(LimitError::as_str)
     }),
-    setting("maxmemory-policy", |server| store(server).eviction.policy().0.to_string(), |server, value| {
+    setting("maxmemory-policy", |server| site(server).eviction_settings().policy.to_string(), |server, value| {
         let policy = value.parse().map_err(|_| POLICIES)?;
-        server.shards.stores_mut().for_each(|store| store.set_policy(policy, store.eviction.policy().1));
+        server.shards.sites_mut().for_each(|site| site.set_eviction_settings(EvictionSettings { policy, ..site.eviction_settings() }));
         wake_eviction(server);
         Ok(())
     }),
-    setting("maxmemory-samples", |server| store(server).eviction.policy().1.to_string(), |server, value| {
-        number(value, 1).map(|samples| server.shards.stores_mut().for_each(|store| store.set_policy(store.eviction.policy().0, samples)))
+    setting("maxmemory-samples", |server| site(server).eviction_settings().samples.to_string(), |server, value| {
+        let samples = number(value, 1)?;
+        server.shards.sites_mut().for_each(|site| site.set_eviction_settings(EvictionSettings { samples, ..site.eviction_settings() }));
+        Ok(())
     }),
     setting("notify-keyspace-events", |server| server.global.broker.events().flags(), |server, value| {
         let is_valid = server.global.broker.events_mut().set(value);
@@ -171,7 +181,7 @@ const SETTINGS: &[Setting] = &[
     setting("remember-ids", |server| server.global.config.remember_ids.to_string(), |server, value| {
         let seconds = number::<u32>(value, 0)?.into();
         server.global.config.remember_ids = seconds;
-        server.shards.stores_mut().for_each(|store| store.remember_ids(1000 * seconds));
+        server.shards.sites_mut().for_each(|site| site.set_id_retention(1000 * seconds));
         Ok(())
     }),
     setting("requirepass", |server| server.global.config.password.clone().unwrap_or_default(), |server, value| {
@@ -193,8 +203,8 @@ const SETTINGS: &[Setting] = &[
     }),
     number!("slowlog-log-slower-than", -1, slow.settings.slower_than),
     number!("slowlog-max-len", 0, slow.settings.max_len),
-    setting("stream-node-max-entries", |server| store(server).stream_node().to_string(), |server, value| {
-        number(value, 0).map(|entries| server.shards.stores_mut().for_each(|store| store.set_stream_node(entries)))
+    setting("stream-node-max-entries", |server| site(server).stream_node_entries().to_string(), |server, value| {
+        number(value, 0).map(|entries| server.shards.sites_mut().for_each(|site| site.set_stream_node_entries(entries)))
     }),
     setting("tcp-keepalive", |server| server.tunables.tcp_keepalive.to_string(), |server, value| {
         number(value, 0).map(|seconds: u32| server.tunables.tcp_keepalive = seconds.try_into().unwrap_or(u16::MAX))
@@ -341,9 +351,9 @@ fn is_save_points(value: &str) -> bool {
     words().count().is_multiple_of(2) && words().all(|word| word.parse::<u64>().is_ok())
 }
 
-/// Returns a store. All have the same settings.
-const fn store(server: &Server) -> &Store {
-    &server.shards.first().site.store
+/// Returns the site of any shard. All have the same settings.
+const fn site(server: &Server) -> &Site {
+    &server.shards.first().site
 }
 
 /// Lets the tasks evict soon. A transaction that has changed the limit ends before.
@@ -352,17 +362,6 @@ fn wake_eviction(server: &Server) {
         .shards
         .iter()
         .for_each(|shard| shard.eviction_waker().notify_one());
-}
-
-/// Sets one of the two parameters of LFU: the factor or the decay time.
-fn set_counting<const AT: usize>(server: &mut Server, value: &str) -> Result<(), &'static str> {
-    let mut counting = store(server).keys.counting();
-    counting[AT] = number(value, 0)?;
-    server
-        .shards
-        .stores_mut()
-        .for_each(|store| store.keys.set_counting(counting));
-    Ok(())
 }
 
 fn switch(value: &str) -> Option<bool> {

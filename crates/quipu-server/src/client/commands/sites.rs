@@ -2,7 +2,7 @@
 
 use quipu_crdt::{NodeName, wire};
 use quipu_site::{ElectionStatus, Site, WalOffset};
-use quipu_store::{ELECTED, Output, flag, move_home};
+use quipu_store::{ELECTED, Output, flag};
 
 use super::{Response, Result, array, integer, is, text, timeout};
 use crate::acl::Occasion;
@@ -150,7 +150,7 @@ pub(super) fn waitaof(
 pub(super) fn token(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let (shard, global) = server.shard_mut(range)?;
     shard.commit(global);
-    Ok(hex(&wire::encode(&shard.site.store.frontier())).into())
+    Ok(hex(&wire::encode(&shard.site.frontier())).into())
 }
 
 /// Waits until this site has all changes of a token.
@@ -202,12 +202,7 @@ pub(crate) fn move_home_unlogged(
         session.out().error(&denial);
         return true;
     }
-    let is_home = |site: &Site| {
-        site.store
-            .homes
-            .home_of(args[1])
-            .is_some_and(|(_, home)| home.site == site.name().as_str())
-    };
+    let is_home = |site: &Site| site.home_of(args[1]) == Some(site.name().as_str());
     let mut result = None;
     for shard in server
         .shards
@@ -221,9 +216,9 @@ pub(crate) fn move_home_unlogged(
             .keep_mark(&mut shard.site, &shard.wal, &directory, true);
         let is_unsafe = shard.wal.disk().has_problem() && !shard.site.can_move_unlogged(&shard.wal);
         let moved = if is_unsafe {
-            Err(CANNOT_MOVE.to_owned())
+            Err(CANNOT_MOVE.into())
         } else {
-            move_home(&mut shard.site.store, args[1], args[2])
+            shard.site.move_home(args[1], args[2])
         };
         shard.commit(&mut server.global);
         result = Some(result.unwrap_or(Ok(())).and(moved));

@@ -1,9 +1,6 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
-use quipu_site::{Place, Site};
-use quipu_store::{
-    BatchErrors, CommandSpec, Mode, Output, SharedBytes, announce_watched, can_race,
-};
+use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
 
 use super::{OK, Response, Result};
 use crate::acl::Occasion;
@@ -61,7 +58,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
         return Err("ERR EXEC without MULTI".into());
     }
     let result = check_and_run(server, session, range);
-    let now = server.store_mut(range)?.now();
+    let now = server.site(range)?.now();
     server.monitors.show(
         now,
         session.database(),
@@ -100,13 +97,17 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     if session.transaction().watches_beside(shard.range()) {
         return Err(CROSS_SLOT.into());
     }
-    if session.transaction().has_changed_key(&shard.site.store) {
+    if session.transaction().has_changed_key(&shard.site) {
         session.out().null_array();
     } else if session.has_destination() {
         session.forward_transaction(server, range, queue)?;
     } else {
         if writes {
-            announce_watches(&mut server.shard_mut(range)?.0.site, session);
+            // The home does the same for a forwarded transaction.
+            let site = server.site_mut(range)?;
+            for name in session.transaction().watched() {
+                site.announce_watched(name);
+            }
         }
         run_queue(server, session, range, queue, grows)?;
         if writes {
@@ -116,17 +117,6 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         }
     }
     Ok(Response::Written)
-}
-
-/// Announces the watched keys whose home is this site, as it does for a forwarded transaction.
-fn announce_watches(site: &mut Site, session: &Session) {
-    for name in session.transaction().watched() {
-        if can_race(&site.store)
-            && !matches!(site.place_of(name, Mode::Decisions), Place::Everywhere)
-        {
-            announce_watched(&mut site.store, name);
-        }
-    }
 }
 
 /// Takes the large arguments, each with its index, so that the store and the frames need not copy them.
@@ -194,7 +184,7 @@ fn run_queue(
         }
         let (shard, global) = server.shard_mut(range)?;
         shard.spill(&global.config);
-        if begins_batch && !session.transaction().has_changed_key(&shard.site.store) {
+        if begins_batch && !session.transaction().has_changed_key(&shard.site) {
             // The first command has failed, or the batch is counted already.
             if session.out().error_at(begin).is_some() {
                 session.out().bytes.drain(start..begin);
@@ -205,7 +195,7 @@ fn run_queue(
             break;
         }
         if begins_batch {
-            batch = BatchErrors::begin(&shard.site.store, &args);
+            batch = shard.site.begin_batch(&args);
         } else if let Some(batch) = &mut batch
             && let Some(error) = session.out().error_at(begin)
         {

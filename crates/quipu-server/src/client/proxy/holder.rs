@@ -178,10 +178,14 @@ impl ServedProxy {
             let Some(shard) = range.and_then(|range| shards.get_mut(range)) else {
                 return false;
             };
-            let (store, max_memory) = (&mut shard.site.store, global.config.max_memory);
-            global
-                .tracking
-                .note_reads(store, max_memory, self.client.id, request.database, &[key]);
+            let max_memory = global.config.max_memory;
+            global.tracking.note_reads(
+                &mut shard.site,
+                max_memory,
+                self.client.id,
+                request.database,
+                &[key],
+            );
             true
         })
     }

@@ -1,0 +1,31 @@
+//! The export of the content as an RDB file, for `SAVE` and `SYNC`. The host adds the file's head and end.
+
+use super::Site;
+
+impl Site {
+    /// Begins to export the content as it is now. Later writes do not affect the export. An earlier one ends.
+    pub fn begin_export(&mut self) {
+        self.store.begin_save();
+    }
+
+    /// Returns the version of the RDB format that the running export needs.
+    pub fn export_version(&self) -> u16 {
+        self.store.save_version()
+    }
+
+    /// Returns the next chunk of about `limit` bytes, and true if it is the last one. Returns `None` if no
+    /// export is running, as after a snapshot from another site has replaced the content.
+    pub fn export_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
+        self.store.save_chunk(limit)
+    }
+
+    /// Ends the running export before its last chunk.
+    pub fn cancel_export(&mut self) {
+        self.store.end_save();
+    }
+
+    /// Returns the function libraries as one chunk of an RDB file.
+    pub fn export_libraries(&self) -> Vec<u8> {
+        self.store.save_libraries()
+    }
+}

@@ -1,0 +1,106 @@
+//! The statistics of the content, for `INFO`, `MEMORY` and metrics.
+
+use quipu_store::{Lookups, RaceTally};
+
+use super::Site;
+
+/// Statistics of the whole keyspace. Reading them takes constant time.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyspaceStats {
+    /// The keys that clients can see.
+    pub keys: usize,
+    /// The keys that stay in memory until all sites know of their removal.
+    pub tombstones: usize,
+    /// The keys that clients have read with `CLIENT TRACKING`.
+    pub tracked_keys: usize,
+    /// The hits, misses and removals since the start, or since [`Site::reset_lookups`].
+    pub lookups: Lookups,
+    /// The starts of all sites in the cluster's history.
+    pub starts: usize,
+}
+
+/// Statistics of one database.
+#[derive(Clone, Copy, Debug)]
+pub struct DatabaseStats {
+    /// The keys that clients can see.
+    pub keys: usize,
+    /// The keys with an expiry.
+    pub expiring_keys: usize,
+    /// The hashes that have a field with an expiry.
+    pub hashes_with_expiring_fields: usize,
+}
+
+/// Statistics of the script cache and the function libraries.
+#[derive(Clone, Copy, Debug)]
+pub struct ScriptStats {
+    /// The scripts in the cache.
+    pub cached_scripts: usize,
+    /// The size of these scripts, in bytes.
+    pub cached_bytes: usize,
+    /// The function libraries.
+    pub libraries: usize,
+    /// The functions in all libraries.
+    pub functions: usize,
+}
+
+impl Site {
+    /// Returns the statistics of the whole keyspace.
+    pub fn keyspace_stats(&self) -> KeyspaceStats {
+        let keys = self.store.len();
+        KeyspaceStats {
+            keys,
+            tombstones: self.store.keys.remembered().saturating_sub(keys),
+            tracked_keys: self.store.tracking.read_keys(),
+            lookups: self.store.lookups(),
+            starts: self.store.starts(),
+        }
+    }
+
+    /// Returns the statistics of the database with a number. They are 0 if there is no such database.
+    pub fn database_stats(&self, number: usize) -> DatabaseStats {
+        let (keys, expiring_keys) = self.store.keys_in(number);
+        DatabaseStats {
+            keys,
+            expiring_keys,
+            hashes_with_expiring_fields: self.store.hashes_with_expiries_in(number),
+        }
+    }
+
+    /// Returns the statistics of scripts and functions.
+    pub fn script_stats(&self) -> ScriptStats {
+        let (cached_scripts, cached_bytes) = self.store.scripts.cached();
+        let (libraries, functions) = self.store.libraries().counts();
+        ScriptStats {
+            cached_scripts,
+            cached_bytes,
+            libraries,
+            functions,
+        }
+    }
+
+    /// Returns the number of keys that clients watch. It takes linear time in that number.
+    pub fn count_watched_keys(&self) -> usize {
+        self.store.watches.count_watched()
+    }
+
+    /// Returns the number of keys that other sites have deleted or evicted, since [`Site::reset_lookups`].
+    #[inline]
+    pub const fn remote_removals(&self) -> u64 {
+        self.store.lookups().removed
+    }
+
+    /// Sets the counts of hits, misses and removals to 0.
+    pub fn reset_lookups(&mut self) {
+        self.store.forget_lookups();
+    }
+
+    /// Returns the races between writes of this site and of others.
+    pub const fn races(&self) -> &RaceTally {
+        &self.store.races.found
+    }
+
+    /// Forgets all races.
+    pub fn reset_races(&mut self) {
+        self.store.races.found.reset();
+    }
+}

@@ -1,0 +1,60 @@
+//! The site's part in `WATCH` and `EXEC`. The host queues the commands of a transaction, and runs them.
+
+use quipu_store::{BatchErrors, Mode};
+
+use super::Site;
+use crate::home::routing::Place;
+
+/// A key with its state at the time of `WATCH`. Each one must be passed to [`Site::unwatch`].
+#[derive(Debug)]
+pub struct WatchedKey {
+    name: Vec<u8>,
+    /// The number of changes of the key when the watch began.
+    changes: u64,
+    existed: bool,
+}
+
+impl WatchedKey {
+    /// Returns the key's stored name.
+    pub fn name(&self) -> &[u8] {
+        &self.name
+    }
+}
+
+impl Site {
+    /// Begins to watch the key with a stored name.
+    pub fn watch(&mut self, name: Vec<u8>) -> WatchedKey {
+        WatchedKey {
+            changes: self.store.watches.watch(&name),
+            existed: self.store.has(&name),
+            name,
+        }
+    }
+
+    /// Ends a watch.
+    pub fn unwatch(&mut self, key: &WatchedKey) {
+        self.store.watches.unwatch(&key.name);
+    }
+
+    /// Returns true if a key has changed or expired since its watch began.
+    pub fn has_changed(&self, key: &WatchedKey) -> bool {
+        let has_expired = || key.existed && !self.store.has(&key.name);
+        self.store.watches.changes_of(&key.name) != key.changes || has_expired()
+    }
+
+    /// Announces to all sites that a transaction at the home relies on a watched key, so that they can report
+    /// their concurrent writes as races. Does nothing for a key without a home.
+    pub fn announce_watched(&mut self, name: &[u8]) {
+        if quipu_store::can_race(&self.store)
+            && self.place_of(name, Mode::Decisions) != Place::Everywhere
+        {
+            quipu_store::announce_watched(&mut self.store, name);
+        }
+    }
+
+    /// Returns the collector of errors for a transaction that begins with this call of `QUIPU.FROM`. Returns
+    /// `None` unless its source is an outbox.
+    pub fn begin_batch(&self, call: &[&[u8]]) -> Option<BatchErrors> {
+        BatchErrors::begin(&self.store, call)
+    }
+}
