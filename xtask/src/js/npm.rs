@@ -6,10 +6,9 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use super::SharedBuild;
+use super::{SharedBuild, wasm};
 use crate::ci::QUIPU;
 use crate::command::{run, run_quietly};
-use crate::js::wasm;
 use crate::tools::toolchain::WASM;
 use crate::tools::{self, NODE, NPM, Tool};
 

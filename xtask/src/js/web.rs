@@ -9,11 +9,10 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::SharedBuild;
+use super::{SharedBuild, wasm};
 use crate::ci::QUIPU;
 use crate::command::run;
 use crate::js::npm::run_script;
-use crate::js::wasm;
 use crate::tools::toolchain::WASM;
 use crate::tools::{self, NODE, NPM, Tool};
 
