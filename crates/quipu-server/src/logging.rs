@@ -13,7 +13,7 @@ use quipu_store::SiteNames;
 
 use events::EventCollector;
 
-/// The weight of a message. The names are those of Redis's `loglevel`.
+/// The severity of a message. The names are those of Redis's `loglevel`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// Details for developers.
@@ -23,7 +23,7 @@ pub enum Level {
     /// Events that operators should know.
     #[default]
     Notice,
-    /// Problems.
+    /// Failures that need attention.
     Warning,
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct Logger {
     /// The latest state of the link to each site or address.
     latest: BTreeMap<String, String>,
     /// True after a message that the WAL cannot be written.
-    has_problem: bool,
+    is_wal_failing: bool,
     /// The collector of the site's events, once the level has been `debug`. Until then they cost nothing.
     events: Option<EventCollector>,
 }
@@ -88,7 +88,7 @@ impl Logger {
             long_names: Rc::default(),
             prefix: String::new(),
             latest: BTreeMap::new(),
-            has_problem: false,
+            is_wal_failing: false,
             events: None,
         }
     }
@@ -121,18 +121,12 @@ impl Logger {
     /// Writes a message, unless its level is too low.
     pub(crate) fn log(&self, level: Level, text: impl Into<String>) {
         if level >= self.level() {
-            (self.sink)(
-                level,
-                format!(
-                    "{}{}",
-                    self.prefix,
-                    self.long_names.borrow().spell_out(text)
-                ),
-            );
+            let text = self.long_names.borrow().spell_out(text);
+            (self.sink)(level, format!("{}{text}", self.prefix));
         }
     }
 
-    /// Lets the site work, and logs its `tracing` events at the level `debug`.
+    /// Runs a step of the site, and logs its `tracing` events at the level `debug`.
     #[inline]
     pub(crate) fn log_events(&mut self, work: impl FnOnce()) {
         if self.level() == Level::Debug {
@@ -156,49 +150,46 @@ impl Logger {
         self.log(Level::Notice, text);
     }
 
-    /// Reports a problem, or its absence, unless this is the last state of the link to this site or address.
-    pub(crate) fn link_state(&mut self, place: &str, state: &str) {
-        if !self.is(place, state) {
-            self.latest.insert(place.to_owned(), state.to_owned());
+    /// Logs the state of the link to a site or address, unless it is unchanged. Any but `IN_SYNC` is a warning.
+    pub(crate) fn link_state(&mut self, peer: &str, state: &str) {
+        if !self.is(peer, state) {
+            self.latest.insert(peer.to_owned(), state.to_owned());
             let level = if state == IN_SYNC {
                 Level::Notice
             } else {
                 Level::Warning
             };
-            self.log(level, format!("link to {place}: {state}"));
+            self.log(level, format!("link to {peer}: {state}"));
         }
     }
 
     /// Returns true if this is the latest state of the link to this site.
-    pub(crate) fn is(&self, place: &str, state: &str) -> bool {
-        self.latest.get(place).is_some_and(|latest| latest == state)
+    pub(crate) fn is(&self, peer: &str, state: &str) -> bool {
+        self.latest.get(peer).is_some_and(|latest| latest == state)
     }
 
-    pub(crate) fn latest(&self, place: &str) -> Option<&str> {
-        self.latest.get(place).map(String::as_str)
+    /// Returns the latest state of the link to this site.
+    pub(crate) fn latest(&self, peer: &str) -> Option<&str> {
+        self.latest.get(peer).map(String::as_str)
     }
 
     /// Forgets the latest state, so that it is reported if it returns.
-    pub(crate) fn forget(&mut self, place: &str) {
-        self.latest.remove(place);
+    pub(crate) fn forget(&mut self, peer: &str) {
+        self.latest.remove(peer);
     }
 
-    /// Reports that the log cannot be written, and that it can again.
-    pub(crate) fn wal_problem(&mut self, problem: Option<&str>) {
-        if problem.is_some() == self.has_problem {
+    /// Logs that the WAL has begun to fail with an error, or that it works again.
+    pub(crate) fn wal_problem(&mut self, error: Option<&str>) {
+        if error.is_some() == self.is_wal_failing {
             return;
         }
-        self.has_problem = problem.is_some();
-        match problem {
-            Some(problem) => {
-                self.log(
-                    Level::Warning,
-                    format!(
-                        "the write-ahead log cannot be written, so writes are refused: {problem}"
-                    ),
-                );
-            }
-            None => self.log(Level::Notice, "the write-ahead log can be written again"),
+        self.is_wal_failing = error.is_some();
+
+        match error {
+            Some(error) => self.warn(format!(
+                "the write-ahead log cannot be written, so writes are refused: {error}"
+            )),
+            None => self.notice("the write-ahead log can be written again"),
         }
     }
 }
@@ -212,21 +203,24 @@ mod tests {
 
     #[test]
     fn a_state_is_reported_when_it_changes() {
-        let told = Rc::new(RefCell::new(Vec::new()));
-        let lines = Rc::clone(&told);
+        let messages = Rc::new(RefCell::new(Vec::new()));
+        let lines = Rc::clone(&messages);
         let sink = move |level, text| lines.borrow_mut().push(format!("{level}: {text}"));
         let mut logger = Logger::new(Rc::new(sink), Level::Warning);
+
         for reason in ["refused", "refused", "closed"] {
             logger.link_state("oslo", reason);
         }
         logger.forget("oslo");
         logger.link_state("oslo", "closed");
         logger.link_state("oslo", IN_SYNC);
-        for problem in [None, Some("full"), Some("full"), None] {
-            logger.wal_problem(problem);
+
+        for error in [None, Some("full"), Some("full"), None] {
+            logger.wal_problem(error);
         }
+
         assert_eq!(
-            *told.borrow(),
+            *messages.borrow(),
             [
                 "warning: link to oslo: refused",
                 "warning: link to oslo: closed",

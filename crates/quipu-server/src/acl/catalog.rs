@@ -3,13 +3,13 @@
 use quipu_store::category::{self, Categories};
 use quipu_store::{CommandSpec, flag};
 
-/// All commands and subcommands, sorted by name. A command's *place* is its index here.
+/// All commands and subcommands, sorted by name. Permissions refer to a command by its index here.
 ///
 /// It includes the commands of Redis 7.0 that Quipu lacks (`commands.txt`), so that existing ACL files load.
 pub(crate) struct Catalog {
     entries: Vec<CatalogEntry>,
-    /// The place of each implemented command, by its id.
-    places: Vec<usize>,
+    /// The index of each implemented command, by its id.
+    indexes: Vec<usize>,
 }
 
 /// A command or subcommand.
@@ -46,79 +46,87 @@ impl Catalog {
             spec: Some(spec),
         };
         let mut entries: Vec<_> = specs.map(entry).collect();
-        let mut places = vec![0; entries.len()];
-        entries.extend(
-            include_str!("commands.txt")
-                .lines()
-                .map(CatalogEntry::parse),
-        );
+        let implemented = entries.len();
+
+        let missing = include_str!("commands.txt").lines();
+        entries.extend(missing.map(CatalogEntry::parse));
         entries.sort_by_key(|entry| entry.name);
-        for (place, entry) in entries.iter().enumerate() {
-            entry.spec.inspect(|spec| places[spec.id] = place);
+
+        let mut indexes = vec![0; implemented];
+        for (index, entry) in entries.iter().enumerate() {
+            if let Some(spec) = entry.spec {
+                indexes[spec.id] = index;
+            }
         }
-        Self { entries, places }
+        Self { entries, indexes }
     }
 
     /// Returns the command or subcommand of a call. For an unknown subcommand, it returns the container.
     pub(crate) fn find(&self, call: &[&[u8]]) -> Option<&'static CommandSpec> {
-        let spec = self.entries[self.place(call.first()?)?]
+        let spec = self.entries[self.index_of(call.first()?)?].spec?;
+        if spec.has(flag::SUBCOMMAND) {
+            return None;
+        }
+        self.entries[self.index_of_call(spec, call)]
             .spec
-            .filter(|spec| !spec.has(flag::SUBCOMMAND))?;
-        self.entries[self.place_of(spec, call)].spec.or(Some(spec))
+            .or(Some(spec))
     }
 
     /// Returns the names in a category, without those of missing commands. Missing subcommands are included.
     pub(crate) fn members(&self, category: &str) -> Option<Vec<&'static str>> {
         let members = self
-            .places_in(category::find(category)?)
-            .map(|place| &self.entries[place]);
-        Some(
-            members
-                .filter(|entry| entry.spec.is_some() || entry.name.contains('|'))
-                .map(|entry| entry.name)
-                .collect(),
-        )
+            .indexes_in(category::find(category)?)
+            .map(|index| &self.entries[index])
+            .filter(|entry| entry.spec.is_some() || entry.name.contains('|'))
+            .map(|entry| entry.name);
+        Some(members.collect())
     }
 
-    pub(super) fn places_in(&self, category: Categories) -> impl Iterator<Item = usize> {
-        (0..self.entries.len()).filter(move |place| self.entries[*place].categories & category != 0)
+    /// Returns the indexes of the commands in a category.
+    pub(super) fn indexes_in(&self, category: Categories) -> impl Iterator<Item = usize> {
+        (0..self.entries.len()).filter(move |index| self.entries[*index].categories & category != 0)
     }
 
     pub(super) fn entries(&self) -> &[CatalogEntry] {
         &self.entries
     }
 
-    /// Returns the place of the command with this name. Case is ignored.
-    pub(super) fn place(&self, name: &[u8]) -> Option<usize> {
+    /// Returns the index of the command with this name. Case is ignored.
+    pub(super) fn index_of(&self, name: &[u8]) -> Option<usize> {
         let name = || name.iter().map(u8::to_ascii_lowercase);
         self.entries
             .binary_search_by(|entry| entry.name.bytes().cmp(name()))
             .ok()
     }
 
-    /// Returns the place of a call's command, or that of its subcommand if `spec` is a container.
-    pub(super) fn place_of(&self, spec: &CommandSpec, call: &[&[u8]]) -> usize {
-        let name = call.get(1).filter(|_| spec.has(flag::CONTAINER));
-        let subcommand =
-            name.and_then(|name| self.place(&[spec.name.as_bytes(), b"|", name].concat()));
-        subcommand.unwrap_or(self.places[spec.id])
+    /// Returns the index of a call's command, or that of its subcommand if `spec` is a container.
+    pub(super) fn index_of_call(&self, spec: &CommandSpec, call: &[&[u8]]) -> usize {
+        if spec.has(flag::CONTAINER)
+            && let Some(name) = call.get(1)
+            && let Some(subcommand) = self.index_of(&[spec.name.as_bytes(), b"|", name].concat())
+        {
+            return subcommand;
+        }
+        self.indexes[spec.id]
     }
 
-    /// Returns the places of a command and of its subcommands.
-    pub(super) fn family(&self, place: usize) -> impl Iterator<Item = usize> {
-        let container = &self.entries[place];
+    /// Returns the indexes of a command and of its subcommands.
+    pub(super) fn family(&self, index: usize) -> impl Iterator<Item = usize> {
+        let container = &self.entries[index];
         let is_member = |at: &usize| {
             self.entries[*at]
                 .name
                 .strip_prefix(container.name)
                 .is_some_and(|rest| rest.starts_with('|'))
         };
+
+        // The entries are sorted, so subcommands follow their container.
         let end = if container.is_container() {
             self.entries.len()
         } else {
             0
         };
-        std::iter::once(place).chain((place + 1..end).filter(is_member))
+        std::iter::once(index).chain((index + 1..end).filter(is_member))
     }
 }
 

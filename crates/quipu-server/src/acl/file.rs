@@ -33,7 +33,7 @@ pub(crate) enum UserSourceKind {
     File,
     /// The `user` lines of the configuration, even if it has none.
     Lines,
-    /// The site was started without any file, so the operator has said nothing about users.
+    /// The site was started without any file, so its configuration does not define users.
     None,
 }
 
@@ -44,28 +44,32 @@ pub(crate) struct Applied {
 }
 
 impl UserSource {
+    /// Reads the users of a configuration: its ACL file if it has one, or else its `user` lines.
     pub(crate) fn of(catalog: &'static Catalog, config: &Config) -> Result<Self, UserError> {
         if let Some(path) = &config.acl_file {
             return Self::file(catalog, path);
         }
-        let is_silent = config.file.is_none() && config.users.is_empty();
+
+        let kind = if config.file.is_none() && config.users.is_empty() {
+            UserSourceKind::None
+        } else {
+            UserSourceKind::Lines
+        };
         Ok(Self {
-            kind: if is_silent {
-                UserSourceKind::None
-            } else {
-                UserSourceKind::Lines
-            },
+            kind,
             name: "the `user` lines".to_owned(),
             text: config.users.clone(),
             users: parse(catalog, "`user` line", &config.users)?,
         })
     }
 
+    /// Reads the users of an ACL file.
     pub(crate) fn file(catalog: &'static Catalog, path: &Path) -> Result<Self, UserError> {
         let name = path.display().to_string();
         let text = std::fs::read_to_string(path)
             .map_err(|error| UserError::Unreadable(path.to_owned(), error))?;
         let users = parse(catalog, &name, text.trim_start_matches('\u{feff}'))?;
+
         Ok(Self {
             kind: UserSourceKind::File,
             name: format!("`{name}`"),
@@ -74,7 +78,7 @@ impl UserSource {
         })
     }
 
-    /// A text that has just been written, to be remembered.
+    /// Describes a text that this site has just written, so that its hash can be recorded.
     pub(crate) const fn saved(kind: UserSourceKind, text: String) -> Self {
         Self {
             kind,
@@ -90,6 +94,7 @@ impl UserSource {
 }
 
 impl Applied {
+    /// Returns true if the source still has the text that was applied.
     pub(crate) fn is_of(&self, source: &UserSource) -> bool {
         self.hash == source.hash()
     }
@@ -159,9 +164,11 @@ impl Users {
 /// Replaces a file, so that a crash leaves the old or the new one.
 pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
     let new = path.with_added_extension("new");
+
     let mut file = std::fs::File::create(&new)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
+
     std::fs::rename(new, path)
 }
 
@@ -176,13 +183,15 @@ pub(crate) fn is_latest(site: &Site, source: &UserSource) -> bool {
         .is_some_and(|known| *known == *source.hash().as_bytes())
 }
 
+/// Records that the cluster has read or written this text last.
 pub(crate) fn note_latest(site: &mut Site, source: &UserSource) {
-    note(site, LATEST, &source.hash());
+    write_field(site, LATEST, &source.hash());
 }
 
+/// Returns the source that a site has last applied, if one is recorded.
 pub(crate) fn applied_at(site: &Site) -> Option<Applied> {
-    let noted = noted(site, &own_field(site, APPLIED))?;
-    let (kind, hash) = noted.split_once(' ')?;
+    let value = read_field(site, &own_field(site, APPLIED))?;
+    let (kind, hash) = value.split_once(' ')?;
     let kind = if kind == "lines" {
         UserSourceKind::Lines
     } else {
@@ -194,24 +203,26 @@ pub(crate) fn applied_at(site: &Site) -> Option<Applied> {
     })
 }
 
-/// Notes the source of a site. A site that has never had users in its configuration writes nothing.
+/// Records the source of a site. A site that has never had users in its configuration writes nothing.
 pub(crate) fn note_applied(site: &mut Site, source: &UserSource) {
     let kind = match source.kind {
         UserSourceKind::File => "file",
         UserSourceKind::Lines if !source.text.is_empty() || applied_at(site).is_some() => "lines",
         UserSourceKind::Lines | UserSourceKind::None => return,
     };
+
     let field = own_field(site, APPLIED);
-    note(site, &field, &format!("{kind} {}", source.hash()));
+    write_field(site, &field, &format!("{kind} {}", source.hash()));
 }
 
+/// Returns the hash of a site's `requirepass`, as recorded when `default` last had that password.
 pub(crate) fn password_at(site: &Site) -> Option<String> {
-    noted(site, &own_field(site, PASSWORD))
+    read_field(site, &own_field(site, PASSWORD))
 }
 
 pub(crate) fn note_password(site: &mut Site, password: &str) {
     let field = own_field(site, PASSWORD);
-    note(site, &field, &user::hash(password.as_bytes()));
+    write_field(site, &field, &user::hash(password.as_bytes()));
 }
 
 /// Returns the metadata field that consists of a prefix and the site's name.
@@ -219,12 +230,13 @@ fn own_field(site: &Site, prefix: &[u8]) -> Vec<u8> {
     [prefix, site.name().as_str().as_bytes()].concat()
 }
 
-fn noted(site: &Site, field: &[u8]) -> Option<String> {
+fn read_field(site: &Site, field: &[u8]) -> Option<String> {
     String::from_utf8(site.metadata(field)?.into_owned()).ok()
 }
 
-fn note(site: &mut Site, field: &[u8], value: &str) {
-    if noted(site, field).as_deref() != Some(value) {
+/// Writes a metadata field. An unchanged value is not written, so it is not replicated again.
+fn write_field(site: &mut Site, field: &[u8], value: &str) {
+    if read_field(site, field).as_deref() != Some(value) {
         site.set_metadata(field, value.as_bytes());
     }
 }
@@ -243,6 +255,7 @@ mod tests {
         )
         .unwrap();
         assert_eq!(users.keys().collect::<Vec<_>>(), ["alice", "default"]);
+
         let errors = parse(
             catalog(),
             "f",

@@ -13,10 +13,10 @@ const REASONS: [(&str, &str); 4] = [
 ];
 
 /// Similar events within this time have one entry, in milliseconds.
-const SIMILAR: u64 = 60_000;
+const GROUPING_WINDOW: u64 = 60_000;
 
 /// Number of entries that are compared with a new event.
-const COMPARED: usize = 10;
+const MAX_COMPARED: usize = 10;
 
 /// The length at which names of users, keys and channels are cut. Clients choose them, even before login.
 const MAX_NAME: usize = 4096;
@@ -64,7 +64,7 @@ impl DenialLog {
         REASONS.into_iter().map(|(_, field)| field).zip(self.totals)
     }
 
-    /// Notes a denial. `kind` is the reason and the context, and `client` a line of `CLIENT LIST`.
+    /// Records a denial. `kind` is the reason and the context, and `client` a line of `CLIENT LIST`.
     pub(crate) fn note(
         &mut self,
         user: &str,
@@ -76,6 +76,7 @@ impl DenialLog {
         if let Some(at) = REASONS.iter().position(|(reason, _)| *reason == kind[0]) {
             self.totals[at] += 1;
         }
+
         let mut new = DenialEntry {
             id: self.next_id,
             count: 1,
@@ -86,19 +87,26 @@ impl DenialLog {
             time,
             client: client.trim_end().to_owned(),
         };
+
+        // A repeated denial replaces its earlier entry, and moves to the front.
         let is_similar = |old: &DenialEntry| {
             (old.kind, &old.object, &old.user) == (new.kind, &new.object, &new.user)
-                && new.time.abs_diff(old.time) <= SIMILAR
+                && new.time.abs_diff(old.time) <= GROUPING_WINDOW
         };
-        let similar = self.entries.iter().take(COMPARED).position(is_similar);
-        match similar.and_then(|at| self.entries.remove(at)) {
-            Some(old) => (new.id, new.count, new.created) = (old.id, old.count + 1, old.created),
-            None => self.next_id += 1,
+        let similar = self.entries.iter().take(MAX_COMPARED).position(is_similar);
+        if let Some(old) = similar.and_then(|at| self.entries.remove(at)) {
+            new.id = old.id;
+            new.count = old.count + 1;
+            new.created = old.created;
+        } else {
+            self.next_id += 1;
         }
+
         self.entries.push_front(new);
         self.entries.truncate(self.max_len);
     }
 
+    /// Writes the newest `max` entries as the reply of `ACL LOG`.
     pub(crate) fn show(&self, max: usize, now: u64, out: &mut dyn Output) {
         out.array(max.min(self.entries.len()));
         for entry in self.entries.iter().take(max) {
@@ -114,6 +122,7 @@ impl DenialLog {
                 out.bulk(name.as_bytes());
                 out.bulk(value);
             }
+
             out.bulk(b"age-seconds");
             out.double(now.saturating_sub(entry.time) as f64 / 1000.0);
             out.bulk(b"client-info");

@@ -1,7 +1,7 @@
 //! Users and their permissions, as in Redis 7.0.
 //!
 //! A user is a field of the reserved key, so all sites have it, and `FLUSHALL` leaves it. Each site reads the
-//! fields when they change. Of the user `default`, a site adds its own password (`--requirepass`).
+//! fields when they change. Each site adds its own password (`--requirepass`) to the user `default`.
 //!
 //! - `user.rs`: passwords and rules. `selector.rs`: permissions. `catalog.rs`: the commands in rules.
 //! - `file.rs`: the ACL file and `user` lines. `log.rs`: the latest denials. `renames.rs`: `rename-command`.
@@ -65,6 +65,7 @@ pub(crate) struct Acl {
 }
 
 impl Acl {
+    /// Returns the state before the users are read.
     pub(crate) fn new(catalog: &'static Catalog) -> Self {
         let users = Arc::new(Users {
             catalog,
@@ -94,7 +95,7 @@ impl Acl {
         self.read != Some(site.metadata_version())
     }
 
-    /// Takes the users of a store, or the `provisional` ones in their place.
+    /// Reads the users of a store, or uses the `provisional` ones instead.
     pub(crate) fn read(
         &mut self,
         site: &Site,
@@ -105,6 +106,7 @@ impl Acl {
         let users = provisional
             .cloned()
             .unwrap_or_else(|| stored_users(catalog, site));
+
         self.users = Arc::new(Users::new(catalog, users, config));
         self.is_on = self.users.iter().any(|(_, user)| !user.is_unlimited());
         self.read = Some(site.metadata_version());
@@ -125,7 +127,7 @@ impl Acl {
     }
 }
 
-/// The occasion on which a command is checked.
+/// The context in which a command is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Occasion {
     /// A client sends it.
@@ -146,6 +148,7 @@ impl Users {
             .into_iter()
             .flatten();
         default.require_any_of(passwords, config.is_local());
+
         Self {
             catalog,
             by_name: stored,
@@ -170,6 +173,7 @@ impl Users {
         self.by_name.values().filter(|user| user.is_open()).count()
     }
 
+    /// Returns true if a user exists, is enabled, and accepts this password.
     pub(crate) fn accept(&self, name: &[u8], password: &[u8]) -> bool {
         let user = std::str::from_utf8(name)
             .ok()
@@ -177,20 +181,20 @@ impl Users {
         user.is_some_and(|user| user.accepts(password))
     }
 
-    /// Returns the reason for which a user may not run a command, with the command's full name.
+    /// Returns the reason why a user may not run a command, with the command's full name.
     pub(crate) fn denial(
         &self,
         user: &str,
         spec: &CommandSpec,
         call: &[&[u8]],
     ) -> Option<(Denial, &'static str)> {
-        let place = self.catalog.place_of(spec, call);
+        let index = self.catalog.index_of_call(spec, call);
         let denial = match self.get(user) {
             Some(user) if user.is_unlimited() => return None,
-            Some(user) => user.denial(&Attempt { spec, place, call })?,
+            Some(user) => user.denial(&Attempt { spec, index, call })?,
             None => Denial::Command,
         };
-        Some((denial, self.catalog.entries()[place].name))
+        Some((denial, self.catalog.entries()[index].name))
     }
 
     /// Returns true if a user may run a command. Missing arguments count as allowed.
@@ -198,7 +202,7 @@ impl Users {
         self.denial(user, spec, call).is_none()
     }
 
-    /// Returns the option of `SORT` for which a user would have to read all keys, and may not.
+    /// Returns the option of `SORT` that needs read access to all keys, if the user lacks that access.
     pub(crate) fn denied_option(
         &self,
         user: &str,
@@ -208,6 +212,7 @@ impl Users {
         if !spec.reads_by_pattern() {
             return None;
         }
+
         let is_pattern =
             |pair: &&[&[u8]]| pair[0].eq_ignore_ascii_case(b"get") || pair[1].contains(&b'*');
         let option = call
@@ -219,29 +224,32 @@ impl Users {
                     .into_iter()
                     .find(|option| pair[0].eq_ignore_ascii_case(option.as_bytes()))
             })?;
-        let place = self.catalog.place_of(spec, call);
-        (!self.get(user)?.reads_all(&Attempt { spec, place, call })).then_some(option)
+
+        let index = self.catalog.index_of_call(spec, call);
+        let reads_all = self.get(user)?.reads_all(&Attempt { spec, index, call });
+        if reads_all { None } else { Some(option) }
     }
 }
 
 impl Guard for ScriptGuard {
     fn refuse(&self, user: &str, args: &[&[u8]], is_blocking: bool) -> Option<String> {
         let command = self.users.catalog.find(args)?;
+
         // The argument of a move is a prefix of keys in all ranges.
-        let range = self.range.filter(|_| !command.has(flag::MOVES_HOME));
-        if range.is_some_and(|range| !range.holds(command.keys_of(args))) {
+        if let Some(range) = self.range
+            && !command.has(flag::MOVES_HOME)
+            && !range.holds(command.keys_of(args))
+        {
             return Some(IN_SCRIPT.to_owned());
         }
+
         let (denial, name) = self.users.denial(user, command, args)?;
-        Some(denial_error(
-            if is_blocking {
-                Occasion::Sent
-            } else {
-                Occasion::Script
-            },
-            denial,
-            name,
-        ))
+        let occasion = if is_blocking {
+            Occasion::Sent
+        } else {
+            Occasion::Script
+        };
+        Some(denial_error(occasion, denial, name))
     }
 
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {
@@ -260,24 +268,23 @@ impl Guard for ScriptGuard {
 
 /// Returns the users of a store, without the additions of this site to `default`.
 pub(crate) fn stored_users(catalog: &'static Catalog, site: &Site) -> BTreeMap<String, User> {
-    let users = site
-        .metadata_with_prefix(FIELD)
-        .into_iter()
-        .filter_map(|(field, rules)| {
-            let name = std::str::from_utf8(field.strip_prefix(FIELD)?).ok()?;
-            let mut user = User::new(catalog);
-            // A later release can have rules that this one does not know. Such a user may do nothing here.
-            let _ = user.apply_all(
-                &std::str::from_utf8(&rules)
-                    .ok()?
-                    .split(' ')
-                    .collect::<Vec<_>>(),
-            );
-            Some((name.to_owned(), user))
-        });
-    users.collect()
+    let parse = |name: &[u8], rules: &[u8]| {
+        let name = str::from_utf8(name.strip_prefix(FIELD)?).ok()?;
+        let rules: Vec<&str> = str::from_utf8(rules).ok()?.split(' ').collect();
+
+        let mut user = User::new(catalog);
+        // A later release can have rules that this one does not know. Such a user may do nothing here.
+        let _ = user.apply_all(&rules);
+        Some((name.to_owned(), user))
+    };
+
+    let fields = site.metadata_with_prefix(FIELD).into_iter();
+    fields
+        .filter_map(|(field, rules)| parse(&field, &rules))
+        .collect()
 }
 
+/// Stores a user for all sites, or removes it if `user` is `None`.
 pub(crate) fn store_user(site: &mut Site, name: &str, user: Option<&User>) {
     let rules = user.map(User::to_rules);
     site.set_shared_metadata(
@@ -289,7 +296,7 @@ pub(crate) fn store_user(site: &mut Site, name: &str, user: Option<&User>) {
 /// Returns the error reply for a denial of the command `name`.
 pub(crate) fn denial_error(occasion: Occasion, denial: Denial, name: &str) -> String {
     match (occasion, denial) {
-        (Occasion::Script, _) => in_script(denial),
+        (Occasion::Script, _) => script_denial_error(denial),
         (Occasion::Exec, _) => {
             let reason = match denial {
                 Denial::Command => "no permission to execute the command or subcommand",
@@ -320,7 +327,7 @@ pub(crate) fn denial_error(occasion: Occasion, denial: Denial, name: &str) -> St
 }
 
 /// Returns the error for a script that calls something that its user may not do.
-fn in_script(denial: Denial) -> String {
+fn script_denial_error(denial: Denial) -> String {
     let reason = match denial {
         Denial::Command => "can't run this command or subcommand",
         Denial::Key(_) => {

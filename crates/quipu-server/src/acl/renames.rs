@@ -31,12 +31,15 @@ impl Renames {
         pairs: &[(String, String)],
         notes: &mut Vec<String>,
     ) -> Result<Self, StartError> {
-        let (mut renames, mut unknown) = (Self::default(), Vec::new());
+        let mut renames = Self::default();
+        let mut unknown = Vec::new();
+
         for (old, new) in pairs {
             let Some(command) = renames.command(catalog, old) else {
                 unknown.push(old.as_str());
                 continue;
             };
+
             renames
                 .changed
                 .insert(old.to_ascii_lowercase().into(), None);
@@ -50,6 +53,7 @@ impl Renames {
                     .insert(new.to_ascii_lowercase().into(), Some(command));
             }
         }
+
         if !unknown.is_empty() {
             notes.push(format!(
                 "`rename-command` names commands that this server lacks: {}",
@@ -64,6 +68,7 @@ impl Renames {
         self.changed.is_empty()
     }
 
+    /// Returns the meaning of a name that a client has sent. Case is ignored.
     pub(crate) fn of(&self, name: &[u8]) -> Renaming {
         match self
             .changed
@@ -101,7 +106,7 @@ mod tests {
     use crate::client::commands::catalog;
 
     #[test]
-    fn each_pair_applies_to_the_names_that_the_earlier_ones_have_left() {
+    fn each_rename_applies_to_the_result_of_the_previous_ones() {
         let pairs = [
             ("GET", "tmp"),
             ("set", "get"),
@@ -113,6 +118,7 @@ mod tests {
         let pairs = pairs.map(|(old, new)| (old.to_owned(), new.to_owned()));
         let mut notes = Vec::new();
         let renames = Renames::new(catalog(), &pairs, &mut notes).unwrap();
+
         assert!(notes.concat().ends_with("lacks: config, no"));
         assert_eq!(
             ["get", "SET", "tmp", "CONFIG", "del"].map(|name| renames.of(name.as_bytes())),

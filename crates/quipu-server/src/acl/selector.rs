@@ -17,7 +17,7 @@ const FUTURE: usize = 511;
 const READ: u8 = 1;
 const WRITE: u8 = 2;
 
-/// A set of commands, as bits for their places in the catalog.
+/// A set of commands, as bits for their indexes in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct CommandSet([u64; 8]);
 
@@ -25,35 +25,35 @@ impl CommandSet {
     const NONE: Self = Self([0; 8]);
     const ALL: Self = Self([u64::MAX; 8]);
 
-    const fn has(&self, place: usize) -> bool {
-        self.0[place / 64] >> (place % 64) & 1 > 0
+    const fn has(&self, index: usize) -> bool {
+        self.0[index / 64] >> (index % 64) & 1 > 0
     }
 
     /// Adds or removes a command with its subcommands.
     fn set(&mut self, catalog: &Catalog, command: usize, is_allowed: bool) {
-        for place in catalog.family(command) {
-            let bit = 1 << (place % 64);
+        for index in catalog.family(command) {
+            let bit = 1 << (index % 64);
             if is_allowed {
-                self.0[place / 64] |= bit;
+                self.0[index / 64] |= bit;
             } else {
-                self.0[place / 64] &= !bit;
+                self.0[index / 64] &= !bit;
             }
         }
     }
 
     fn set_category(&mut self, catalog: &Catalog, category: Categories, is_allowed: bool) {
-        catalog
-            .places_in(category)
-            .for_each(|place| self.set(catalog, place, is_allowed));
+        for index in catalog.indexes_in(category) {
+            self.set(catalog, index, is_allowed);
+        }
     }
 
     /// Returns how many commands of a category are in the set, and how many are not.
     fn count(&self, catalog: &Catalog, category: Categories) -> (usize, usize) {
-        let there = catalog
-            .places_in(category)
-            .filter(|place| self.has(*place))
+        let present = catalog
+            .indexes_in(category)
+            .filter(|index| self.has(*index))
             .count();
-        (there, catalog.places_in(category).count() - there)
+        (present, catalog.indexes_in(category).count() - present)
     }
 }
 
@@ -69,8 +69,8 @@ pub(super) struct Selector {
     channels: Option<Vec<String>>,
 }
 
-/// The reason for which a command is not allowed, with the position of the argument that it is about. The
-/// later ones are reported if several selectors refuse a command.
+/// The reason why a command is not allowed, with the position of the offending argument. If several
+/// selectors deny a command, the greatest reason is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Denial {
     Command,
@@ -78,11 +78,11 @@ pub(crate) enum Denial {
     Channel(usize),
 }
 
-/// A call that a user wants to make.
+/// A call whose permissions are being checked.
 pub(super) struct Attempt<'a> {
     pub(super) spec: &'a CommandSpec,
-    /// The place of the command in the catalog.
-    pub(super) place: usize,
+    /// The index of the command in the catalog.
+    pub(super) index: usize,
     /// The command's name and arguments.
     pub(super) call: &'a [&'a [u8]],
 }
@@ -95,11 +95,10 @@ impl Attempt<'_> {
             .spec
             .accesses(&self.call[1..])
             .filter(|(_, access)| access & NOT_KEY == 0);
+
         keys.map(move |(at, access)| {
-            (
-                at + 1,
-                needs(access, EXPOSES, READ) | needs(access, CHANGES, WRITE),
-            )
+            let permissions = needs(access, EXPOSES, READ) | needs(access, CHANGES, WRITE);
+            (at + 1, permissions)
         })
     }
 
@@ -114,6 +113,7 @@ impl Attempt<'_> {
 }
 
 impl Selector {
+    /// Returns the selector that allows nothing.
     pub(super) fn none() -> Self {
         Self {
             commands: CommandSet::NONE,
@@ -123,6 +123,7 @@ impl Selector {
         }
     }
 
+    /// Returns the selector that allows everything.
     pub(super) const fn all() -> Self {
         Self {
             commands: CommandSet::ALL,
@@ -132,27 +133,33 @@ impl Selector {
         }
     }
 
-    /// Returns the reason for which a command is not allowed.
+    /// Returns the reason why a command is not allowed.
     pub(super) fn denial(&self, attempt: &Attempt<'_>) -> Option<Denial> {
-        let Attempt { spec, place, call } = attempt;
-        let first = call.get(1).copied().unwrap_or_default();
-        let fits = |allowed: &String| first.eq_ignore_ascii_case(allowed.as_bytes());
-        if !self.commands.has(*place)
-            && !self
-                .arguments
-                .get(place)
-                .is_some_and(|allowed| allowed.iter().any(fits))
-        {
+        let Attempt { spec, index, call } = attempt;
+        if !self.allows_command(*index, call.get(1).copied().unwrap_or_default()) {
             return Some(Denial::Command);
         }
-        let key = attempt
-            .keys()
-            .find(|(at, access)| !self.allows_key(call[*at], *access));
-        let is_denied = |at: &usize| {
-            !self.allows_channel(call[*at], spec.channels == Some(ChannelArgs::Patterns))
-        };
-        key.map(|(at, _)| Denial::Key(at))
-            .or_else(|| attempt.channels().find(is_denied).map(Denial::Channel))
+
+        for (at, access) in attempt.keys() {
+            if !self.allows_key(call[at], access) {
+                return Some(Denial::Key(at));
+            }
+        }
+
+        let is_pattern = spec.channels == Some(ChannelArgs::Patterns);
+        attempt
+            .channels()
+            .find(|at| !self.allows_channel(call[*at], is_pattern))
+            .map(Denial::Channel)
+    }
+
+    fn allows_command(&self, index: usize, first_arg: &[u8]) -> bool {
+        let matches = |allowed: &String| first_arg.eq_ignore_ascii_case(allowed.as_bytes());
+        self.commands.has(index)
+            || self
+                .arguments
+                .get(&index)
+                .is_some_and(|allowed| allowed.iter().any(matches))
     }
 
     fn allows_key(&self, key: &[u8], access: u8) -> bool {
@@ -164,6 +171,7 @@ impl Selector {
             .is_none_or(|patterns| patterns.iter().any(fits))
     }
 
+    /// Returns true if all keys can be read.
     pub(super) fn reads_all(&self) -> bool {
         let is_all = |(pattern, allowed): &(String, u8)| pattern == "*" && allowed & READ > 0;
         self.keys
@@ -224,6 +232,7 @@ impl Selector {
     fn add_key(&mut self, pattern: &str, access: u8) -> Result<(), RuleError> {
         let patterns = self.keys.as_mut().ok_or(RuleError::KeyAfterAllKeys)?;
         check_pattern(pattern)?;
+
         match patterns.iter_mut().find(|(known, _)| known == pattern) {
             Some((_, allowed)) => *allowed |= access,
             None => patterns.push((pattern.into(), access)),
@@ -237,6 +246,7 @@ impl Selector {
             .as_mut()
             .ok_or(RuleError::ChannelAfterAllChannels)?;
         check_pattern(pattern)?;
+
         if patterns.iter().all(|known| known != pattern) {
             patterns.push(pattern.into());
         }
@@ -248,9 +258,9 @@ impl Selector {
         if let Some(name) = name.strip_prefix('@') {
             let category = category::find(name).ok_or(RuleError::UnknownName)?;
             self.commands.set_category(catalog, category, is_allowed);
-        } else if let Some(place) = catalog.place(name.as_bytes()) {
-            self.commands.set(catalog, place, is_allowed);
-            for member in catalog.family(place) {
+        } else if let Some(index) = catalog.index_of(name.as_bytes()) {
+            self.commands.set(catalog, index, is_allowed);
+            for member in catalog.family(index) {
                 self.arguments.remove(&member);
             }
         } else if is_allowed && let Some((command, argument)) = name.rsplit_once('|') {
@@ -268,10 +278,10 @@ impl Selector {
         command: &str,
         argument: &str,
     ) -> Result<(), RuleError> {
-        let place = catalog
-            .place(command.as_bytes())
+        let index = catalog
+            .index_of(command.as_bytes())
             .ok_or(RuleError::UnknownName)?;
-        let entry = &catalog.entries()[place];
+        let entry = &catalog.entries()[index];
         if entry.name.contains('|') {
             return Err(RuleError::FirstArgOfSubcommand);
         }
@@ -282,7 +292,7 @@ impl Selector {
             return Err(RuleError::UnknownName);
         }
 
-        let arguments = self.arguments.entry(place).or_default();
+        let arguments = self.arguments.entry(index).or_default();
         if !arguments
             .iter()
             .any(|known| known.eq_ignore_ascii_case(argument))
@@ -295,26 +305,23 @@ impl Selector {
     /// Returns the rules for commands. They begin with `+@all` or `-@all`, and name the best categories.
     pub(super) fn command_rules(&self, catalog: &Catalog) -> String {
         let has_future = self.commands.has(FUTURE);
-        let (all, sign) = if has_future {
-            ("+@all", '-')
+        let (all, sign, mut shown) = if has_future {
+            ("+@all", '-', CommandSet::ALL)
         } else {
-            ("-@all", '+')
+            ("-@all", '+', CommandSet::NONE)
         };
         let mut rules = vec![all.to_owned()];
-        let mut shown = if has_future {
-            CommandSet::ALL
-        } else {
-            CommandSet::NONE
-        };
+
+        // Greedily name the category that covers the remaining commands with the fewest exceptions.
         let mut rest = self.commands.clone();
         let mut left: Vec<usize> = (0..category::NAMES.len()).collect();
         let best = |rest: &CommandSet, left: &[usize]| {
             let fitting = left.iter().filter_map(|category| {
-                let (there, missing) = rest.count(catalog, 1 << category);
+                let (present, missing) = rest.count(catalog, 1 << category);
                 let (same, other) = if has_future {
-                    (missing, there)
+                    (missing, present)
                 } else {
-                    (there, missing)
+                    (present, missing)
                 };
                 (same > other).then_some((other, Reverse(same), *category))
             });
@@ -326,26 +333,22 @@ impl Selector {
             left.retain(|other| *other != category);
             rules.push(format!("{sign}@{}", category::NAMES[category]));
         }
-        for (place, entry) in catalog.entries().iter().enumerate() {
-            let is_allowed = self.commands.has(place);
-            if is_allowed != shown.has(place) {
-                shown.set(catalog, place, is_allowed);
-                rules.push(format!(
-                    "{}{}",
-                    if is_allowed { '+' } else { '-' },
-                    entry.name
-                ));
+
+        // Name each command that the categories get wrong.
+        for (index, entry) in catalog.entries().iter().enumerate() {
+            let is_allowed = self.commands.has(index);
+            if is_allowed != shown.has(index) {
+                shown.set(catalog, index, is_allowed);
+                let sign = if is_allowed { '+' } else { '-' };
+                rules.push(format!("{sign}{}", entry.name));
             }
-            for argument in self
-                .arguments
-                .get(&place)
-                .into_iter()
-                .flatten()
-                .filter(|_| !is_allowed)
-            {
-                rules.push(format!("+{}|{argument}", entry.name));
+            if !is_allowed {
+                for argument in self.arguments.get(&index).into_iter().flatten() {
+                    rules.push(format!("+{}|{argument}", entry.name));
+                }
             }
         }
+
         rules.join(" ")
     }
 
@@ -358,6 +361,7 @@ impl Selector {
             };
             format!("{sign}{pattern}")
         };
+
         let patterns = |patterns: &Vec<_>| patterns.iter().map(show).collect::<Vec<_>>().join(" ");
         self.keys.as_ref().map_or_else(|| "~*".to_owned(), patterns)
     }
@@ -383,6 +387,7 @@ impl Selector {
             &self.channel_rules(),
             &self.command_rules(catalog),
         ];
+
         parts
             .into_iter()
             .filter(|part| !part.is_empty())
@@ -392,7 +397,7 @@ impl Selector {
 }
 
 fn check_pattern(pattern: &str) -> Result<(), RuleError> {
-    let is_valid = !pattern.contains(|letter: char| letter.is_ascii_whitespace() || letter == '\0');
+    let is_valid = !pattern.contains(|c: char| c.is_ascii_whitespace() || c == '\0');
     if is_valid {
         Ok(())
     } else {
@@ -424,7 +429,7 @@ mod tests {
             let call: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             let attempt = Attempt {
                 spec: find(&call).unwrap(),
-                place: 0,
+                index: 0,
                 call: &call,
             };
             assert_eq!(attempt.keys().collect::<Vec<_>>(), keys, "{line}");

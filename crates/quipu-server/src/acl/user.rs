@@ -23,11 +23,12 @@ pub(crate) struct User {
     selectors: Vec<Selector>,
 }
 
+/// Returns the hash under which a password is stored.
 pub(super) fn hash(password: &[u8]) -> String {
     hex(&Sha256::digest(password))
 }
 
-fn checked(hash: &str) -> Result<String, RuleError> {
+fn parse_hash(hash: &str) -> Result<String, RuleError> {
     let is_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
     if hash.len() == 64 && hash.bytes().all(is_digit) {
         Ok(hash.to_owned())
@@ -60,7 +61,8 @@ impl User {
         }
     }
 
-    /// Gives a user without a password those of the site. Without any, only a local server admits it.
+    /// Replaces `nopass` by the site's passwords. If the site has none, the user stays enabled only on a
+    /// server that other machines cannot reach.
     pub(super) fn require_any_of<'a>(
         &mut self,
         passwords: impl Iterator<Item = &'a String>,
@@ -97,7 +99,7 @@ impl User {
         !self.passwords.is_empty() && !self.has_password(password)
     }
 
-    /// Returns all that decides whether a login succeeds.
+    /// Returns everything that decides whether a login succeeds, for comparisons.
     pub(crate) fn logins(&self) -> (bool, bool, &[String]) {
         (self.is_on, self.needs_no_password, &self.passwords)
     }
@@ -121,17 +123,19 @@ impl User {
         is_replaced
     }
 
+    /// Returns true if nothing is forbidden.
     pub(crate) fn is_unlimited(&self) -> bool {
         self.selectors.contains(&Selector::all())
     }
 
+    /// Returns true if a client can log in with this password.
     pub(super) fn accepts(&self, password: &[u8]) -> bool {
         let given = hash(password);
-        // The time depends on the hashes, which tell nothing about the password.
+        // The comparison need not take constant time: hashes reveal nothing about the password.
         self.is_on && (self.needs_no_password || self.passwords.contains(&given))
     }
 
-    /// Returns the reason for which a command is not allowed.
+    /// Returns the reason why a command is not allowed, unless some selector allows it.
     pub(super) fn denial(&self, attempt: &Attempt<'_>) -> Option<Denial> {
         let mut worst = None;
         for selector in &self.selectors {
@@ -150,7 +154,7 @@ impl User {
     /// Changes the user by all rules, or by none if one is invalid.
     pub(crate) fn apply_all(&mut self, rules: &[&str]) -> Result<(), RulesError> {
         let mut changed = self.clone();
-        for rule in joined(rules)? {
+        for rule in join_selectors(rules)? {
             changed
                 .apply(&rule)
                 .map_err(|error| RulesError::InvalidRule { rule, error })?;
@@ -179,15 +183,14 @@ impl User {
             }
             _ => match rule.split_at_checked(1) {
                 Some((">", password)) => self.add_password(hash(password.as_bytes())),
-                Some(("#", hash)) => self.add_password(checked(hash)?),
+                Some(("#", hash)) => self.add_password(parse_hash(hash)?),
                 Some(("<", password)) => self.remove_password(&hash(password.as_bytes()))?,
-                Some(("!", hash)) => self.remove_password(&checked(hash)?)?,
+                Some(("!", hash)) => self.remove_password(&parse_hash(hash)?)?,
                 Some(("(", rules)) if rules.ends_with(')') => {
                     let mut selector = Selector::none();
-                    let rules = rules[..rules.len() - 1].split_ascii_whitespace();
-                    rules
-                        .into_iter()
-                        .try_for_each(|rule| selector.apply(self.catalog, rule))?;
+                    for rule in rules[..rules.len() - 1].split_ascii_whitespace() {
+                        selector.apply(self.catalog, rule)?;
+                    }
                     self.selectors.push(selector);
                 }
                 _ => self.selectors[0].apply(self.catalog, rule)?,
@@ -211,21 +214,20 @@ impl User {
 
     /// Returns the flags that `ACL GETUSER` shows.
     pub(crate) fn flags(&self) -> Vec<&'static str> {
-        let password = self.needs_no_password.then_some("nopass");
-        [
-            Some(if self.is_on { "on" } else { "off" }),
-            password,
-            self.payload,
-        ]
-        .into_iter()
-        .flatten()
-        .collect()
+        let mut flags = vec![if self.is_on { "on" } else { "off" }];
+        if self.needs_no_password {
+            flags.push("nopass");
+        }
+        flags.extend(self.payload);
+        flags
     }
 
+    /// Returns the hashes of the passwords.
     pub(crate) fn passwords(&self) -> &[String] {
         &self.passwords
     }
 
+    /// Returns the rules of each selector, by kind.
     pub(crate) fn permissions(&self) -> impl ExactSizeIterator<Item = [(&'static str, String); 3]> {
         self.selectors.iter().map(|selector| {
             [
@@ -236,12 +238,14 @@ impl User {
         })
     }
 
+    /// Returns true if the user may subscribe to a channel, or to a pattern.
     pub(crate) fn allows_channel(&self, name: &[u8], is_pattern: bool) -> bool {
         self.selectors
             .iter()
             .any(|selector| selector.allows_channel(name, is_pattern))
     }
 
+    /// Returns the rules that make this user from a new one.
     pub(super) fn to_rules(&self) -> String {
         let mut rules: Vec<String> = self.flags().into_iter().map(str::to_owned).collect();
         rules.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
@@ -256,9 +260,10 @@ impl User {
 }
 
 /// Joins the parts of selectors that were given as several arguments.
-fn joined(rules: &[&str]) -> Result<Vec<String>, RulesError> {
+fn join_selectors(rules: &[&str]) -> Result<Vec<String>, RulesError> {
     let mut whole: Vec<String> = Vec::new();
     let mut open: Option<(&str, String)> = None;
+
     for rule in rules {
         match open.take() {
             Some((first, text)) => {
@@ -275,6 +280,7 @@ fn joined(rules: &[&str]) -> Result<Vec<String>, RulesError> {
             None => whole.push((*rule).to_owned()),
         }
     }
+
     match open {
         Some((first, _)) => Err(RulesError::UnmatchedParenthesis(first.to_owned())),
         None => Ok(whole),
@@ -321,6 +327,7 @@ mod tests {
             assert_eq!(user(shown).selectors, user(rules).selectors);
             assert_eq!(user(shown).to_rules(), shown);
         }
+
         for category in quipu_store::category::NAMES {
             for rules in [format!("+@all -@{category}"), format!("-@all +@{category}")] {
                 assert_eq!(user(&rules).selectors[0].command_rules(catalog()), rules);

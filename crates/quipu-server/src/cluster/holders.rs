@@ -47,6 +47,7 @@ struct KnownHolder {
 }
 
 impl Holders {
+    /// Adds or replaces a server's announcement.
     pub(crate) fn update(&mut self, holder: Holder, is_near: bool, last_seen: Option<u64>) {
         self.0
             .retain(|known| known.holder.address() != holder.address());
@@ -73,6 +74,7 @@ impl Holders {
             .sort_by_key(|known| (known.is_suspect, !known.is_near, known.holder.address()));
     }
 
+    /// Forgets the servers that have not been seen since a time.
     pub(crate) fn forget_silent(&mut self, since: u64) {
         self.0
             .retain(|known| known.last_seen.is_none_or(|last_seen| last_seen >= since));
@@ -80,16 +82,18 @@ impl Holders {
 
     /// Treats all known servers as alive at this time.
     pub(crate) fn refresh(&mut self, now: u64) {
-        self.0
-            .iter_mut()
-            .filter_map(|known| known.last_seen.as_mut())
-            .for_each(|last_seen| *last_seen = now);
+        for known in &mut self.0 {
+            if let Some(last_seen) = &mut known.last_seen {
+                *last_seen = now;
+            }
+        }
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Holder> {
         self.0.iter().map(|known| &known.holder)
     }
 
+    /// Returns the servers that serve a range, in order of preference.
     pub(crate) fn holders(&self, range: u16) -> impl Iterator<Item = &Holder> {
         self.all()
             .filter(move |holder| holder.ranges.contains(&range))
@@ -118,6 +122,7 @@ mod tests {
                 .collect::<Vec<_>>()
                 .join(" ")
         };
+
         map.update(holder("oslo", &[1]), false, Some(5));
         map.update(holder("paris", &[1, 2]), true, Some(1));
         map.update(holder("berlin", &[0, 1]), false, Some(9));
@@ -126,15 +131,19 @@ mod tests {
             [hosts(&map, 0), hosts(&map, 1)],
             ["berlin tokyo", "paris berlin oslo"]
         );
+
         map.suspect_silent(5);
         assert_eq!(
             [hosts(&map, 0), hosts(&map, 1)],
             ["berlin tokyo", "berlin oslo paris"]
         );
+
         map.update(holder("paris", &[1, 2]), true, Some(2));
         assert_eq!(hosts(&map, 1), "paris berlin oslo");
+
         map.forget_silent(5);
         assert_eq!(hosts(&map, 1), "berlin oslo");
+
         map.refresh(20);
         map.forget_silent(20);
         map.update(holder("oslo", &[]), false, Some(21));

@@ -74,31 +74,40 @@ impl Ranges {
         let me = Holder {
             host: host.trim_matches(['[', ']']).to_owned(),
             port: port.parse().unwrap_or_default(),
-            tls_port: config.tls.port.filter(|_| !config.has_only_tls()),
+            tls_port: if config.has_only_tls() {
+                None
+            } else {
+                config.tls.port
+            },
             ranges: own.clone(),
             held: own.clone(),
             count: holding.count,
         };
-        let mut map = Holders::default();
-        let beside = |port: u16, place: usize| {
-            let port = usize::from(port) + place;
+
+        // The processes on this machine have consecutive ports.
+        let port_of = |own_port: u16, process: usize| {
+            let port = usize::from(own_port) + process;
             u16::try_from(port.saturating_sub(holding.place)).unwrap_or_default()
         };
-        for place in 0..holding.processes.len() {
-            let ranges = holding.held(&config.data, place);
-            let tls_port = me.tls_port.map(|port| beside(port, place));
+
+        let mut map = Holders::default();
+        for process in 0..holding.processes.len() {
             let neighbour = Holder {
-                port: beside(me.port, place),
-                tls_port,
-                ranges,
+                port: port_of(me.port, process),
+                tls_port: me.tls_port.map(|port| port_of(port, process)),
+                ranges: holding.held(&config.data, process),
                 ..me.clone()
             };
-            let is_silent = config.shared_log.is_none() || place == holding.place;
-            if place != holding.place {
+            let is_other = process != holding.place;
+            if is_other {
                 broker.add_route(neighbour.address());
             }
-            map.update(neighbour, true, (!is_silent).then(steady));
+
+            // Announcements need the shared log. A server that sends none cannot time out.
+            let announces = is_other && config.shared_log.is_some();
+            map.update(neighbour, true, announces.then(steady));
         }
+
         Self {
             me,
             map,
@@ -122,14 +131,16 @@ impl Ranges {
         steady() >= self.echo + FAILURE_TIMEOUT / 3
     }
 
-    /// Notes the ranges whose data this server has, and returns its announcement. Forgets the silent servers.
+    /// Records the ranges whose data this server has, and returns its announcement. Forgets the silent servers.
     pub(crate) fn announce(&mut self, mut ranges: Vec<u16>, held: Vec<u16>) -> Vec<u8> {
         ranges.retain(|range| !self.leaving.contains(range));
         self.me.ranges = ranges;
         self.me.held = held;
+
         self.map.update(self.me.clone(), true, None);
         self.map
             .forget_silent(self.echo.saturating_sub(FAILURE_TIMEOUT));
+
         // Texts and numbers can always be written.
         serde_json::to_vec(&self.me).unwrap_or_default()
     }
@@ -141,6 +152,7 @@ impl Ranges {
         if holder.count != self.me.count {
             return Some(holder.count);
         }
+
         if holder.address() == self.me.address() {
             // While no announcement arrived, the silence of the others proved nothing.
             if self.lacks_echo() {
@@ -157,7 +169,7 @@ impl Ranges {
         None
     }
 
-    /// Returns true if the server at an address lives and does not have a range any more.
+    /// Returns true if the server at an address is alive and does not have a range any more.
     pub(crate) fn has_left(&self, address: &str, range: u16) -> bool {
         self.map
             .all()
@@ -185,6 +197,7 @@ impl Ranges {
             .all(|range| self.other_holder(*range).is_some())
     }
 
+    /// Returns the ranges that this server should hold.
     pub(crate) const fn wanted(&self) -> &BTreeSet<u16> {
         &self.wanted
     }
@@ -208,14 +221,17 @@ impl Ranges {
         {
             return Err(HoldError::LastHolder);
         }
+
         self.wanted = wanted.into_iter().collect();
         Ok(())
     }
 
+    /// Stops trying to take a range.
     pub(crate) fn cancel(&mut self, range: u16) {
         self.wanted.remove(&range);
     }
 
+    /// Returns the range that this server is releasing.
     pub(crate) const fn releasing(&self) -> Option<u16> {
         self.releasing
     }
@@ -224,6 +240,7 @@ impl Ranges {
         self.map.all().any(|holder| holder.address() == address)
     }
 
+    /// Returns the preferred other server of a range.
     pub(crate) fn other_holder(&self, range: u16) -> Option<&Holder> {
         self.other_holders(range).next()
     }

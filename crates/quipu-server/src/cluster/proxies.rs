@@ -68,7 +68,8 @@ impl KeyReaders {
                 readers.retain(|reader| clients.get(*reader).is_some());
                 !readers.is_empty()
             });
-            (self.added, self.kept) = (0, self.by_key.values().map(BTreeSet::len).sum());
+            self.added = 0;
+            self.kept = self.by_key.values().map(BTreeSet::len).sum();
         }
     }
 

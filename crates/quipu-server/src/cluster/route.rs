@@ -68,6 +68,7 @@ impl Ranges {
         is_here && (self.me.ranges.contains(&range) || is_last_holder())
     }
 
+    /// Returns each range that is served, with its servers.
     pub(crate) fn nodes(&self, client: &Client) -> Vec<(Range, Vec<Node>)> {
         let nodes = |range| {
             self.map
@@ -86,14 +87,21 @@ impl Ranges {
     fn node(&self, holder: &Holder, client: &Client) -> Node {
         let local = client.local.parse::<SocketAddr>().ok();
         let has_tls = local.is_some_and(|local| Some(local.port()) == self.tls_port);
+        let port = match holder.tls_port {
+            Some(tls_port) if has_tls => tls_port,
+            _ => holder.port,
+        };
+
         // A server that listens on all addresses can be reached under the one that the client has used.
-        let reached = local.map(|local| local.ip().to_canonical().to_string());
-        let is_known = holder.host != "0.0.0.0" && holder.host != "::";
+        let is_wildcard = holder.host == "0.0.0.0" || holder.host == "::";
+        let host = match local {
+            Some(local) if is_wildcard => local.ip().to_canonical().to_string(),
+            _ => holder.host.clone(),
+        };
+
         Node {
-            host: reached
-                .filter(|_| !is_known)
-                .unwrap_or_else(|| holder.host.clone()),
-            port: holder.tls_port.filter(|_| has_tls).unwrap_or(holder.port),
+            host,
+            port,
             id: id(holder),
             is_me: self.me.address() == holder.address(),
         }

@@ -5,7 +5,7 @@ use quipu_site::Role;
 /// A site's part in automatic failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failover {
-    /// True if a cluster that this site founds elects its home, as soon as it has enough voters.
+    /// True if a cluster that this site bootstraps elects its home, as soon as it has enough voters.
     pub elects: bool,
     /// The role that the operator has chosen. `None` votes if the data directory is durable.
     pub role: Option<Role>,

@@ -1,7 +1,7 @@
 //! The ranges of each process after moves, which a restart must not undo: nobody would hold a moved range.
 //!
 //! A file in the data directory has two lines: the ranges that the flags gave to all processes, and those
-//! that one of them holds now. It counts while the flags are the same.
+//! that one of them holds now. It is valid while the flags are the same.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -22,12 +22,12 @@ pub struct Holding {
 
 impl Holding {
     /// Returns the ranges with which a process begins.
-    pub(crate) fn held(&self, data: &Path, place: usize) -> Vec<u16> {
-        let given = || self.processes.get(place).cloned().unwrap_or_default();
-        self.saved(data, place).unwrap_or_else(given)
+    pub(crate) fn held(&self, data: &Path, process: usize) -> Vec<u16> {
+        let given = || self.processes.get(process).cloned().unwrap_or_default();
+        self.saved(data, process).unwrap_or_else(given)
     }
 
-    /// Removes what this process has saved with other flags. It would count again if these returned.
+    /// Removes what this process has saved with other flags. It would become valid again if those flags returned.
     pub(crate) fn forget_earlier(&self, data: &Path) {
         if self.saved(data, self.place).is_none() {
             // Usually there is no file.
@@ -35,23 +35,32 @@ impl Holding {
         }
     }
 
+    /// Saves the ranges of this process atomically.
     pub(crate) fn save(&self, data: &Path, held: &[u16]) -> io::Result<()> {
         let path = path(data, self.place);
         let new = path.with_extension("new");
+
         let mut file = File::create(&new)?;
         writeln!(file, "{}\n{}", self.given(), listed(held))?;
         file.sync_all()?;
+
         fs::rename(new, path)?;
         File::open(data)?.sync_all()
     }
 
-    fn saved(&self, data: &Path, place: usize) -> Option<Vec<u16>> {
-        let text = fs::read_to_string(path(data, place)).ok()?;
+    /// Returns the ranges that a process has saved under the current flags.
+    fn saved(&self, data: &Path, process: usize) -> Option<Vec<u16>> {
+        let text = fs::read_to_string(path(data, process)).ok()?;
         let (given, held) = text.split_once('\n')?;
-        let held = numbers(held.trim()).filter(|_| given.trim() == self.given())?;
+        if given.trim() != self.given() {
+            return None;
+        }
+
+        let held = numbers(held.trim())?;
         held.iter().all(|range| *range < self.count).then_some(held)
     }
 
+    /// Returns the ranges that the flags give to all processes, as the file's first line.
     fn given(&self) -> String {
         self.processes
             .iter()
@@ -61,8 +70,8 @@ impl Holding {
     }
 }
 
-fn path(data: &Path, place: usize) -> PathBuf {
-    data.join(format!("held-{place}"))
+fn path(data: &Path, process: usize) -> PathBuf {
+    data.join(format!("held-{process}"))
 }
 
 /// Writes numbers of ranges as `--hold` takes them.
@@ -82,6 +91,7 @@ mod tests {
     fn moves_count_until_the_flags_change() {
         let data = std::env::temp_dir().join(format!("quipu-held-{}", std::process::id()));
         fs::create_dir_all(&data).unwrap();
+
         let first = Holding {
             count: 6,
             processes: vec![vec![0, 1], vec![2]],
@@ -90,9 +100,10 @@ mod tests {
         first.save(&data, &[0, 5]).unwrap();
         first.forget_earlier(&data);
         assert_eq!(
-            [0, 1].map(|place| first.held(&data, place)),
+            [0, 1].map(|process| first.held(&data, process)),
             [vec![0, 5], vec![2]]
         );
+
         let second = Holding {
             processes: vec![vec![0, 1], vec![5]],
             ..first
@@ -100,6 +111,7 @@ mod tests {
         assert_eq!(second.held(&data, 0), [0, 1]);
         second.forget_earlier(&data);
         assert_eq!(first.held(&data, 0), [0, 1]);
+
         fs::remove_dir_all(&data).unwrap();
     }
 }

@@ -72,7 +72,7 @@ pub struct Config {
     pub samples: usize,
     /// Time for which the id of an increment counts once, in seconds.
     pub remember_ids: u64,
-    /// True if the site leaves the cluster of its directory and founds a new one.
+    /// True if the site leaves the cluster of its directory and bootstraps a new one.
     pub alone: bool,
     /// True if the directory is a copy whose original is retired: the site keeps its parts of stocks.
     pub has_moved: bool,
@@ -86,7 +86,7 @@ pub struct Config {
     pub tls: Tls,
     /// The file of users.
     pub acl_file: Option<PathBuf>,
-    /// The `user` lines of the configuration, which take the place of a file of users.
+    /// The `user` lines of the configuration, which are an alternative to a file of users.
     pub users: String,
     /// The old and the new name of each `rename-command`. An empty new name disables the command.
     pub renamed_commands: Vec<(String, String)>,
@@ -114,7 +114,7 @@ pub struct SettingsFile {
     pub has_all_users: bool,
 }
 
-/// Texts of a settings file with the quotes and comments that earlier releases took for a part of the value.
+/// Credentials as older releases read them from a settings file, with quotes and comments as part of the value.
 /// They are still accepted, so that sites that share a file stay linked in an upgrade. `None` if equal.
 #[derive(Clone, Debug, Default)]
 pub struct LegacyCredentials {
@@ -206,12 +206,14 @@ impl Config {
         // Users are replicated content, which a witness lacks.
         let has_users = (self.acl_file.is_some() || !self.users.is_empty()) && !self.is_witness();
         let has_login = !is_missing(self.password.as_deref()) || has_users;
-        if !(self.is_local() || has_login && !is_missing(self.secret.as_deref())) {
+        let is_protected = has_login && !is_missing(self.secret.as_deref());
+        if !self.is_local() && !is_protected {
             return Err(StartError::Open);
         }
         if !(self.http.is_local() || has_login) {
             return Err(StartError::OpenHttp);
         }
+
         if self.fsync == Fsync::SharedLog && self.shared_log.is_none() {
             let reason = "`log` needs the address of a log that all sites share (--log)";
             return Err(StartError::Setting("fsync".to_owned(), reason));
@@ -230,16 +232,18 @@ impl Config {
             let reason = "this server does not change the cluster: leave out --alone and --rename";
             return Err(StartError::Setting("read-only".to_owned(), reason));
         }
+
         self.check_role()
     }
 
-    /// Refuses a vote that this server could not keep.
+    /// Fails if the server is configured to vote, but could not remember its votes.
     fn check_role(&self) -> Result<(), StartError> {
         let name = match self.failover.role {
             Some(Role::Witness) => "witness",
             Some(Role::Voter) => "vote",
             Some(Role::NonVoter) | None => return Ok(()),
         };
+
         let reason = if self.is_read_replica() {
             "a read replica is no member of its cluster, so it cannot vote: omit this or --read-only"
         } else if self.fsync == Fsync::SharedLog {
@@ -255,11 +259,12 @@ impl Config {
     /// Returns the site's role in elections. One that may lose its data directory would forget its votes.
     pub(crate) fn role(&self) -> Role {
         let is_durable = self.fsync != Fsync::SharedLog && !self.is_read_replica();
-        self.failover.role.unwrap_or(if is_durable {
+        let default = if is_durable {
             Role::Voter
         } else {
             Role::NonVoter
-        })
+        };
+        self.failover.role.unwrap_or(default)
     }
 
     /// Returns true if the server only votes, and has no keys.
@@ -281,6 +286,7 @@ impl Config {
             && !self.or_next_port
     }
 
+    /// Returns true if the server only reads the shared log, and is not a member of the cluster.
     pub(crate) fn is_read_replica(&self) -> bool {
         self.shared_log
             .as_ref()
@@ -300,6 +306,7 @@ impl Config {
         }
     }
 
+    /// Returns the address at which other sites reach this one.
     pub(crate) fn address(&self, port: u16) -> String {
         let host = self
             .bind
@@ -319,6 +326,7 @@ fn is_missing(text: Option<&str>) -> bool {
 pub fn size(value: &str) -> Option<u64> {
     let digits = value.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = value.split_at(digits);
+
     let factor = match &*unit.to_ascii_lowercase() {
         "" | "b" => 1,
         "k" => 1000,

@@ -36,12 +36,11 @@ pub struct Tls {
 impl Tls {
     /// Returns the rule for certificates of clients.
     pub fn auth_clients(&self) -> TlsRule {
-        self.auth_clients
-            .unwrap_or(if self.authorities().is_empty() {
-                TlsRule::No
-            } else {
-                TlsRule::Yes
-            })
+        match self.auth_clients {
+            Some(rule) => rule,
+            None if self.authorities().is_empty() => TlsRule::No,
+            None => TlsRule::Yes,
+        }
     }
 
     /// Returns the file and the directory of the authorities, as far as they are set.
@@ -149,13 +148,13 @@ pub struct SharedLog {
     pub domain: Option<String>,
     /// The maximum size of each stream that this server creates, in bytes.
     pub max_bytes: Option<u64>,
-    /// True if this server only reads the shared log. It is no member of the cluster then.
+    /// True if this server only reads the shared log. It is then not a member of the cluster.
     pub only_reads: bool,
 }
 
 impl SharedLog {
-    /// Returns the address under which the members of the cluster know a site. It has also the one for
-    /// connections, because a cluster can change between these and the shared log. Read replicas have none.
+    /// Returns the address under which the members of the cluster know a site. It includes the `direct`
+    /// address, because a cluster can switch between links and the shared log. Read replicas have none.
     pub(crate) fn address_of(&self, site: &str, direct: &str) -> String {
         if self.only_reads {
             ON_SHARED_LOG.to_owned()

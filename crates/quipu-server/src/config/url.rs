@@ -86,15 +86,17 @@ impl FromStr for ServerUrl {
             password: String::new(),
             database: 0,
         };
+
         let Some((scheme, rest)) = text.split_once("://") else {
             let is_path = text.starts_with('/') || text.starts_with("./");
-            return if is_path {
-                Ok(Location::Unix(text.into()))
+            let location = if is_path {
+                Location::Unix(text.into())
             } else {
-                tcp(text).ok_or(ParseUrlError::Malformed)
-            }
-            .map(plain);
+                tcp(text).ok_or(ParseUrlError::Malformed)?
+            };
+            return Ok(plain(location));
         };
+
         // People paste passwords without encoding them, so the last `@` counts. As in redis-cli, a single
         // name before it is a password.
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
@@ -102,6 +104,7 @@ impl FromStr for ServerUrl {
         if rest.contains(['?', '#']) {
             return Err(ParseUrlError::HasOptions);
         }
+
         let scheme = scheme.to_ascii_lowercase();
         let url = match &*scheme {
             "unix" | "redis+unix" if rest.starts_with('/') => {
@@ -120,6 +123,7 @@ impl FromStr for ServerUrl {
                 } else {
                     path.parse().map_err(|_| ParseUrlError::Malformed)?
                 };
+
                 Self {
                     uses_tls: matches!(&*scheme, "rediss" | "valkeys"),
                     database,
@@ -128,6 +132,7 @@ impl FromStr for ServerUrl {
             }
             _ => return Err(ParseUrlError::Malformed),
         };
+
         Ok(Self {
             user: decode(user)?,
             password: decode(password)?,
@@ -136,6 +141,7 @@ impl FromStr for ServerUrl {
     }
 }
 
+/// Parses `HOST:PORT`.
 fn tcp(address: &str) -> Option<Location> {
     let (host, port) = address.rsplit_once(':')?;
     let is_allowed = |character: char| character.is_alphanumeric() || ".-_:[]%".contains(character);
@@ -184,6 +190,7 @@ mod tests {
                 read
             );
         }
+
         for text in [
             "",
             "host",

@@ -46,6 +46,7 @@ impl CallerHandle {
         self.0.send(job).map(|_| result)
     }
 
+    /// Executes encoded commands, and returns their replies.
     pub(super) async fn run(&self, input: Vec<u8>) -> Vec<Reply> {
         let replies = self
             .submit(async move |caller| caller.run(input).await)
@@ -58,12 +59,13 @@ impl CallerHandle {
         &self,
         job: impl AsyncFnOnce(&mut HttpClient) -> Result<T, Problem> + Send + 'static,
     ) -> impl Future<Output = Result<T, Problem>> + Send {
-        let gone = |_| Err(Problem::of_reply("TIMEOUT the connection was closed"));
+        let gone = |_| Err(Problem::connection_closed());
         self.submit(job)
             .flatten()
             .map(move |result| result.unwrap_or_else(gone))
     }
 
+    /// Calls a function with the server. Returns the default value if the client is gone.
     pub(super) async fn ask<T: Default + Send + 'static>(&self, query: fn(&mut Server) -> T) -> T {
         let result = self
             .submit(async move |caller| query(&mut caller.server.borrow_mut()))
@@ -76,7 +78,7 @@ impl CallerHandle {
 pub(super) struct HttpClient {
     pub(super) server: ServerHandle,
     pub(super) session: Session,
-    /// True if the current job goes on after the end of the connection.
+    /// True if the current job must continue after the end of the connection.
     pub(super) must_finish: Rc<Cell<bool>>,
     outgoing: Rc<Outgoing>,
 }
@@ -93,6 +95,7 @@ impl HttpClient {
         }
     }
 
+    /// Runs jobs until the connection ends.
     pub(super) async fn work(&mut self, mut jobs: mpsc::Receiver<Job>) {
         while let Some(job) = jobs.recv().await {
             job(self).await;
@@ -105,6 +108,7 @@ impl HttpClient {
         self.session.reset(&mut self.server.borrow_mut());
         self.session.out().is_resp3 = true;
         let is_open = self.session.is_authorized();
+
         match read_replies(&self.run(auth).await).pop() {
             Some(Reply::Error(error)) => Err(Problem::of_reply(&error)),
             _ if self.session.is_authorized() => Ok(is_open),
@@ -119,21 +123,12 @@ impl HttpClient {
             .unwrap_or(Reply::Null)
     }
 
-    /// Executes encoded commands as a pipeline. The first error reply is a problem.
+    /// Executes encoded commands as a pipeline. Fails at the first error reply.
     pub(super) async fn call_all<const N: usize>(
         &mut self,
         commands: [Vec<u8>; N],
     ) -> Result<[Reply; N], Problem> {
-        let replies = read_replies(&self.run(commands.concat()).await);
-        if let Some(Reply::Error(error)) = replies
-            .iter()
-            .find(|reply| matches!(reply, Reply::Error(_)))
-        {
-            return Err(Problem::of_reply(error));
-        }
-        replies
-            .try_into()
-            .map_err(|_| Problem::of_reply("TIMEOUT the connection was closed"))
+        expect_replies(read_replies(&self.run(commands.concat()).await))
     }
 
     /// Executes commands, and returns their replies once they need not wait for the WAL any more.
@@ -157,13 +152,13 @@ impl HttpClient {
             .session
             .client()
             .reply_limit(server.global.config.max_memory);
-        if conversion_size(&replies)
-            > limit
-                .saturating_mul(2)
-                .clamp(MIN_CONVERSION, MAX_CONVERSION)
-        {
+        let max_conversion = limit
+            .saturating_mul(2)
+            .clamp(MIN_CONVERSION, MAX_CONVERSION);
+        if conversion_size(&replies) > max_conversion {
             replies = format!("-{TOO_LARGE_FOR_JSON}\r\n").into_bytes();
         }
+
         // The replies count until they have become a response.
         self.session
             .client()
@@ -175,4 +170,14 @@ impl HttpClient {
             .enforce_budget(server.global.config.max_memory);
         replies
     }
+}
+
+/// Returns exactly `N` replies. Fails at the first error reply, or if some are missing.
+pub(super) fn expect_replies<const N: usize>(replies: Vec<Reply>) -> Result<[Reply; N], Problem> {
+    for reply in &replies {
+        if let Reply::Error(error) = reply {
+            return Err(Problem::of_reply(error));
+        }
+    }
+    replies.try_into().map_err(|_| Problem::connection_closed())
 }

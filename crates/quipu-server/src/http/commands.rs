@@ -44,19 +44,20 @@ pub(super) fn endpoint() -> Endpoint {
 }
 
 async fn execute(call: HttpCall, commands: Commands) -> Result<Json<Results>, Problem> {
-    call.refuse_id()?;
+    call.reject_idempotency_key()?;
     let is_empty = match &commands {
         Commands::One(args) => args.is_empty(),
         Commands::Several(several) => several.iter().any(Vec::is_empty),
     };
     if is_empty {
-        let cure = "send a command such as `[\"INCR\", \"x\"]`";
+        let hint = "send a command such as `[\"INCR\", \"x\"]`";
         return Err(Problem::new(
             StatusCode::BAD_REQUEST,
             "a command is empty",
-            cure,
+            hint,
         ));
     }
+
     let several = match commands {
         Commands::One(args) => {
             let reply = call
@@ -66,6 +67,7 @@ async fn execute(call: HttpCall, commands: Commands) -> Result<Json<Results>, Pr
         }
         Commands::Several(several) => several,
     };
+
     let input = several.iter().flat_map(|args| encode(args));
     let mut results: Vec<Outcome> = call
         .caller
@@ -77,6 +79,7 @@ async fn execute(call: HttpCall, commands: Commands) -> Result<Json<Results>, Pr
     if matches!(&results[..], [Outcome::Error(error)] if error == TOO_LARGE_FOR_JSON) {
         return Err(Problem::of_reply(TOO_LARGE_FOR_JSON));
     }
+
     // QUIT ends the list, for example.
     results.resize_with(several.len(), || {
         Outcome::Error("ERR this command was not executed".to_owned())

@@ -153,6 +153,7 @@ async fn add(
     total(&call.run_on_path(decimals, &[by.as_bytes()]).await?)
 }
 
+/// Converts a reply into the value of a counter. A missing key counts as 0.
 fn total(reply: &Reply) -> Result<Json<Total>, Problem> {
     let value = if *reply == Reply::Null {
         Some(0.into())
@@ -182,7 +183,7 @@ async fn read_string(call: HttpCall, _: Nothing) -> Result<Json<Shown>, Problem>
     shown(call.run(&[b"GET", call.key()]).await?, "key")
 }
 
-/// Returns the value of a reply, or the problem that there is no such `what`.
+/// Returns the string in a reply. Fails with "no such `what`" if the reply is null.
 fn shown(reply: Reply, what: &str) -> Result<Json<Shown>, Problem> {
     reply
         .text()
@@ -193,11 +194,9 @@ fn shown(reply: Reply, what: &str) -> Result<Json<Shown>, Problem> {
 async fn write_string(call: HttpCall, new: NewString) -> Result<Done, Problem> {
     let seconds = new.seconds.map(|seconds| seconds.to_string());
     let mut args = vec![b"SET", call.key(), &new.value.0];
-    args.extend(
-        seconds
-            .iter()
-            .flat_map(|seconds| [b"EX", seconds.as_bytes()]),
-    );
+    if let Some(seconds) = &seconds {
+        args.extend([b"EX", seconds.as_bytes()]);
+    }
     call.run(&args).await.map(|_| Done)
 }
 
@@ -253,7 +252,7 @@ async fn write_field(call: HttpCall, new: NewField) -> Result<Done, Problem> {
 }
 
 async fn increment_field(call: HttpCall, input: Addition) -> Result<Json<Total>, Problem> {
-    call.refuse_id()?;
+    call.reject_idempotency_key()?;
     add(
         &call,
         ["HINCRBY", "HINCRBYFLOAT"],
@@ -320,7 +319,7 @@ struct Top {
 /// A member with its score.
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Entry {
-    /// The place. The highest score has 1.
+    /// The rank. The highest score has 1.
     rank: usize,
     member: Text,
     score: Score,
@@ -337,17 +336,16 @@ async fn read_top(call: HttpCall, part: RankRange) -> Result<Json<Top>, Problem>
     let mut members = Vec::new();
     if let Some(last) = part.top.unwrap_or(TOP).checked_sub(1) {
         let last = last.to_string();
-        members = entries(
-            call.run(&[
-                b"ZREVRANGE",
-                call.key(),
-                b"0",
-                last.as_bytes(),
-                b"WITHSCORES",
-            ])
-            .await?,
-        );
+        let args: [&[u8]; 5] = [
+            b"ZREVRANGE",
+            call.key(),
+            b"0",
+            last.as_bytes(),
+            b"WITHSCORES",
+        ];
+        members = entries(call.run(&args).await?);
     }
+
     let total = call
         .run(&[b"ZCARD", call.key()])
         .await?
@@ -392,7 +390,7 @@ async fn write_score(call: HttpCall, new: NewScore) -> Result<Done, Problem> {
 }
 
 async fn increment_score(call: HttpCall, input: Addition) -> Result<Json<Entry>, Problem> {
-    call.refuse_id()?;
+    call.reject_idempotency_key()?;
     let by = input.by.unwrap_or_else(|| 1.into());
     call.run(&[b"ZINCRBY", call.key(), by.as_bytes(), call.member()])
         .await?;
@@ -437,11 +435,13 @@ async fn read_stock(call: HttpCall, _: Nothing) -> Result<Json<Stock>, Problem> 
             .find(|(field, _)| field.0 == name)
             .map(|(_, value)| value)
     };
+
     let number = |name| {
         field(name)
             .and_then(Reply::number)
             .unwrap_or_else(|| 0.into())
     };
+
     let others = field(b"others")
         .cloned()
         .map(Reply::pairs)
@@ -450,6 +450,7 @@ async fn read_stock(call: HttpCall, _: Nothing) -> Result<Json<Stock>, Problem> 
         .into_iter()
         .filter_map(|(site, part)| Some((site, part.number()?)));
     let others = Object(others.collect());
+
     Ok(Json(Stock {
         left: number(b"left"),
         here: number(b"here"),
@@ -459,7 +460,7 @@ async fn read_stock(call: HttpCall, _: Nothing) -> Result<Json<Stock>, Problem> 
 }
 
 async fn add_units(call: HttpCall, units: Pieces) -> Result<Json<Left>, Problem> {
-    call.refuse_id()?;
+    call.reject_idempotency_key()?;
     change_stock(&call, b"ADD", units).await
 }
 
@@ -474,13 +475,18 @@ async fn change_stock(
 ) -> Result<Json<Left>, Problem> {
     let count = units.count.unwrap_or_else(|| 1.into());
     let mut args = vec![b"QUIPU.STOCK", action, call.key(), count.as_bytes()];
-    args.extend(call.id().into_iter().flat_map(|id| [b"ID".as_slice(), id]));
+    if let Some(id) = call.id() {
+        args.extend([b"ID".as_slice(), id]);
+    }
+
     let reply = call.run(&args).await?;
-    reply
-        .number()
-        .map(|left| Json(Left { left }))
-        .ok_or_else(|| {
-            let detail = "the sites have not agreed in time, and nothing was sold";
-            Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail, "try again")
-        })
+    let Some(left) = reply.number() else {
+        let detail = "the sites have not agreed in time, and nothing was sold";
+        return Err(Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            detail,
+            "try again",
+        ));
+    };
+    Ok(Json(Left { left }))
 }

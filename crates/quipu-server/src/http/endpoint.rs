@@ -23,10 +23,10 @@ use super::problem::Problem;
 use super::token::{Grant, Right};
 use crate::net::resp::encode;
 
-type Answering = Pin<Box<dyn Future<Output = Result<Body, Problem>> + Send>>;
+type BodyFuture = Pin<Box<dyn Future<Output = Result<Body, Problem>> + Send>>;
 
-/// Parses the input of a request, and starts its answer.
-type HttpHandler = dyn Fn(HttpCall, &Request) -> Result<Answering, Problem> + Send + Sync;
+/// Parses the input of a request, and starts its handler.
+type HttpHandler = dyn Fn(HttpCall, &Request) -> Result<BodyFuture, Problem> + Send + Sync;
 
 /// One method of one path.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub(super) struct Endpoint {
     pub(super) method: Method,
     /// The path, with the names of its variable parts in braces.
     pub(super) path: &'static str,
-    pub(super) about: &'static str,
+    pub(super) summary: &'static str,
     pub(super) input: fn(&mut SchemaGenerator) -> Schema,
     pub(super) output: fn(&mut SchemaGenerator) -> Schema,
     pub(super) media: &'static str,
@@ -59,6 +59,7 @@ impl HttpCall {
         let parts = both
             .filter(|(name, _)| name.starts_with('{'))
             .map(|(_, part)| decode(part));
+
         Self {
             caller: request
                 .extensions()
@@ -88,6 +89,7 @@ impl HttpCall {
         }
     }
 
+    /// Returns the value of the header `Idempotency-Key`.
     pub(super) fn id(&self) -> Option<&[u8]> {
         self.id.as_deref()
     }
@@ -99,23 +101,24 @@ impl HttpCall {
 
     /// Fails if the request has a token that lacks a right for a key.
     pub(super) fn require(&self, right: Right, key: &[u8]) -> Result<(), Problem> {
-        Ok(self
-            .grant
-            .as_ref()
-            .map_or(Ok(()), |grant| grant.require(right, key))?)
+        if let Some(grant) = &self.grant {
+            grant.require(right, key)?;
+        }
+        Ok(())
     }
 
+    /// Returns the first variable part of the path.
     pub(super) fn key(&self) -> &[u8] {
         self.parts.first().map_or(&[], Vec::as_slice)
     }
 
-    /// The field or member after the key.
+    /// Returns the field or member after the key.
     pub(super) fn member(&self) -> &[u8] {
         self.parts.get(1).map_or(&[], Vec::as_slice)
     }
 
-    /// Refuses a request that must count once, at a path that cannot promise it.
-    pub(super) fn refuse_id(&self) -> Result<(), Problem> {
+    /// Fails if the request has an `Idempotency-Key`. Paths that cannot deduplicate call this.
+    pub(super) fn reject_idempotency_key(&self) -> Result<(), Problem> {
         if self.id.is_none() {
             return Ok(());
         }
@@ -134,7 +137,7 @@ impl HttpCall {
             .await
     }
 
-    /// Executes a command, if the request's token permits it. An error reply is a problem.
+    /// Executes a command, if the request's token permits it. Fails on an error reply.
     pub(super) async fn run(&self, args: &[&[u8]]) -> Result<Reply, Problem> {
         if let Some(grant) = self.grant() {
             let owned: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
@@ -198,11 +201,11 @@ impl Answer for Done {
 pub(super) struct Nothing {}
 
 impl Endpoint {
-    /// Describes an endpoint. The types of the function say what it takes and what it returns.
+    /// Describes an endpoint. The input and output types of `run` provide the schemas.
     pub(super) fn new<I, O, F>(
         method: Method,
         path: &'static str,
-        about: &'static str,
+        summary: &'static str,
         run: impl Fn(HttpCall, I) -> F + Copy + Send + Sync + 'static,
     ) -> Self
     where
@@ -211,14 +214,15 @@ impl Endpoint {
         F: Future<Output = Result<O, Problem>> + Send + 'static,
     {
         // Only this closure is compiled for each endpoint. `Endpoint::respond` does the rest for all.
-        let start = move |call: HttpCall, request: &Request| -> Result<Answering, Problem> {
+        let start = move |call: HttpCall, request: &Request| -> Result<BodyFuture, Problem> {
             let answer = run(call, parse_input(request)?);
             Ok(Box::pin(async move { answer.await.map(O::body) }))
         };
+
         Self {
             method,
             path,
-            about,
+            summary,
             input: I::json_schema,
             output: SchemaGenerator::subschema_for::<O::Content>,
             media: O::MEDIA,
@@ -231,13 +235,13 @@ impl Endpoint {
     pub(super) fn command(
         method: Method,
         path: &'static str,
-        about: &'static str,
+        summary: &'static str,
         name: &'static str,
     ) -> Self {
         Self::new(
             method,
             path,
-            about,
+            summary,
             async move |call: HttpCall, _: Nothing| call.run_on_path(name, &[]).await.map(|_| Done),
         )
     }
@@ -246,6 +250,7 @@ impl Endpoint {
         let call = HttpCall::new(self.path, &request);
         let answer = (self.start)(call, &request)?;
         let mut response = Response::new(answer.await?);
+
         if self.media.is_empty() {
             *response.status_mut() = StatusCode::NO_CONTENT;
         } else {
@@ -267,6 +272,7 @@ fn parse_input<I: DeserializeOwned>(request: &Request) -> Result<I, Problem> {
     if request.method() == Method::GET || request.method() == Method::HEAD {
         return serde_json::from_value(query(request.uri())).map_err(|error| invalid(&error));
     }
+
     // The connection has put the whole body into the extensions.
     let body = request
         .extensions()
@@ -299,6 +305,8 @@ fn query(uri: &Uri) -> Value {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let name = String::from_utf8_lossy(&decode(&name.replace('+', " "))).into_owned();
         let value = decode(&value.replace('+', " "));
+
+        // Only the canonical spelling is a number, so that a key such as `007` keeps its bytes.
         let digits = str::from_utf8(&value)
             .ok()
             .and_then(|text| text.parse::<u64>().ok());
@@ -306,21 +314,25 @@ fn query(uri: &Uri) -> Value {
             Some(number) => number.into(),
             None => serde_json::to_value(Text(value)).unwrap_or_default(),
         };
+
         match map.get_mut(&name) {
             Some(Value::Array(values)) => values.push(value),
             Some(first) => *first = Value::Array(vec![first.take(), value]),
             None => _ = map.insert(name, value),
         }
     }
-    // The token is no input of an endpoint.
+
+    // The token is not an input of an endpoint.
     map.remove("token");
     Value::Object(map)
 }
 
+/// Decodes percent-encoded bytes.
 pub(super) fn decode(text: &str) -> Vec<u8> {
     percent_decode_str(text).collect()
 }
 
+/// Returns the router for these endpoints. Other paths and methods get problem details.
 pub(super) fn router(endpoints: &[Endpoint]) -> Router {
     let mut router = Router::new();
     for endpoint in endpoints {
@@ -336,6 +348,7 @@ pub(super) fn router(endpoints: &[Endpoint]) -> Router {
         };
         router = router.route(endpoint.path, on(filter, respond));
     }
+
     let missing = |uri: Uri| async move {
         let detail = format!("there is no path `{}`", uri.path());
         Problem::new(
@@ -352,6 +365,7 @@ pub(super) fn router(endpoints: &[Endpoint]) -> Router {
             "use one of the methods in the header `Allow`",
         )
     };
+
     router
         .fallback(missing)
         .method_not_allowed_fallback(wrong_method)

@@ -48,7 +48,7 @@ pub(super) struct Keys {
     #[serde(default, deserialize_with = "one_or_several")]
     #[schemars(with = "Vec<String>")]
     state: Vec<Text>,
-    /// A key at which the client is present, and hears of others. Can be repeated.
+    /// A key at which the client is present, and is notified of others. Can be repeated.
     #[serde(default, deserialize_with = "one_or_several")]
     #[schemars(with = "Vec<String>")]
     presence: Vec<Text>,
@@ -96,13 +96,14 @@ impl Keys {
         let sources: Vec<String> = self.source.iter().map(name).collect::<Result<_, _>>()?;
 
         let mut known = self.cursors.take().unwrap_or_default();
-        let mut cursor_of = |key: &Text| {
-            Some((
-                key.0.clone(),
-                known.remove(str::from_utf8(&key.0).ok()?)?.into(),
-            ))
-        };
-        let cursors = self.state.iter().filter_map(&mut cursor_of).collect();
+        let mut cursors = BTreeMap::new();
+        for Text(key) in &self.state {
+            if let Ok(name) = str::from_utf8(key)
+                && let Some(cursor) = known.remove(name)
+            {
+                cursors.insert(key.clone(), cursor.into_bytes());
+            }
+        }
 
         let sources = (!sources.is_empty()).then_some(sources);
         Ok(Interest {
@@ -117,13 +118,14 @@ impl Keys {
 fn one_or_several<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Text>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
-    enum Form {
+    enum OneOrSeveral {
         Several(Vec<Text>),
         One(Text),
     }
-    Ok(match Form::deserialize(deserializer)? {
-        Form::Several(texts) => texts,
-        Form::One(text) => vec![text],
+
+    Ok(match OneOrSeveral::deserialize(deserializer)? {
+        OneOrSeveral::Several(texts) => texts,
+        OneOrSeveral::One(text) => vec![text],
     })
 }
 
@@ -146,6 +148,7 @@ impl Answer for EventStream {
             updates,
         } = self;
         Body::from_stream(poll_fn(move |cx| {
+            // The closure owns the sender, so the watch ends when the body is dropped.
             let _owned = &updates;
             events
                 .poll_recv(cx)
@@ -155,20 +158,20 @@ impl Answer for EventStream {
 }
 
 pub(super) fn endpoints() -> [Endpoint; 2] {
-    let about = "Watch keys with server-sent events: first their current values, then each change at any site.";
+    let summary = "Watch keys with server-sent events: first their current values, then each change at any site.";
     let with_body =
         "Watch keys that are listed in the body, because they are too many for an address.";
-    [(Method::GET, about), (Method::POST, with_body)]
-        .map(|(method, about)| Endpoint::new(method, "/v1/events", about, begin))
+    [(Method::GET, summary), (Method::POST, with_body)]
+        .map(|(method, summary)| Endpoint::new(method, "/v1/events", summary, begin))
 }
 
 async fn begin(call: HttpCall, mut keys: Keys) -> Result<EventStream, Problem> {
     if keys.key.len() + keys.prefix.len() + keys.state.len() + keys.presence.len() == 0 {
-        let cure = "add `?key=KEY` or `?prefix=PREFIX`";
+        let hint = "add `?key=KEY` or `?prefix=PREFIX`";
         return Err(Problem::new(
             StatusCode::BAD_REQUEST,
             "no keys are named",
-            cure,
+            hint,
         ));
     }
     check(&call, &keys).await?;
@@ -212,8 +215,8 @@ pub(super) async fn start(
     admitted.await.unwrap_or(Ok(())).map(|()| end)
 }
 
-/// Refuses a request as a whole. A key that a token may not read gets an event instead, because a page has
-/// one stream for all its keys.
+/// Checks a request as a whole. A key that a token may not read gets an error event instead, because a
+/// page has one stream for all its keys.
 async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
     let Keys {
         key,
@@ -225,12 +228,15 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
     } = keys;
     let count = key.len() + prefix.len() + state.len() + presence.len();
     let has_token = call.grant().is_some();
-    if source.len() > MAX_SOURCES || has_token && count > MAX_KEYS {
+    if source.len() > MAX_SOURCES || (has_token && count > MAX_KEYS) {
         let detail =
             format!("a stream may have {MAX_SOURCES} sources, and with a token {MAX_KEYS} keys");
         return Err(Problem::new(StatusCode::BAD_REQUEST, detail, "name fewer"));
     }
-    if let Some(grant) = call.grant().filter(|_| count >= KEYS_PER_REQUEST) {
+
+    if count >= KEYS_PER_REQUEST
+        && let Some(grant) = call.grant()
+    {
         let requests = (count / KEYS_PER_REQUEST) as u64;
         let charge = async move |caller: &mut HttpClient| {
             charge_requests(&mut caller.server.borrow_mut(), &grant, requests);
@@ -238,6 +244,7 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
         };
         call.caller.perform(charge).await?;
     }
+
     // A user may lack the permission. No token has it for a scan, which reads the names of all keys.
     if !prefix.is_empty() {
         call.run(&[b"SCAN", b"0", b"COUNT", b"1"]).await?;
@@ -246,8 +253,12 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
             .perform(async move |caller| require_prefixes(&caller.server.borrow(), &prefixes))
             .await?;
     }
-    for key in key.iter().chain(state).filter(|_| !has_token) {
-        call.run(&[b"TYPE", &key.0]).await?;
+
+    // `TYPE` fails if the user's ACL denies the key.
+    if !has_token {
+        for key in key.iter().chain(state) {
+            call.run(&[b"TYPE", &key.0]).await?;
+        }
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The way of a request through the server: its checks, its body and its endpoint.
+//! The path of a request through the server: its checks, its body and its endpoint.
 //!
 //! Requests over HTTP and on a WebSocket both take it.
 
@@ -52,16 +52,15 @@ impl Gateway {
         let buffers = &self.client.buffers;
         buffers.set(Buffer::Input, 0);
         buffers.set(Buffer::Output, 0);
+
         // A stream has no size, but may have counted its first event already.
         let size = usize::try_from(response.body().size_hint().lower()).unwrap_or(0);
-        buffers.set(
-            Buffer::Response,
-            if has_body {
-                buffers.get(Buffer::Response) + size
-            } else {
-                0
-            },
-        );
+        let unsent = if has_body {
+            buffers.get(Buffer::Response) + size
+        } else {
+            0
+        };
+        buffers.set(Buffer::Response, unsent);
 
         self.rules.add_headers(origin, response.headers_mut());
         self.count_error(&response);
@@ -82,8 +81,8 @@ impl Gateway {
         let Clearance { grant, max_body } = self.admit(&request).await?;
 
         let (mut head, body) = request.into_parts();
-        head.extensions
-            .insert(read_body(body, max_body, self.timeout, &self.client.buffers).await?);
+        let body = read_body(body, max_body, self.timeout, &self.client.buffers).await?;
+        head.extensions.insert(body);
         head.extensions.insert(grant);
         head.extensions.insert(self.caller.clone());
 

@@ -29,17 +29,17 @@ use crate::clock;
 use crate::net::resp::encode;
 
 /// The paths that everybody may use. They reveal nothing about the data.
-const OPEN: [&str; 3] = ["/health", "/openapi.json", "/ready"];
+const PUBLIC_PATHS: [&str; 3] = ["/health", "/openapi.json", "/ready"];
 
 /// The headers of every response.
-const ALWAYS: [(HeaderName, &str); 3] = [
+const COMMON_HEADERS: [(HeaderName, &str); 3] = [
     (CACHE_CONTROL, "no-store"),
     (VARY, "Origin"),
     (X_CONTENT_TYPE_OPTIONS, "nosniff"),
 ];
 
 /// The headers of a response to a page of another origin that may use the server.
-const TO_PAGES: [(HeaderName, &str); 5] = [
+const CORS_HEADERS: [(HeaderName, &str); 5] = [
     (ACCESS_CONTROL_ALLOW_CREDENTIALS, "true"),
     (
         ACCESS_CONTROL_ALLOW_HEADERS,
@@ -92,17 +92,20 @@ impl Rules {
         caller: &CallerHandle,
     ) -> Result<Clearance, Problem> {
         self.check_origin(request)?;
-        let (headers, host) = (request.headers(), host_of(request));
-        if OPEN.contains(&request.uri().path()) {
+
+        if PUBLIC_PATHS.contains(&request.uri().path()) {
             return Ok(Clearance::default());
         }
         if let Some(token) = self.token_in(request) {
             return self.admit_token(token, request, caller).await;
         }
-        let needs_name = if self.is_for_metrics {
+
+        // True if the request is served without a password.
+        let is_open = if self.is_for_metrics {
             self.is_local
         } else {
-            let command = headers
+            let command = request
+                .headers()
                 .get(AUTHORIZATION)
                 .map(|header| login(header.as_bytes()))
                 .transpose()?;
@@ -111,17 +114,19 @@ impl Rules {
                 .await;
             login.await.map_err(|_| Problem::no_password())??
         };
-        if needs_name && !self.token_secrets.is_empty() && request.uri().path().starts_with("/v1/")
-        {
+        if is_open && !self.token_secrets.is_empty() && request.uri().path().starts_with("/v1/") {
             // Tokens would restrict nobody if a page could leave its own out.
             return Err(TokenError::Missing.into());
         }
-        let is_named = || {
+
+        // Without a password, only the host name protects against DNS rebinding.
+        let host = host_of(request);
+        let is_allowed_origin = || {
             self.origins
                 .iter()
                 .any(|origin| origin.ends_with(&format!("://{host}")))
         };
-        if !needs_name || is_safe(host) || is_named() {
+        if !is_open || is_safe_host(host) || is_allowed_origin() {
             return Ok(Clearance::default());
         }
         Err(Problem::new(
@@ -136,6 +141,7 @@ impl Rules {
         let Some(origin) = text(request.headers(), &ORIGIN) else {
             return Ok(());
         };
+
         let is_own = origin
             .split_once("://")
             .is_some_and(|(_, name)| name.eq_ignore_ascii_case(host_of(request)));
@@ -156,9 +162,10 @@ impl Rules {
         let bearer = header.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
         let mut query = request.uri().query().unwrap_or_default().split('&');
         let in_query = query.find_map(|pair| pair.strip_prefix("token="));
+
         match (self.is_for_metrics, self.token_secrets.is_empty()) {
             (true, _) => None,
-            // A password can have any form.
+            // A password can look like a token.
             (false, true) => in_query.filter(|token| is_token(token)),
             (false, false) => bearer
                 .map(|(_, token)| token.trim())
@@ -193,6 +200,7 @@ impl Rules {
             caller.session.reset(server);
             caller.session.out().is_resp3 = true;
             caller.session.log_in(DEFAULT.to_owned());
+
             let max_body = max_key_size(server)
                 .saturating_mul(BODY_PER_KEY_SIZE)
                 .max(MIN_BODY_LIMIT);
@@ -218,15 +226,17 @@ impl Rules {
                 .contains_key(ACCESS_CONTROL_REQUEST_METHOD)
     }
 
+    /// Adds the headers that all responses have, and those of CORS if the origin is allowed.
     pub(super) fn add_headers(&self, origin: Option<HeaderValue>, headers: &mut HeaderMap) {
         let mut add = |(name, value): &(HeaderName, &'static str)| {
             headers.insert(name, HeaderValue::from_static(value));
         };
-        ALWAYS.iter().for_each(&mut add);
-        if let Some(origin) =
-            origin.filter(|origin| origin.to_str().is_ok_and(|origin| self.allows(origin)))
+        COMMON_HEADERS.iter().for_each(&mut add);
+
+        if let Some(origin) = origin
+            && origin.to_str().is_ok_and(|origin| self.allows(origin))
         {
-            TO_PAGES.iter().for_each(&mut add);
+            CORS_HEADERS.iter().for_each(&mut add);
             headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
         }
     }
@@ -245,8 +255,8 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
         .map(|value| value.to_str().unwrap_or_default())
 }
 
-/// Returns true for a host that no name server can decide about: an address, or `localhost`.
-fn is_safe(host: &str) -> bool {
+/// Returns true for a host that does not depend on DNS: an address, or `localhost`.
+fn is_safe_host(host: &str) -> bool {
     let name = host
         .rsplit_once(':')
         .filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
@@ -266,18 +276,21 @@ fn login(header: &[u8]) -> Result<Vec<u8>, Problem> {
             "use `Authorization: Bearer PASSWORD`",
         )
     };
+
     let space = header
         .iter()
         .position(|byte| *byte == b' ')
         .ok_or_else(invalid)?;
     let (scheme, value) = header.split_at(space);
     let value = value.trim_ascii();
+
     if scheme.eq_ignore_ascii_case(b"bearer") {
         return Ok(encode(&[&b"AUTH"[..], b"default", value]));
     }
     if !scheme.eq_ignore_ascii_case(b"basic") {
         return Err(invalid());
     }
+
     let pair = STANDARD.decode(value).map_err(|_| invalid())?;
     let colon = pair
         .iter()
@@ -306,7 +319,7 @@ mod tests {
             "[::1]",
             "10.0.0.7",
         ] {
-            assert!(is_safe(host), "{host}");
+            assert!(is_safe_host(host), "{host}");
         }
         for host in [
             "",
@@ -315,12 +328,12 @@ mod tests {
             "127.0.0.1.evil.example",
             "notlocalhost",
         ] {
-            assert!(!is_safe(host), "{host}");
+            assert!(!is_safe_host(host), "{host}");
         }
     }
 
     #[test]
-    fn both_forms_of_a_password_are_read() {
+    fn bearer_and_basic_passwords_are_read() {
         let auth = encode(&["AUTH", "default", "sesame"]);
         for header in [
             "Bearer sesame",

@@ -11,19 +11,19 @@ use crate::client::proxy::is_unavailable;
 /// The limit up to which JavaScript represents every integer.
 const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
-/// A text, or `{"base64": "/w=="}` for bytes that are no UTF-8.
+/// A text, or `{"base64": "/w=="}` for bytes that are not UTF-8.
 #[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
-#[schemars(with = "TextForm")]
+#[schemars(with = "TextRepr")]
 pub(super) struct Text(pub(super) Vec<u8>);
 
-/// The forms of a text. A number is taken as its digits.
+/// The representations of a text. A number is taken as its digits.
 #[derive(serde::Deserialize, JsonSchema)]
 #[schemars(rename = "Text")]
 #[serde(
     untagged,
     expecting = "expected a string, a number, or {\"base64\": \"…\"}"
 )]
-enum TextForm {
+enum TextRepr {
     Text(String),
     #[schemars(skip)]
     Number(serde_json::Number),
@@ -49,10 +49,10 @@ impl Serialize for Text {
 
 impl<'de> Deserialize<'de> for Text {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self(match TextForm::deserialize(deserializer)? {
-            TextForm::Text(text) => text.into_bytes(),
-            TextForm::Number(number) => number.to_string().into_bytes(),
-            TextForm::Bytes { base64 } => STANDARD.decode(base64).map_err(D::Error::custom)?,
+        Ok(Self(match TextRepr::deserialize(deserializer)? {
+            TextRepr::Text(text) => text.into_bytes(),
+            TextRepr::Number(number) => number.to_string().into_bytes(),
+            TextRepr::Bytes { base64 } => STANDARD.decode(base64).map_err(D::Error::custom)?,
         }))
     }
 }
@@ -87,14 +87,14 @@ impl<'de> Deserialize<'de> for Base64 {
 
 /// A number. Where JavaScript would round it, as beyond 2^53, it is a text with all digits.
 #[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
-#[schemars(with = "NumberForm")]
+#[schemars(with = "NumberRepr")]
 pub(super) struct Number(String);
 
-/// The forms of a number.
+/// The representations of a number.
 #[derive(serde::Deserialize, JsonSchema)]
 #[schemars(rename = "Number")]
 #[serde(untagged, expecting = "expected a number, or a string of digits")]
-enum NumberForm {
+enum NumberRepr {
     Number(serde_json::Number),
     Digits(String),
 }
@@ -139,9 +139,9 @@ impl Serialize for Number {
 
 impl<'de> Deserialize<'de> for Number {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let digits = match NumberForm::deserialize(deserializer)? {
-            NumberForm::Number(number) => number.to_string(),
-            NumberForm::Digits(digits) => digits,
+        let digits = match NumberRepr::deserialize(deserializer)? {
+            NumberRepr::Number(number) => number.to_string(),
+            NumberRepr::Digits(digits) => digits,
         };
         Self::parse(&digits).ok_or_else(|| D::Error::custom(format!("`{digits}` is not a number")))
     }
@@ -168,7 +168,7 @@ impl Serialize for Score {
     }
 }
 
-/// Names with their values: an object, or a list of pairs if a name is no UTF-8.
+/// Names with their values: an object, or a list of pairs if a name is not UTF-8.
 #[derive(Clone, Debug, Default, PartialEq, JsonSchema)]
 #[schemars(with = "std::collections::BTreeMap<String, T>", inline)]
 pub(super) struct Object<T>(pub(super) Vec<(Text, T)>);
@@ -191,16 +191,16 @@ impl<'de> Deserialize<'de> for Object<Text> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(serde::Deserialize)]
         #[serde(untagged, expecting = "expected an object, or a list of pairs")]
-        enum ObjectForm {
+        enum ObjectRepr {
             Object(std::collections::BTreeMap<String, Text>),
             Pairs(Vec<(Text, Text)>),
         }
-        Ok(Self(match ObjectForm::deserialize(deserializer)? {
-            ObjectForm::Object(map) => map
+        Ok(Self(match ObjectRepr::deserialize(deserializer)? {
+            ObjectRepr::Object(map) => map
                 .into_iter()
                 .map(|(name, value)| (Text(name.into()), value))
                 .collect(),
-            ObjectForm::Pairs(pairs) => pairs,
+            ObjectRepr::Pairs(pairs) => pairs,
         }))
     }
 }
@@ -208,7 +208,7 @@ impl<'de> Deserialize<'de> for Object<Text> {
 /// Maximum number of lists inside each other. JSON libraries have similar limits.
 const MAX_DEPTH: usize = 100;
 
-/// A reply in the form of RESP3.
+/// A decoded RESP3 reply.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Reply {
     /// A status, or a byte string.
@@ -255,10 +255,12 @@ fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
     if depth > MAX_DEPTH {
         return None;
     }
+
     let end = bytes.iter().position(|byte| *byte == b'\r')?;
     let (mark, content) = bytes[..end].split_first()?;
     let rest = &bytes[end + 2..];
     *bytes = rest;
+
     let text = str::from_utf8(content).unwrap_or_default();
     let length = text.parse::<usize>().ok();
     let mut parts = |count: usize| {
@@ -266,6 +268,7 @@ fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
             .map(|_| next(bytes, depth + 1))
             .collect::<Option<Vec<_>>>()
     };
+
     Some(match (mark, length) {
         (b'#', _) => Reply::Integer((text == "t").into()),
         (b'+' | b'(', _) => Reply::Text(Text(content.to_vec())),
@@ -275,9 +278,9 @@ fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
         (b'$' | b'=', Some(length)) => {
             let value = rest.get(..length)?;
             *bytes = rest.get(length + 2..)?;
-            Reply::Text(Text(
-                value[if *mark == b'=' { "txt:".len() } else { 0 }..].to_vec(),
-            ))
+            // A verbatim string begins with its format.
+            let start = if *mark == b'=' { "txt:".len() } else { 0 };
+            Reply::Text(Text(value[start..].to_vec()))
         }
         (b'*' | b'~' | b'>', Some(length)) => Reply::List(parts(length)?),
         (b'%', Some(pairs)) => {
@@ -289,7 +292,7 @@ fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
 }
 
 impl Reply {
-    /// Returns true if the key's server cannot answer now. A stream is told when to read the key again.
+    /// Returns true if the key's server cannot answer now. A stream is notified when to read the key again.
     pub(super) fn is_unavailable(&self) -> bool {
         matches!(self, Self::Error(error) if is_unavailable(error.as_bytes()))
     }
@@ -379,6 +382,7 @@ mod tests {
             assert_eq!(to_string(&number).unwrap(), json);
             assert_eq!(from_str::<Number>(json).unwrap(), number);
         }
+
         assert!(from_str::<Number>("\"seven\"").is_err());
         let scores =
             [2.0, 0.1, 1e300, f64::INFINITY].map(|score| to_string(&Score(score)).unwrap());
@@ -394,6 +398,7 @@ mod tests {
             assert_eq!(to_string(&Text(bytes.to_vec())).unwrap(), json);
             assert_eq!(from_str::<Text>(json).unwrap(), Text(bytes.to_vec()));
         }
+
         let object = |name: &[u8]| Object(vec![(Text(name.to_vec()), Text(b"v".to_vec()))]);
         assert_eq!(to_string(&object(b"f")).unwrap(), r#"{"f":"v"}"#);
         assert_eq!(

@@ -3,14 +3,14 @@
 //! Each connection has a [client](caller) of its own in the server, which runs its requests. `axum` needs
 //! futures that can change threads, and the store cannot, so requests reach that client by a channel.
 //!
-//! - `gateway.rs`: the way of a request. `socket/`: requests and events on a WebSocket.
+//! - `gateway.rs`: the path of a request. `socket/`: requests and events on a WebSocket.
 //! - `caller.rs`: a connection's client. `guard.rs`: request checks. `timeouts.rs`: slow clients.
 //! - `endpoint.rs`: endpoints and their requests. `json.rs`, `problem.rs`: replies and errors as JSON.
 //! - `token.rs`: signed tokens. `permits.rs`: their commands and limits. `error.rs`: the errors of both.
 //! - `data_types.rs`, `commands.rs`, `states.rs`, `sources.rs`, `presence.rs`, `events.rs`, `status.rs`,
 //!   `openapi.rs`: the endpoints.
 //! - `watch.rs`: a stream of events. `unsent.rs`: its backlog. `values.rs`: the event of a key.
-//! - `source_part.rs`: the transactions of an outbox. `refusals.rs`: the errors that its retry gets again.
+//! - `source_part.rs`: the transactions of an outbox. `rejections.rs`: the errors that its retry gets again.
 //! - `prefixes.rs`: the prefixes that a sharded server can watch.
 
 mod caller;
@@ -27,7 +27,7 @@ mod permits;
 mod prefixes;
 mod presence;
 mod problem;
-mod refusals;
+mod rejections;
 mod socket;
 mod source_part;
 mod sources;
@@ -104,17 +104,20 @@ pub(crate) async fn listen(
     let mut listeners = Vec::new();
     let mut lines = Vec::new();
     let scheme = if has_tls { "https" } else { "http" };
+
     for (address, is_for_metrics) in [(http.address, false), (http.metrics, true)] {
         let Some(address) = address else { continue };
         let failed = |error| StartError::Listen(address, error);
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
+
         let (endpoints, origins, path) = if is_for_metrics {
             (Vec::from(status::endpoints()), Vec::new(), "metrics")
         } else {
             (endpoints(), http.origins.clone(), "openapi.json")
         };
         lines.push(format!("http   {scheme}://{address}/{path}"));
+
         let rules = Rules {
             origins,
             is_for_metrics,
@@ -138,22 +141,25 @@ impl HttpListener {
             let client = server.borrow_mut().admit(&socket, address);
             match client {
                 Ok(client) => _ = spawn(Rc::clone(&this).serve(Rc::clone(&server), socket, client)),
-                // The system accepts a text as short as this at once.
+                // The socket's buffer has room for this short response.
                 Err(_) => _ = socket.try_write(FULL),
             }
         }
     }
 
+    /// Serves one connection until it ends, or its client is killed.
     async fn serve(self: Rc<Self>, server: ServerHandle, socket: TcpStream, client: Rc<Client>) {
         let acceptor = server.borrow().certificates.acceptor();
         let is_encrypted = server.borrow().global.config.has_only_tls();
         let limit = Duration::from_secs(server.borrow().tunables.http_timeout.into());
+
         // Without it, responses are only slower.
         let _ = socket.set_nodelay(true);
         let Ok(Ok((reader, writer))) = timeout(limit, open(socket, acceptor, is_encrypted)).await
         else {
             return server.borrow_mut().global.clients.remove(&client);
         };
+
         let (handle, jobs) = CallerHandle::channel();
         let gateway = Gateway {
             server: Rc::clone(&server),
@@ -167,15 +173,17 @@ impl HttpListener {
         let mut caller = HttpClient::new(Rc::clone(&server), &client);
         let writer = TimedWriter::new(writer, limit, &client.buffers);
         let must_finish = Rc::clone(&caller.must_finish);
-        let conversation = async {
+        let connection = async {
             serve_connection(reader, writer, &gateway).await;
             poll_until(limit, &mut || !must_finish.get()).await;
         };
+
         let has_panicked = tokio::select! {
-            () = conversation => false,
+            () = connection => false,
             done = isolate(caller.work(jobs)) => done.is_none(),
             () = client.killed() => false,
         };
+
         if has_panicked {
             caller.server.borrow_mut().report_panic(&client);
         }
@@ -186,7 +194,7 @@ impl HttpListener {
 /// Answers the requests of a connection, and serves its WebSocket if it asks for one.
 async fn serve_connection(reader: ReadEnd, writer: TimedWriter<'_>, gateway: &Gateway) {
     let socket_headers = Cell::new(None);
-    let respond = |request: Request| -> Responding {
+    let respond = |request: Request| -> ResponseFuture {
         if request.uri().path() != socket::PATH || gateway.rules.is_for_metrics {
             let gateway = gateway.clone();
             return Box::pin(async move { Ok(gateway.respond(request).await) });
@@ -207,7 +215,7 @@ async fn serve_connection(reader: ReadEnd, writer: TimedWriter<'_>, gateway: &Ga
         Box::pin(async { Ok(response) })
     };
 
-    let (stream, unread) = converse(reader, writer, gateway.timeout, &respond).await;
+    let (stream, unread) = serve_http1(reader, writer, gateway.timeout, &respond).await;
     if let Some(headers) = socket_headers.take() {
         // The box keeps this large future out of the connections that never need it.
         Box::pin(socket::serve(stream, unread, headers, gateway)).await;
@@ -228,10 +236,10 @@ pub fn serve_router(listener: std::net::TcpListener, router: Router) -> Result<(
             let router = router.clone();
             spawn(async move {
                 let respond =
-                    |request: Request| -> Responding { Box::pin(router.clone().call(request)) };
+                    |request: Request| -> ResponseFuture { Box::pin(router.clone().call(request)) };
                 let (reader, writer) = plain(socket);
                 let buffers = Buffers::default();
-                converse(
+                serve_http1(
                     reader,
                     TimedWriter::new(writer, TIMEOUT, &buffers),
                     TIMEOUT,
@@ -243,15 +251,15 @@ pub fn serve_router(listener: std::net::TcpListener, router: Router) -> Result<(
     }))
 }
 
-type Responding = Boxed<'static, Result<Response<Body>, Infallible>>;
+type ResponseFuture = Boxed<'static, Result<Response<Body>, Infallible>>;
 
 /// Answers the requests of one connection until it ends or switches protocols, or the next request's head
 /// exceeds `timeout`. Returns the connection, and the bytes that were read behind the last request.
-async fn converse<'a>(
+async fn serve_http1<'a>(
     reader: ReadEnd,
     writer: TimedWriter<'a>,
     timeout: Duration,
-    respond: &dyn Fn(Request) -> Responding,
+    respond: &dyn Fn(Request) -> ResponseFuture,
 ) -> (Join<ReadEnd, TimedWriter<'a>>, Vec<u8>) {
     let mut builder = http1::Builder::new();
     // Without `writev`, hyper copies a response into a buffer of up to twice its size, which no limit counts.
@@ -259,6 +267,7 @@ async fn converse<'a>(
         .timer(TokioTimer::new())
         .header_read_timeout(timeout)
         .writev(true);
+
     let service = service_fn(|request: hyper::Request<Incoming>| respond(request.map(Body::new)));
     let mut connection = builder.serve_connection(TokioIo::new(join(reader, writer)), service);
 

@@ -26,11 +26,13 @@ fn describe(endpoints: &[Endpoint]) -> Value {
     settings.meta_schema = None;
     let mut generator = settings.into_generator();
     let problem = generator.subschema_for::<Problem>();
+
     let mut paths = Map::new();
     for endpoint in endpoints {
         let path = paths.entry(endpoint.path).or_insert_with(|| json!({}));
         path[endpoint.method.as_str().to_ascii_lowercase()] = operation(endpoint, &mut generator);
     }
+
     let schemas = generator.take_definitions(true);
     json!({
         "openapi": "3.1.0",
@@ -62,11 +64,13 @@ fn operation(endpoint: &Endpoint, generator: &mut SchemaGenerator) -> Value {
     let parts = parts
         .map(|name| json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } }));
     let mut parameters: Vec<Value> = parts.collect();
+
     let mut operation = json!({
-        "summary": endpoint.about,
+        "summary": endpoint.summary,
         "operationId": id(endpoint),
         "responses": { "default": { "$ref": "#/components/responses/Problem" } },
     });
+
     let input = (endpoint.input)(generator);
     if endpoint.method == "GET" {
         parameters.extend(query(&input));
@@ -77,6 +81,7 @@ fn operation(endpoint: &Endpoint, generator: &mut SchemaGenerator) -> Value {
     if !parameters.is_empty() {
         operation["parameters"] = parameters.into();
     }
+
     let status = if endpoint.media.is_empty() {
         "204"
     } else {

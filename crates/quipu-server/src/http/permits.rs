@@ -39,7 +39,7 @@ const COMMANDS: [(Effect, &str); 4] = [
 ];
 
 /// The estimated memory of a field or a member beside its bytes.
-const ENTRY: usize = 40;
+const ENTRY_OVERHEAD: usize = 40;
 
 /// Returns the effect and the key of a command, if it is on the list.
 pub(super) fn effect_of<'a>(args: &[&'a [u8]]) -> Option<(Effect, &'a [u8])> {
@@ -50,7 +50,12 @@ pub(super) fn effect_of<'a>(args: &[&'a [u8]]) -> Option<(Effect, &'a [u8])> {
     let (effect, _) = COMMANDS
         .iter()
         .find(|(_, names)| names.split(' ').any(is_named))?;
-    (!is_named("DEL") || rest.is_empty()).then_some((*effect, key))
+
+    // The rights are checked for one key only.
+    if is_named("DEL") && !rest.is_empty() {
+        return None;
+    }
+    Some((*effect, key))
 }
 
 /// The check of the commands of one request.
@@ -79,18 +84,23 @@ impl<'a> Permits<'a> {
             return self.grant.require(Right::Read, key);
         }
         admit_write(&mut caller.server.borrow_mut(), self.grant, key)?;
+
         let mut size = key.len();
         if effect != Effect::Keeps {
-            size += args[2..].iter().map(|arg| ENTRY + arg.len()).sum::<usize>();
+            size += args[2..]
+                .iter()
+                .map(|arg| ENTRY_OVERHEAD + arg.len())
+                .sum::<usize>();
         }
         let added = size;
+
         if effect == Effect::Adds {
-            let earlier = self
+            let pending = self
                 .added
                 .iter()
                 .filter(|(other, _)| other == key)
                 .map(|(_, size)| size);
-            size += earlier.sum::<usize>();
+            size += pending.sum::<usize>();
             match caller.call(&[b"MEMORY", b"USAGE", key]).await {
                 Reply::Integer(used) => size += usize::try_from(used).unwrap_or(0),
                 Reply::Error(error) if is_unavailable(error.as_bytes()) => {
@@ -99,6 +109,7 @@ impl<'a> Permits<'a> {
                 _ => {}
             }
         }
+
         let limit = max_key_size(&caller.server.borrow());
         if size > limit {
             return Err(AccessError::KeyTooLarge { size, limit });
@@ -151,8 +162,8 @@ pub(super) fn charge_requests(server: &mut Server, grant: &Grant, count: u64) {
 pub(super) fn max_key_size(server: &Server) -> usize {
     // Commands take their numbers as signed integers.
     let unlimited = isize::MAX.unsigned_abs();
-    usize::try_from(server.tunables.http_max_key_size)
-        .ok()
-        .filter(|size| *size > 0)
-        .unwrap_or(unlimited)
+    match usize::try_from(server.tunables.http_max_key_size) {
+        Ok(0) | Err(_) => unlimited,
+        Ok(size) => size,
+    }
 }

@@ -12,6 +12,7 @@ pub(super) fn require_prefixes(server: &Server, prefixes: &[Text]) -> Result<(),
     let Some(ranges) = &server.ranges else {
         return Ok(());
     };
+
     let is_served = |range: u16| ranges.serves(range, server.shards.holds(range));
     let is_here = |prefix: &Text| match hash_tag(&prefix.0) {
         Some(_) => is_served(ranges.range(0).of_slot(slot(&prefix.0)).number),
@@ -22,6 +23,6 @@ pub(super) fn require_prefixes(server: &Server, prefixes: &[Text]) -> Result<(),
     }
 
     let detail = "other servers of this sharded cluster can have keys with this prefix";
-    let cure = "name each key, or ask the holder of a prefix with a hash tag, such as `{user:7}:`";
-    Err(Problem::new(StatusCode::BAD_REQUEST, detail, cure))
+    let hint = "name each key, or ask the holder of a prefix with a hash tag, such as `{user:7}:`";
+    Err(Problem::new(StatusCode::BAD_REQUEST, detail, hint))
 }

@@ -1,7 +1,7 @@
 //! `/v1/presence`: who is looking at a key, with values such as a name and a cursor.
 //!
-//! Nothing is stored. Each message is published on a channel of the key, which reaches all sites, and is the
-//! data of an event as it stands. The server adds a message when a page's stream opens and when it closes.
+//! Nothing is stored. Each message is published on a channel of the key, which reaches all sites, and becomes the
+//! data of an event unchanged. The server adds a message when a page's stream opens and when it closes.
 
 use std::rc::Rc;
 
@@ -28,9 +28,9 @@ const PREFIX: &[u8] = b"quipu:presence:";
 const MAX_MESSAGE: usize = 4 << 10;
 
 pub(super) fn endpoint() -> Endpoint {
-    let about =
+    let summary =
         "Tell the clients that watch the presence at a key about this client. Nothing is stored.";
-    Endpoint::new(Method::POST, "/v1/presence/{key}", about, publish)
+    Endpoint::new(Method::POST, "/v1/presence/{key}", summary, publish)
 }
 
 /// A client's value.
@@ -54,12 +54,13 @@ pub(super) struct PresenceEvent {
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<String>,
     #[serde(flatten)]
-    news: PresenceNews,
+    change: PresenceChange,
 }
 
 #[derive(Serialize, JsonSchema)]
 #[serde(untagged)]
-enum PresenceNews {
+#[schemars(rename = "PresenceNews")]
+enum PresenceChange {
     Value { number: u64, value: Value },
     Joined { joined: bool },
     Left { left: bool },
@@ -75,13 +76,14 @@ async fn publish(
 ) -> Result<Done, Problem> {
     call.require(Right::Read, call.key())?;
     random_name(client.as_bytes())?;
+
     let user = call.grant().and_then(|grant| grant.claims().user.clone());
-    let news = PresenceNews::Value { number, value };
+    let change = PresenceChange::Value { number, value };
     let message = json!(PresenceEvent {
         presence: Text(call.key().to_vec()),
         client,
         user,
-        news
+        change
     })
     .to_string();
     if message.len() > MAX_MESSAGE {
@@ -89,6 +91,7 @@ async fn publish(
             "TOOLARGE a presence may take {MAX_MESSAGE} bytes"
         )));
     }
+
     call.run_unchecked(&[b"PUBLISH", &channel_of(call.key()), message.as_bytes()])
         .await
         .map(|_| Done)
@@ -106,14 +109,14 @@ pub(super) fn data_of(message: &[u8]) -> Option<&str> {
 }
 
 /// The presence of a page at a key while its stream is open. Dropping it announces the end.
-pub(super) struct Attendance {
+pub(super) struct Presence {
     server: ServerHandle,
     key: Vec<u8>,
     client: String,
     user: Option<String>,
 }
 
-impl Attendance {
+impl Presence {
     /// Subscribes a stream to the presence at a key, and announces the page.
     pub(super) fn begin(
         caller: &mut HttpClient,
@@ -126,19 +129,20 @@ impl Attendance {
             .session
             .subscribe(server, &channel_of(key))
             .map_err(AccessError::SubscriptionDenied)?;
+
         let user = grant.and_then(|grant| grant.claims().user.clone());
-        let attendance = Self {
+        let presence = Self {
             server: Rc::clone(&caller.server),
             key: key.into(),
             client: client.into(),
             user,
         };
-        server.quotas.open_stream(attendance.account());
-        attendance.announce(server, PresenceNews::Joined { joined: true });
-        Ok(attendance)
+        server.quotas.open_stream(presence.account());
+        presence.announce(server, PresenceChange::Joined { joined: true });
+        Ok(presence)
     }
 
-    /// Ends the presence while the stream goes on.
+    /// Ends the presence while the stream stays open.
     pub(super) fn end(self, caller: &mut HttpClient) {
         caller
             .session
@@ -148,7 +152,7 @@ impl Attendance {
     pub(super) fn announce_again(&self) {
         self.announce(
             &mut self.server.borrow_mut(),
-            PresenceNews::Joined { joined: true },
+            PresenceChange::Joined { joined: true },
         );
     }
 
@@ -160,36 +164,33 @@ impl Attendance {
         }
     }
 
-    fn announce(&self, server: &mut Server, news: PresenceNews) {
-        let (client, user) = (self.client.clone(), self.user.clone());
-        let message = json!(PresenceEvent {
+    fn announce(&self, server: &mut Server, change: PresenceChange) {
+        let event = PresenceEvent {
             presence: Text(self.key.clone()),
-            client,
-            user,
-            news
-        })
-        .to_string();
-        let (channel, payload) = (&channel_of(&self.key), message.as_bytes());
+            client: self.client.clone(),
+            user: self.user.clone(),
+            change,
+        };
+        let message = json!(event).to_string();
+        let publication = Publication {
+            kind: TopicKind::Channel,
+            channel: &channel_of(&self.key),
+            payload: message.as_bytes(),
+        };
+
         let shard = server.shards.first_mut();
-        shard.publish(
-            &mut server.global,
-            Publication {
-                kind: TopicKind::Channel,
-                channel,
-                payload,
-            },
-        );
+        shard.publish(&mut server.global, publication);
         shard.request_commit();
     }
 }
 
-impl Drop for Attendance {
+impl Drop for Presence {
     fn drop(&mut self) {
         // A page opens its next stream before it closes the previous one.
         if let Ok(mut server) = self.server.try_borrow_mut()
             && server.quotas.close_stream(&self.account())
         {
-            self.announce(&mut server, PresenceNews::Left { left: true });
+            self.announce(&mut server, PresenceChange::Left { left: true });
         }
     }
 }

@@ -35,6 +35,9 @@ pub(super) struct Problem {
 pub(super) const TOO_LARGE_FOR_JSON: &str =
     "ERR the reply is too large for JSON: all commands were executed";
 
+/// The error in place of replies that are missing, because the client was disconnected.
+pub(super) const CONNECTION_CLOSED: &str = "TIMEOUT the connection was closed";
+
 const PASSWORD_HINT: &str =
     "send the password: `Authorization: Bearer PASSWORD`, or use `curl -u default:PASSWORD`";
 
@@ -200,6 +203,11 @@ impl Problem {
         )
     }
 
+    /// Describes a request whose client was disconnected before it had replied.
+    pub(super) fn connection_closed() -> Self {
+        Self::of_reply(CONNECTION_CLOSED)
+    }
+
     /// Asks for the password.
     pub(super) fn no_password() -> Self {
         Self::new(
@@ -251,6 +259,7 @@ impl IntoResponse for Problem {
         // A problem has only texts and a number.
         let mut response = Response::new(serde_json::to_vec(&self).unwrap_or_default().into());
         *response.status_mut() = status;
+
         let headers = response.headers_mut();
         headers.insert(
             CONTENT_TYPE,
@@ -272,6 +281,7 @@ impl IntoResponse for Problem {
         ) {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }
+
         if let Some(code) = self.code {
             response.extensions_mut().insert(ErrorCode(code));
         }
@@ -301,6 +311,7 @@ mod tests {
             assert_eq!((problem.status, problem.detail.as_str()), (status, error));
             assert!(!problem.hint.is_empty() && !problem.title.is_empty());
         }
+
         let error = "ERR the number of units must be a positive integer";
         assert!(
             Problem::of_call(&[b"QUIPU.STOCK", b"ADD"], error)

@@ -18,8 +18,8 @@ use super::endpoint::{Endpoint, HttpCall, Json};
 use super::error::AccessError;
 use super::json::{Reply, Text, read_replies};
 use super::permits::{Effect, Permits, charge_requests, effect_of};
-use super::problem::Problem;
-use super::source_part::{Fate, SourcePart};
+use super::problem::{CONNECTION_CLOSED, Problem};
+use super::source_part::{CommandOutcome, SourcePart};
 use super::token::Grant;
 use crate::server::Server;
 use crate::slots::{slot, tag_for};
@@ -33,27 +33,25 @@ const MAX_POSITION: u64 = (1 << 53) - 1;
 const ATTEMPTS: usize = 5;
 
 pub(super) fn endpoint() -> Endpoint {
-    let about =
+    let summary =
         "Execute numbered commands of a client once, however often and wherever they are sent.";
-    Endpoint::new(Method::POST, "/v1/sources/{name}", about, submit)
+    Endpoint::new(Method::POST, "/v1/sources/{name}", summary, submit)
 }
 
 /// Checks the name of a source or of a page. It is random, and long enough that nobody guesses it.
 pub(super) fn random_name(name: &[u8]) -> Result<&str, Problem> {
     let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
     let is_valid = (16..=64).contains(&name.len()) && name.iter().all(is_allowed);
-    str::from_utf8(name)
-        .ok()
-        .filter(|_| is_valid)
-        .ok_or_else(|| {
-            let detail =
-                "the name of a source or a client must have 16 to 64 letters, digits, `-` or `_`";
-            Problem::new(
-                StatusCode::BAD_REQUEST,
-                detail,
-                "use a random name, such as a UUID",
-            )
-        })
+    if is_valid && let Ok(name) = str::from_utf8(name) {
+        return Ok(name);
+    }
+
+    let detail = "the name of a source or a client must have 16 to 64 letters, digits, `-` or `_`";
+    Err(Problem::new(
+        StatusCode::BAD_REQUEST,
+        detail,
+        "use a random name, such as a UUID",
+    ))
 }
 
 /// Returns the key that holds the position of a source.
@@ -85,11 +83,11 @@ struct SourceBatch {
 struct BatchResults {
     /// The number of the source's last command that has run or was refused.
     position: u64,
-    results: Vec<Fate>,
+    results: Vec<CommandOutcome>,
 }
 
 async fn submit(call: HttpCall, batch: SourceBatch) -> Result<Json<BatchResults>, Problem> {
-    call.refuse_id()?;
+    call.reject_idempotency_key()?;
     let source = key_of(random_name(call.key())?);
     if !(1..=MAX_COMMANDS).contains(&batch.commands.len())
         || !(1..MAX_POSITION).contains(&batch.first)
@@ -101,21 +99,22 @@ async fn submit(call: HttpCall, batch: SourceBatch) -> Result<Json<BatchResults>
             "send a long outbox in several requests",
         ));
     }
+
     let grant = call.grant();
     let results = call.caller.perform(async move |caller| {
-        let refusals = batch.check(caller, grant.as_deref()).await?;
-        batch.run(caller, source.as_bytes(), refusals).await
+        let rejections = batch.check(caller, grant.as_deref()).await?;
+        batch.run(caller, source.as_bytes(), rejections).await
     });
     results.await.map(Json)
 }
 
 impl SourceBatch {
-    /// Returns the refusal of each command that may not run. Fails if the client must try again later.
+    /// Returns the rejection of each command that may not run. Fails if the client must try again later.
     async fn check(
         &self,
         caller: &mut HttpClient,
         grant: Option<&Grant>,
-    ) -> Result<Vec<Option<Fate>>, Problem> {
+    ) -> Result<Vec<Option<CommandOutcome>>, Problem> {
         if let Some(grant) = grant {
             if grant.claims().write.is_empty() {
                 return Err(AccessError::ReadOnlyToken.into());
@@ -126,8 +125,9 @@ impl SourceBatch {
                 self.commands.len() as u64 - 1,
             );
         }
+
         let mut permits = grant.map(Permits::new);
-        let mut refusals = Vec::new();
+        let mut rejections = Vec::new();
         for command in &self.commands {
             let args: Vec<&[u8]> = command.iter().map(Text::as_ref).collect();
             let checked = match (effect_of(&args), &mut permits) {
@@ -136,23 +136,23 @@ impl SourceBatch {
                 (_, None) => Ok(()),
             };
             match checked {
-                Ok(()) => refusals.push(None),
+                Ok(()) => rejections.push(None),
                 Err(error) if error.is_retryable() => return Err(error.into()),
-                Err(error) => refusals.push(Some(Fate::Error(error.to_string()))),
+                Err(error) => rejections.push(Some(CommandOutcome::Error(error.to_string()))),
             }
         }
-        Ok(refusals)
+        Ok(rejections)
     }
 
-    /// Runs the commands beyond the source's position. `fates` has `None` for those that are not refused.
+    /// Runs the commands beyond the source's position. `outcomes` has `None` for those that are not rejected.
     async fn run(
         &self,
         caller: &mut HttpClient,
         source: &[u8],
-        fates: Vec<Option<Fate>>,
+        outcomes: Vec<Option<CommandOutcome>>,
     ) -> Result<BatchResults, Problem> {
         caller.must_finish.set(true);
-        let mut parts = self.divide(&caller.server.borrow(), source, fates);
+        let mut parts = self.divide(&caller.server.borrow(), source, outcomes);
 
         if caller.server.borrow().ranges.is_some() {
             // The previous command of a slot can have any number.
@@ -160,16 +160,18 @@ impl SourceBatch {
                 caller,
                 &mut parts,
                 SourcePart::position_request,
-                SourcePart::note_position,
+                SourcePart::on_position,
             )
             .await;
         }
+
+        // Each step skips the parts that do not need it. The last round only finds out what has run.
         for attempt in 0..=ATTEMPTS {
             exchange(
                 caller,
                 &mut parts,
                 SourcePart::recall_request,
-                SourcePart::note_recall,
+                SourcePart::on_recall,
             )
             .await;
             if attempt < ATTEMPTS {
@@ -177,26 +179,27 @@ impl SourceBatch {
                     caller,
                     &mut parts,
                     SourcePart::transaction,
-                    SourcePart::note_transaction,
+                    SourcePart::on_transaction,
                 )
                 .await;
                 exchange(
                     caller,
                     &mut parts,
-                    SourcePart::late_refusals,
-                    SourcePart::note_stored,
+                    SourcePart::late_rejections,
+                    SourcePart::on_stored,
                 )
                 .await;
             }
         }
 
-        let (mut position, mut fates) = (0, BTreeMap::new());
+        let mut position = 0;
+        let mut outcomes = BTreeMap::new();
         for part in parts {
-            position = position.max(part.finish(&mut fates)?);
+            position = position.max(part.finish(&mut outcomes)?);
         }
         Ok(BatchResults {
             position,
-            results: fates.into_values().collect(),
+            results: outcomes.into_values().collect(),
         })
     }
 
@@ -205,10 +208,10 @@ impl SourceBatch {
         &self,
         server: &Server,
         source: &[u8],
-        fates: Vec<Option<Fate>>,
+        outcomes: Vec<Option<CommandOutcome>>,
     ) -> Vec<SourcePart<'_>> {
         let mut parts = BTreeMap::new();
-        for ((number, args), fate) in (self.first..).zip(&self.commands).zip(fates) {
+        for ((number, args), outcome) in (self.first..).zip(&self.commands).zip(outcomes) {
             // A command without a key is refused, and any slot can remember that.
             let key = args.get(1).map_or(&[][..], Text::as_ref);
             let part = parts
@@ -220,18 +223,18 @@ impl SourceBatch {
                         self.first - 1,
                     )
                 });
-            part.push(number, args, fate);
+            part.push(number, args, outcome);
         }
         parts.into_values().collect()
     }
 }
 
-/// Sends the `request` of each part that has one, all as one pipeline, and lets each part `note` its replies.
+/// Sends the `request` of each part that has one, all as one pipeline, and passes each part its replies.
 async fn exchange<'a>(
     caller: &mut HttpClient,
     parts: &mut [SourcePart<'a>],
     request: fn(&SourcePart<'a>) -> Vec<Vec<u8>>,
-    note: fn(&mut SourcePart<'a>, Vec<Reply>) -> Result<(), Problem>,
+    on_replies: fn(&mut SourcePart<'a>, Vec<Reply>) -> Result<(), Problem>,
 ) {
     let requests: Vec<_> = parts.iter().map(request).collect();
     let input = requests.concat().concat();
@@ -241,10 +244,10 @@ async fn exchange<'a>(
 
     let mut replies = read_replies(&caller.run(input).await).into_iter();
     // Replies are missing after an error that ends the pipeline.
-    let mut end = Reply::Error("TIMEOUT the connection was closed".to_owned());
-    if let Some(error @ Reply::Error(_)) = replies.as_slice().last() {
-        end = error.clone();
-    }
+    let end = match replies.as_slice().last() {
+        Some(error @ Reply::Error(_)) => error.clone(),
+        _ => Reply::Error(CONNECTION_CLOSED.to_owned()),
+    };
 
     for (part, request) in parts
         .iter_mut()
@@ -255,8 +258,8 @@ async fn exchange<'a>(
             .iter()
             .map(|_| replies.next().unwrap_or_else(|| end.clone()))
             .collect();
-        // The other parts go on, because their ranges may work.
-        if let Err(problem) = note(part, own) {
+        // The other parts continue, because their ranges may work.
+        if let Err(problem) = on_replies(part, own) {
             part.fail(problem);
         }
     }

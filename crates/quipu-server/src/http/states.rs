@@ -80,7 +80,8 @@ struct Offer {
 #[derive(Default, Serialize, JsonSchema)]
 struct Exchanged {
     /// True if the delta changed the state.
-    news: bool,
+    #[serde(rename = "news")]
+    has_changed: bool,
     /// The name of this creation of the key. Null if the key is missing.
     generation: Option<String>,
     /// The changes that the client's version lacks.
@@ -98,9 +99,12 @@ async fn exchange(call: HttpCall, mut offer: Offer) -> Result<Json<Exchanged>, P
         offer.join_deltas()?;
     }
 
-    let (key, grant) = (call.key().to_vec(), call.grant());
+    let key = call.key().to_vec();
+    let grant = call.grant();
     let exchanged = call.caller.perform(async move |caller| {
-        if let Some(grant) = grant.filter(|_| offer.delta.is_some()) {
+        if offer.delta.is_some()
+            && let Some(grant) = grant
+        {
             admit_write(&mut caller.server.borrow_mut(), &grant, &key)?;
         }
         offer.run(caller, &key).await
@@ -117,22 +121,26 @@ impl Offer {
             )));
         }
 
-        let refusal = |error: AnyError| {
+        let bad_state = |error: AnyError| {
             Problem::of_reply(&format!("BADSTATE the deltas cannot be joined: {error}"))
         };
         let mut joined: Option<AnyState> = None;
         for delta in self.deltas.drain(..).chain(self.delta.take()) {
-            let delta = AnyState::decode(&delta.0).map_err(refusal)?;
+            let delta = AnyState::decode(&delta.0).map_err(bad_state)?;
             match &mut joined {
-                Some(joined) => _ = joined.join(&delta).map_err(refusal)?,
+                Some(joined) => _ = joined.join(&delta).map_err(bad_state)?,
                 None => joined = Some(delta),
             }
         }
-        self.delta =
-            joined.map(|state| Base64(if self.empty { state.empty() } else { state }.encode()));
+
+        if self.empty {
+            joined = joined.map(|state| state.empty());
+        }
+        self.delta = joined.map(|state| Base64(state.encode()));
         Ok(())
     }
 
+    /// Reads what the client lacks, joins its delta, and returns the server's generation and version.
     async fn run(&self, caller: &mut HttpClient, key: &[u8]) -> Result<Exchanged, Problem> {
         let known = self.generation.as_ref().map(String::as_bytes);
         let generation = |known: Option<&[u8]>| {
@@ -143,11 +151,13 @@ impl Offer {
             .as_ref()
             .map(|version| encode(&[COMMAND, b"SINCE", key, &version.0]));
         let mut exchanged = Exchanged::default();
-        // Reading comes first, so that a damaged version changes nothing and the delta is not sent back.
+
+        // Reading comes first, so that a corrupt version changes nothing and the delta is not sent back.
         if let Some(since) = &since {
             let [_, delta] = caller.call_all([generation(known), since.clone()]).await?;
             exchanged.delta = Base64::of(delta);
         }
+
         let current = if let Some(delta) = &self.delta {
             let limit = max_key_size(&caller.server.borrow()).to_string();
             let mut join = vec![
@@ -158,10 +168,15 @@ impl Offer {
                 b"MAXSIZE",
                 limit.as_bytes(),
             ];
-            join.extend(known.iter().flat_map(|known| [&b"GENERATION"[..], known]));
-            join.extend(self.create.then_some(&b"CREATE"[..]));
-            let [news, current] = caller.call_all([encode(&join), generation(None)]).await?;
-            exchanged.news = news == Reply::Integer(1);
+            if let Some(known) = known {
+                join.extend([&b"GENERATION"[..], known]);
+            }
+            if self.create {
+                join.push(b"CREATE");
+            }
+
+            let [changed, current] = caller.call_all([encode(&join), generation(None)]).await?;
+            exchanged.has_changed = changed == Reply::Integer(1);
             current
         } else {
             let [current] = caller.call_all([generation(known)]).await?;
@@ -170,6 +185,7 @@ impl Offer {
         exchanged.generation = current
             .text()
             .and_then(|text| String::from_utf8(text.0).ok());
+
         if let Some(since) = since {
             let [version] = caller
                 .call_all([encode(&[COMMAND, b"VERSION", key])])
@@ -190,7 +206,8 @@ impl Offer {
 /// An event about a state. It has one of `delta`, `version` and `error`.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum StateNews {
+#[schemars(rename = "StateNews")]
+pub(super) enum StateChange {
     /// The changes since the previous event.
     Delta(Base64),
     /// The server's version, or null for a missing key. The client may lack changes, and must POST its own.
@@ -199,20 +216,21 @@ pub(super) enum StateNews {
     Error(String),
 }
 
-/// Returns what a reader at a cursor must be told about a state, and advances the cursor.
-pub(super) async fn news(
+/// Returns the change of a state since a reader's cursor, if there is one, and advances the cursor.
+pub(super) async fn read_change(
     caller: &mut HttpClient,
     key: &[u8],
     cursor: &mut Vec<u8>,
-) -> Result<Option<StateNews>, KeyUnavailable> {
+) -> Result<Option<StateChange>, KeyUnavailable> {
     let mut parts = match caller.call(&[COMMAND, b"CHANGES", key, cursor]).await {
         reply if reply.is_unavailable() => return Err(KeyUnavailable),
-        Reply::Error(error) => return Ok(Some(StateNews::Error(error))),
+        Reply::Error(error) => return Ok(Some(StateChange::Error(error))),
         reply => reply.parts().into_iter(),
     };
+
     *cursor = parts.next().and_then(Reply::text).unwrap_or_default().0;
     if let Some(delta) = parts.next().and_then(Base64::of) {
-        return Ok((!delta.0.is_empty()).then_some(StateNews::Delta(delta)));
+        return Ok((!delta.0.is_empty()).then_some(StateChange::Delta(delta)));
     }
 
     let version = caller.call(&[COMMAND, b"VERSION", key]).await;
@@ -221,5 +239,5 @@ pub(super) async fn news(
         cursor.clear();
         return Err(KeyUnavailable);
     }
-    Ok(Some(StateNews::Version(Base64::of(version))))
+    Ok(Some(StateChange::Version(Base64::of(version))))
 }

@@ -78,6 +78,7 @@ async fn ready(call: HttpCall, query: ReadyQuery) -> Result<Json<State>, Problem
     if let Some(error) = call.caller.ask(check).await {
         return Err(Problem::of_reply(&error));
     }
+
     let warnings = call.caller.ask(|server| {
         home_problems(&server.shards)
             .into_iter()

@@ -35,21 +35,22 @@ pub(super) async fn read_body(
     timeout: Duration,
     buffers: &Buffers,
 ) -> Result<Bytes, Problem> {
-    let begin = Instant::now();
+    let started_at = Instant::now();
     let mut bytes = Vec::new();
     loop {
         let earned = Duration::from_secs((bytes.len() / BYTES_PER_SECOND) as u64);
-        let deadline = (begin + earned).min(Instant::now()) + timeout;
+        let deadline = (started_at + earned).min(Instant::now()) + timeout;
         let Ok(frame) =
             timeout_at(deadline, poll_fn(|cx| Pin::new(&mut body).poll_frame(cx))).await
         else {
-            let cure = "send the whole body at once, or raise the setting http-timeout";
+            let hint = "send the whole body at once, or raise the setting http-timeout";
             return Err(Problem::new(
                 StatusCode::REQUEST_TIMEOUT,
                 "the body did not arrive in time",
-                cure,
+                hint,
             ));
         };
+
         let Some(frame) = frame else { break };
         let frame = frame.map_err(|error| {
             let detail = format!("the body is truncated or malformed: {error}");
@@ -59,16 +60,18 @@ pub(super) async fn read_body(
                 "send as many bytes as Content-Length says",
             )
         })?;
+
         let data = frame.data_ref().map_or(&[][..], |data| data);
         check_size(bytes.len() + data.len(), max_body)?;
         bytes.extend_from_slice(data);
         buffers.set(Buffer::Input, bytes.len());
     }
+
     check_body(&bytes, max_body)?;
     Ok(bytes.into())
 }
 
-/// Refuses a body that is too large, or would be once it is parsed.
+/// Rejects a body that is too large, or would be once it is parsed.
 pub(super) fn check_body(body: &[u8], max_body: Option<usize>) -> Result<(), Problem> {
     check_size(body.len(), max_body)?;
     if count_values(body) > MAX_VALUES {
@@ -80,7 +83,9 @@ pub(super) fn check_body(body: &[u8], max_body: Option<usize>) -> Result<(), Pro
 }
 
 fn check_size(size: usize, max_body: Option<usize>) -> Result<(), Problem> {
-    if let Some(max) = max_body.filter(|max| size > *max) {
+    if let Some(max) = max_body
+        && size > max
+    {
         return Err(Problem::of_reply(&format!(
             "TOOLARGE with a token, a body may have {max} bytes"
         )));
@@ -135,6 +140,7 @@ impl<'a> TimedWriter<'a> {
         }
     }
 
+    /// Passes on the result of a write, or fails once writes have been pending for the whole timeout.
     fn timed<T>(&mut self, cx: &mut Context<'_>, poll: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if poll.is_ready() {
             self.stalled = None;
@@ -158,10 +164,8 @@ impl AsyncWrite for TimedWriter<'_> {
     ) -> Poll<io::Result<usize>> {
         let poll = Pin::new(&mut self.socket).poll_write(cx, bytes);
         if let Poll::Ready(Ok(sent)) = poll {
-            self.buffers.set(
-                Buffer::Response,
-                self.buffers.get(Buffer::Response).saturating_sub(sent),
-            );
+            let unsent = self.buffers.get(Buffer::Response).saturating_sub(sent);
+            self.buffers.set(Buffer::Response, unsent);
         }
         self.timed(cx, poll)
     }

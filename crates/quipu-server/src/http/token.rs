@@ -77,6 +77,7 @@ impl Grant {
         if header["alg"] != "HS256" || !header["crit"].is_null() {
             return Err(TokenError::UnsupportedHeader);
         }
+
         let tag = URL_SAFE_NO_PAD
             .decode(signature)
             .map_err(|_| TokenError::Malformed)?;
@@ -89,6 +90,7 @@ impl Grant {
         {
             return Err(TokenError::WrongSignature);
         }
+
         let claims = read_claims(&decode(claims)?, now)?;
         let client = claims.user.clone().unwrap_or_else(|| signature.to_owned());
         Ok(Self { claims, client })
@@ -98,7 +100,7 @@ impl Grant {
     pub(super) fn require(&self, right: Right, key: &[u8]) -> Result<(), AccessError> {
         let matches =
             |patterns: &[String]| patterns.iter().any(|pattern| fits(pattern.as_bytes(), key));
-        if matches(&self.claims.write) || right == Right::Read && matches(&self.claims.read) {
+        if matches(&self.claims.write) || (right == Right::Read && matches(&self.claims.read)) {
             return Ok(());
         }
         Err(AccessError::KeyDenied {
@@ -116,15 +118,17 @@ impl Grant {
     }
 }
 
-/// Returns true if a credential has the form of a JWT, and so is not a password.
+/// Returns true if a credential has the syntax of a JWT, and so is not a password.
 pub(super) fn is_token(credential: &str) -> bool {
     let mut parts = credential.split('.');
     let header = parts.next().unwrap_or_default();
     parts.count() == 2 && decode(header).is_ok_and(|header| header.is_object())
 }
 
+/// Parses the claims of a token, and checks its times and its audience.
 fn read_claims(claims: &Value, now: u64) -> Result<Claims, TokenError> {
     let invalid = |name, expected| TokenError::InvalidClaim { name, expected };
+
     // Later times are milliseconds by mistake, and would make a token that never expires.
     let time = |name: &'static str| {
         let seconds = claims[name]
@@ -139,6 +143,7 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, TokenError> {
             .map(|seconds| seconds as u64)
             .ok_or_else(|| invalid(name, "a time in seconds since 1970"))
     };
+
     let patterns = |name: &'static str| {
         let texts = match &claims[name] {
             Value::Null => Some(Vec::new()),
@@ -150,6 +155,7 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, TokenError> {
         };
         texts.ok_or_else(|| invalid(name, "a list of key patterns"))
     };
+
     let expires = time("exp")?;
     if expires <= now {
         return Err(TokenError::Expired {
@@ -159,12 +165,14 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, TokenError> {
     if !claims["nbf"].is_null() && time("nbf")? > now + NOT_BEFORE_LEEWAY {
         return Err(TokenError::NotYetValid);
     }
+
     let audiences = claims["aud"]
         .as_array()
         .map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
     if !claims["aud"].is_null() && audiences.iter().all(|audience| audience != AUDIENCE) {
         return Err(invalid("aud", "`quipu`, or be absent"));
     }
+
     let user = match &claims["sub"] {
         Value::Null => None,
         user => Some(
@@ -173,6 +181,7 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, TokenError> {
                 .to_owned(),
         ),
     };
+
     Ok(Claims {
         user,
         expires,
@@ -224,15 +233,15 @@ mod tests {
 
     #[test]
     fn a_token_has_rights_for_its_patterns() {
-        let (read, write) = (vec!["likes:*".into()], vec!["cart:ada".into()]);
         let claims = Claims {
             user: Some("ada".into()),
             expires: 1001,
-            read,
-            write,
+            read: vec!["likes:*".into()],
+            write: vec!["cart:ada".into()],
         };
         let grant = verify(&claims.sign(SECRET)).unwrap();
         assert_eq!(grant.claims, claims);
+
         let rights = |key: &str| {
             [Right::Read, Right::Write].map(|it| grant.require(it, key.as_bytes()).is_ok())
         };
@@ -276,8 +285,10 @@ mod tests {
         let claims = json!({ "exp": 2000, "write": ["*"] });
         assert!(verify(&sign(&json!({ "alg": "none" }), &claims, SECRET)).is_err());
         assert!(verify(&sign(&json!({ "alg": "HS256" }), &claims, "another secret")).is_err());
+
         let valid = token(&claims);
         assert!(is_token(&valid) && !is_token("example.pass.word") && verify(&valid).is_ok());
+
         let mut rng = fastrand::Rng::with_seed(1);
         for at in 0..valid.len() {
             assert!(verify(&valid[..at]).is_err(), "{at}");

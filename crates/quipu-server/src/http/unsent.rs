@@ -10,13 +10,13 @@ use super::json::{Reply, Text};
 use super::values::MAX_ENTRIES;
 
 /// Maximum bytes of names and messages that wait for a reader. Beyond it, the stream ends, and the reader
-/// begins anew.
+/// starts over.
 const MAX_BACKLOG: usize = 8 << 20;
 
 /// Bytes that a waiting name takes beside its length.
 const KEY_OVERHEAD: usize = 64;
 
-/// A key, and the form in which a reader wants it.
+/// A key, and the kind of events that a reader has requested for it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Value(Vec<u8>),
@@ -89,35 +89,39 @@ impl Unsent {
         if self.queue.is_empty()
             && let Some((pattern, cursor)) = self.scans.pop()
         {
-            let count = MAX_ENTRIES.to_string();
-            let found = caller
-                .call(&[
-                    b"SCAN",
-                    &cursor.0,
-                    b"MATCH",
-                    &pattern,
-                    b"COUNT",
-                    count.as_bytes(),
-                ])
-                .await;
-            if let [Reply::Text(cursor), keys] = &mut found.parts()[..] {
-                if cursor.0 != b"0" {
-                    self.scans.push((pattern, std::mem::take(cursor)));
-                }
-                let keys = std::mem::replace(keys, Reply::Null)
-                    .parts()
-                    .into_iter()
-                    .filter_map(Reply::text);
-                let keys: BTreeSet<_> = keys.map(|key| key.0).collect();
-                for key in keys {
-                    self.add(Subject::Value(key));
-                }
-            }
+            self.scan(caller, pattern, &cursor).await;
         }
+
         let changed = self.queue.pop_front()?;
         self.queued.remove(&changed);
         self.size -= changed.size();
         Some(changed)
+    }
+
+    /// Runs one step of a scan, and queues the keys that it finds.
+    async fn scan(&mut self, caller: &mut HttpClient, pattern: Vec<u8>, cursor: &Text) {
+        let count = MAX_ENTRIES.to_string();
+        let args: [&[u8]; 6] = [
+            b"SCAN",
+            &cursor.0,
+            b"MATCH",
+            &pattern,
+            b"COUNT",
+            count.as_bytes(),
+        ];
+        let reply = caller.call(&args).await;
+        let Ok([Reply::Text(cursor), keys]) = <[Reply; 2]>::try_from(reply.parts()) else {
+            return;
+        };
+
+        if cursor.0 != b"0" {
+            self.scans.push((pattern, cursor));
+        }
+        let keys = keys.parts().into_iter().filter_map(Reply::text);
+        let sorted: BTreeSet<_> = keys.map(|key| key.0).collect();
+        for key in sorted {
+            self.add(Subject::Value(key));
+        }
     }
 }
 
@@ -138,7 +142,7 @@ mod tests {
     use super::pattern;
 
     #[test]
-    fn a_prefix_is_no_pattern() {
+    fn glob_characters_in_a_prefix_are_escaped() {
         assert_eq!(pattern(b"a*[b]?\\"), b"a\\*\\[b\\]\\?\\\\*");
     }
 }

@@ -22,8 +22,8 @@ pub(super) struct Event {
     /// `string` (also for counters), `hash`, `set`, `zset` (a leaderboard), `list`, `state`, another type, or
     /// `none` for a missing key.
     r#type: Text,
-    /// The value, or about 1000 entries of a larger one. Null for a missing key, and for types without a form
-    /// in JSON.
+    /// The value, or about 1000 entries of a larger one. Null for a missing key, and for types that JSON
+    /// cannot represent.
     value: Value,
     /// Present if the value has more entries than the event.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -42,7 +42,7 @@ pub(super) enum Reading {
     Denied,
 }
 
-/// The key's server cannot answer now. An invalidation tells when to read the key again.
+/// The key's server cannot answer now. An invalidation signals when to read the key again.
 pub(super) struct KeyUnavailable;
 
 /// Reads a key between two reads of the sources. A batch changes its source and its keys atomically, so the
@@ -56,11 +56,8 @@ pub(super) async fn read_key(
     let get = |source: &String| encode(&["GET", &(key_of(source) + &suffix)]);
     let positions: Vec<u8> = sources.iter().flat_map(get).collect();
 
-    let mut before = read_replies(
-        &caller
-            .run([&positions[..], &encode(&[b"TYPE", key])].concat())
-            .await,
-    );
+    let input = [&positions[..], &encode(&[b"TYPE", key])].concat();
+    let mut before = read_replies(&caller.run(input).await);
     if before.last().is_some_and(Reply::is_unavailable) {
         return Err(KeyUnavailable);
     }
@@ -68,12 +65,9 @@ pub(super) async fn read_key(
         return Ok(Reading::Denied);
     };
 
-    let command = reader(&r#type.0, key);
-    let mut after = read_replies(
-        &caller
-            .run([command.as_deref().unwrap_or_default(), &positions].concat())
-            .await,
-    );
+    let command = read_command(&r#type.0, key);
+    let input = [command.as_deref().unwrap_or_default(), &positions].concat();
+    let mut after = read_replies(&caller.run(input).await);
     let reply = if command.is_some() && !after.is_empty() {
         after.remove(0)
     } else {
@@ -92,8 +86,13 @@ pub(super) async fn read_key(
     let names = sources
         .iter()
         .map(|source| Text(source.clone().into_bytes()));
-    let sources = (!sources.is_empty())
-        .then(|| Object(names.zip(before.into_iter().map(position_in)).collect()));
+    let sources = if sources.is_empty() {
+        None
+    } else {
+        Some(Object(
+            names.zip(before.into_iter().map(position_in)).collect(),
+        ))
+    };
     Ok(Reading::Complete(Event {
         key: Text(key.to_vec()),
         r#type,
@@ -104,7 +103,7 @@ pub(super) async fn read_key(
 }
 
 /// Returns the command that reads a type. It asks lists and sorted sets for one entry too many.
-fn reader(r#type: &[u8], key: &[u8]) -> Option<Vec<u8>> {
+fn read_command(r#type: &[u8], key: &[u8]) -> Option<Vec<u8>> {
     let count = MAX_ENTRIES.to_string();
     let count = count.as_bytes();
     let args: &[&[u8]] = match r#type {
@@ -119,20 +118,18 @@ fn reader(r#type: &[u8], key: &[u8]) -> Option<Vec<u8>> {
     Some(encode(args))
 }
 
-/// Returns the value in the reply of a [`reader`], and true if it is truncated.
+/// Returns the value in the reply of a [`read_command`], and true if it is truncated.
 fn value_in(r#type: &[u8], reply: Reply) -> (Value, bool) {
     match (r#type, reply) {
         (b"zset" | b"list", Reply::List(mut all)) => {
             let is_truncated = all.len() > MAX_ENTRIES;
             all.truncate(MAX_ENTRIES);
-            (
-                if r#type == b"zset" {
-                    json!(entries(Reply::List(all)))
-                } else {
-                    json!(all)
-                },
-                is_truncated,
-            )
+            let value = if r#type == b"zset" {
+                json!(entries(Reply::List(all)))
+            } else {
+                json!(all)
+            };
+            (value, is_truncated)
         }
         (b"hash" | b"set", Reply::List(mut scanned)) => {
             let found = scanned.pop().map(Reply::parts).unwrap_or_default();
@@ -140,14 +137,12 @@ fn value_in(r#type: &[u8], reply: Reply) -> (Value, bool) {
                 .pop()
                 .and_then(Reply::text)
                 .is_some_and(|cursor| cursor.0 != b"0");
-            (
-                if r#type == b"hash" {
-                    json!(pairs(found))
-                } else {
-                    json!(found)
-                },
-                is_truncated,
-            )
+            let value = if r#type == b"hash" {
+                json!(pairs(found))
+            } else {
+                json!(found)
+            };
+            (value, is_truncated)
         }
         (b"state", Reply::Text(json)) => (value_of(&json.0), false),
         (_, reply) => (json!(reply), false),

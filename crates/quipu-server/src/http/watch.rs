@@ -21,9 +21,9 @@ use tokio::time::sleep;
 use super::caller::HttpClient;
 use super::error::AccessError;
 use super::json::Text;
-use super::presence::{self, Attendance, PresenceEvent};
+use super::presence::{self, Presence, PresenceEvent};
 use super::problem::Problem;
-use super::states::{self, StateNews};
+use super::states::{self, StateChange};
 use super::token::{Grant, Right};
 use super::unsent::{Subject, Unsent};
 use super::values::{Event, KeyUnavailable, Reading, read_key};
@@ -48,7 +48,7 @@ pub(super) const MAX_KEYS: usize = 1000;
 /// The time for which a channel keeps its keys after its token has expired.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The time for which a key may be unreadable before its reader is told, in milliseconds.
+/// The time for which a key may be unreadable before its reader is notified, in milliseconds.
 const OUTAGE_MS: u64 = 5000;
 
 /// The data of an event.
@@ -60,8 +60,8 @@ pub(super) enum AnyEvent {
         /// The key.
         state: Text,
         #[serde(flatten)]
-        news: StateNews,
-        /// The place in the state's deltas after this event, if the request has `cursors`.
+        change: StateChange,
+        /// The position in the state's deltas after this event, if the request has `cursors`.
         #[serde(skip_serializing_if = "Option::is_none")]
         cursor: Option<Text>,
     },
@@ -101,11 +101,13 @@ impl OpenStream {
             server: Rc::clone(&caller.server),
             account: account.clone(),
         };
+
         let mut server = caller.server.borrow_mut();
         server.http.streams += 1;
         let limit = server.tunables.http_client_streams;
         let count = account.map_or(0, |account| server.quotas.open_stream(account));
         drop(server);
+
         if limit > 0 && count > limit {
             return Err(AccessError::TooManyStreams { limit }.into());
         }
@@ -132,7 +134,7 @@ pub(super) struct Interest {
     pub(super) sources: Option<Vec<String>>,
     /// The id of the page, if it is present at a key.
     pub(super) client: String,
-    /// The places in the deltas of states that the reader has from an earlier stream.
+    /// The positions in the deltas of states that the reader has from an earlier stream.
     pub(super) cursors: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
@@ -150,7 +152,7 @@ pub(super) enum WatchUpdate {
     },
 }
 
-/// The form of events.
+/// The framing of events.
 #[derive(Clone, Copy)]
 pub(super) enum Framing {
     ServerSent {
@@ -182,8 +184,8 @@ pub(super) struct Watcher {
     denied: BTreeSet<Subject>,
     sources: Vec<String>,
     client: String,
-    attendances: BTreeMap<Vec<u8>, Attendance>,
-    /// For each state, the place in its deltas up to which the reader has them.
+    presences: BTreeMap<Vec<u8>, Presence>,
+    /// For each state, the position in its deltas up to which the reader has them.
     cursors: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The key and the base64 of the reader's latest delta.
     uploaded: Option<(Vec<u8>, String)>,
@@ -220,7 +222,7 @@ impl Watch {
             denied: BTreeSet::new(),
             sources: Vec::new(),
             client: String::new(),
-            attendances: BTreeMap::new(),
+            presences: BTreeMap::new(),
             cursors: BTreeMap::new(),
             uploaded: None,
             unreadable: BTreeSet::new(),
@@ -346,7 +348,7 @@ impl Watcher {
 
     /// Queues the event of an outage if it is due. Returns the time until the next one.
     fn report_outage(&mut self) -> Option<Duration> {
-        // Earlier clients do not expect this event.
+        // Older clients do not expect this event.
         let is_expected = !matches!(
             self.watch.framing,
             Framing::ServerSent { has_cursors: false }
@@ -389,9 +391,11 @@ impl Watcher {
     fn apply(&mut self, caller: &mut HttpClient, update: WatchUpdate) {
         match update {
             WatchUpdate::Add(interest, done) => _ = done.send(self.add_all(caller, interest)),
-            WatchUpdate::Remove(subjects) => subjects
-                .iter()
-                .for_each(|subject| self.remove(caller, subject)),
+            WatchUpdate::Remove(subjects) => {
+                for subject in &subjects {
+                    self.remove(caller, subject);
+                }
+            }
             WatchUpdate::Token(grant) => self.renew(caller, grant),
             WatchUpdate::Uploaded { key, delta } => self.uploaded = Some((key, delta)),
         }
@@ -414,11 +418,11 @@ impl Watcher {
 
         if let Some(sources) = interest.sources {
             self.sources = sources;
-            let values = self
-                .subjects
-                .iter()
-                .filter(|subject| matches!(subject, Subject::Value(_)));
-            values.for_each(|subject| self.unsent.add(subject.clone()));
+            for subject in &self.subjects {
+                if matches!(subject, Subject::Value(_)) {
+                    self.unsent.add(subject.clone());
+                }
+            }
         }
         if !interest.client.is_empty() {
             self.client = interest.client;
@@ -432,24 +436,30 @@ impl Watcher {
         Ok(())
     }
 
-    /// Begins to watch a key, or tells the reader why not.
-    fn add(&mut self, caller: &mut HttpClient, subject: Subject) {
+    /// Fails unless the reader may watch a key. For a presence, this also announces the reader.
+    fn begin(&mut self, caller: &mut HttpClient, subject: &Subject) -> Result<(), AccessError> {
         let grant = self.watch.grant.as_deref();
-        let mut outcome = grant.map_or(Ok(()), |grant| grant.require(Right::Read, subject.key()));
-        if let (Ok(()), Subject::Presence(key)) = (&outcome, &subject) {
-            let attendance = Attendance::begin(caller, key, &self.client, grant);
-            outcome =
-                attendance.map(|attendance| _ = self.attendances.insert(key.clone(), attendance));
+        if let Some(grant) = grant {
+            grant.require(Right::Read, subject.key())?;
         }
 
-        match outcome {
+        if let Subject::Presence(key) = subject {
+            let presence = Presence::begin(caller, key, &self.client, grant)?;
+            self.presences.insert(key.clone(), presence);
+        }
+        Ok(())
+    }
+
+    /// Begins to watch a key, or queues an event with the error.
+    fn add(&mut self, caller: &mut HttpClient, subject: Subject) {
+        match self.begin(caller, &subject) {
             Ok(()) => {
                 self.unsent.add(subject.clone());
                 self.subjects.insert(subject);
             }
             Err(error) => {
                 self.unsent
-                    .add_data(json!(denial(&subject, &error)).to_string());
+                    .add_data(json!(denial_event(&subject, &error)).to_string());
                 self.denied.insert(subject);
             }
         }
@@ -463,8 +473,8 @@ impl Watcher {
             Subject::Value(_) => {}
             Subject::State(key) => _ = self.cursors.remove(key),
             Subject::Presence(key) => {
-                if let Some(attendance) = self.attendances.remove(key) {
-                    attendance.end(caller);
+                if let Some(presence) = self.presences.remove(key) {
+                    presence.end(caller);
                 }
             }
         }
@@ -487,13 +497,11 @@ impl Watcher {
 
         // The others repeat the values that the reader has missed.
         if std::mem::take(&mut self.is_expired) {
-            self.attendances
-                .values()
-                .for_each(Attendance::announce_again);
+            self.presences.values().for_each(Presence::announce_again);
         }
     }
 
-    /// Queues what a message calls for. Breaks if the reader must begin anew, because all keys may be gone.
+    /// Queues the events for a push message. Breaks if the reader must start over, because all keys may be gone.
     fn enqueue(&mut self, message: Push) -> ControlFlow<()> {
         match message {
             Push::Published { payload, .. } if !self.is_expired => {
@@ -505,9 +513,9 @@ impl Watcher {
                 return ControlFlow::Break(());
             }
             Push::Stale { keys: None, .. } => {
-                self.subjects
-                    .iter()
-                    .for_each(|subject| self.unsent.add(subject.clone()));
+                for subject in &self.subjects {
+                    self.unsent.add(subject.clone());
+                }
             }
             Push::Stale {
                 keys: Some(keys), ..
@@ -516,7 +524,7 @@ impl Watcher {
                     .iter()
                     .flat_map(|key| [Subject::Value(key.clone()), Subject::State(key.clone())])
                 {
-                    if self.wants(&subject) {
+                    if self.is_watched(&subject) {
                         self.unsent.add(subject);
                     }
                 }
@@ -526,7 +534,7 @@ impl Watcher {
         ControlFlow::Continue(())
     }
 
-    fn wants(&self, subject: &Subject) -> bool {
+    fn is_watched(&self, subject: &Subject) -> bool {
         let has_prefix = |key: &[u8]| {
             self.watch
                 .prefixes
@@ -548,7 +556,7 @@ impl Watcher {
                 break;
             };
             let outcome = self.read(caller, subject.clone()).await;
-            self.note_readable(subject, outcome.is_ok());
+            self.set_readable(subject, outcome.is_ok());
             if let Ok(Some(event)) = outcome {
                 self.watch
                     .framing
@@ -562,7 +570,7 @@ impl Watcher {
         chunk
     }
 
-    fn note_readable(&mut self, subject: Subject, is_readable: bool) {
+    fn set_readable(&mut self, subject: Subject, is_readable: bool) {
         if is_readable {
             self.unreadable.remove(&subject);
         } else if self.subjects.contains(&subject) {
@@ -573,22 +581,23 @@ impl Watcher {
         }
     }
 
-    /// Reads a changed key. Returns `None` if there is nothing to tell about it.
+    /// Reads a changed key. Returns `None` if it needs no event.
     async fn read(
         &mut self,
         caller: &mut HttpClient,
         subject: Subject,
     ) -> Result<Option<AnyEvent>, KeyUnavailable> {
         // The reader may have left the key, or lost the right to it, while it waited.
-        if !self.wants(&subject) {
+        if !self.is_watched(&subject) {
             return Ok(None);
         }
 
         Ok(match subject {
             Subject::State(key) => {
-                let news = states::news(caller, &key, self.cursors.entry(key.clone()).or_default())
-                    .await?;
-                news.and_then(|news| self.state_event(key, news))
+                let change =
+                    states::read_change(caller, &key, self.cursors.entry(key.clone()).or_default())
+                        .await?;
+                change.and_then(|change| self.state_event(key, change))
             }
             Subject::Value(key) => match read_key(caller, &key, &self.sources).await? {
                 Reading::Complete(event) => Some(AnyEvent::Value(event)),
@@ -602,28 +611,22 @@ impl Watcher {
         })
     }
 
-    /// Returns the event for the news of a state, unless they are the reader's own delta.
-    fn state_event(&self, key: Vec<u8>, news: StateNews) -> Option<AnyEvent> {
-        if let (StateNews::Delta(delta), Some((own_key, own))) = (&news, &self.uploaded)
+    /// Returns the event for the change of a state, unless it is the reader's own delta.
+    fn state_event(&self, key: Vec<u8>, change: StateChange) -> Option<AnyEvent> {
+        if let (StateChange::Delta(delta), Some((own_key, own))) = (&change, &self.uploaded)
             && *own_key == key
             && *own == STANDARD.encode(&delta.0)
         {
             return None;
         }
 
-        let has_cursor = matches!(
-            self.watch.framing,
-            Framing::ServerSent { has_cursors: true }
-        );
-        let cursor = self
-            .cursors
-            .get(&key)
-            .filter(|_| has_cursor)
-            .cloned()
-            .map(Text);
+        let cursor = match self.watch.framing {
+            Framing::ServerSent { has_cursors: true } => self.cursors.get(&key).cloned().map(Text),
+            _ => None,
+        };
         Some(AnyEvent::State {
             state: Text(key),
-            news,
+            change,
             cursor,
         })
     }
@@ -662,14 +665,14 @@ impl Framing {
 }
 
 /// Returns the event for a key that the reader may not watch.
-fn denial(subject: &Subject, error: &AccessError) -> AnyEvent {
+fn denial_event(subject: &Subject, error: &AccessError) -> AnyEvent {
     let error = error.to_string();
     let key = Text(subject.key().to_vec());
     match subject {
         Subject::Value(_) => AnyEvent::DeniedKey { key, error },
         Subject::State(_) => AnyEvent::State {
             state: key,
-            news: StateNews::Error(error),
+            change: StateChange::Error(error),
             cursor: None,
         },
         Subject::Presence(_) => AnyEvent::DeniedPresence {

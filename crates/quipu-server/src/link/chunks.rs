@@ -5,7 +5,7 @@ use std::io;
 use quipu_site::{Class, Message};
 use serde_bytes::Bytes;
 
-use crate::net::framing::damaged;
+use crate::net::framing::corrupt_message;
 use crate::net::signal::Signal;
 
 /// The maximum size of a message in chunks, in bytes. It exceeds every record of a data directory.
@@ -13,6 +13,7 @@ const MAX_MESSAGE: u64 = 16 << 30;
 
 /// The number of bytes that identify a frame. They include its length, its author and its first change.
 const PREFIX: usize = 128;
+
 /// The time for which the beginning of an interrupted frame is kept, in milliseconds.
 const RESUME_TIMEOUT: u64 = 60_000;
 
@@ -36,16 +37,20 @@ impl Chunks {
         let partial = self
             .partial
             .get_mut(usize::from(class))
-            .ok_or_else(damaged)?;
+            .ok_or_else(corrupt_message)?;
+
+        // A message that begins in the middle resumes the interrupted frame.
         if partial.is_empty() && offset > 0 {
             *partial = std::mem::take(&mut self.interrupted);
         }
+
         if offset != partial.len() as u64
             || offset + bytes.len() as u64 > length
             || length > MAX_MESSAGE
         {
-            return Err(damaged());
+            return Err(corrupt_message());
         }
+
         let rest = usize::try_from(length - offset).map_err(io::Error::other)?;
         partial.try_reserve_exact(rest).map_err(io::Error::other)?;
         partial.extend_from_slice(bytes);

@@ -11,11 +11,13 @@ const MAX_LENGTH: u64 = 1 << 16;
 pub(crate) fn feed_signals(mut bytes: &[u8]) {
     let mut chunks = Chunks::default();
     let mut missed = Missed::default();
+
     while let Ok((signal, rest)) = postcard::take_from_bytes::<Signal<'_>>(bytes) {
         bytes = rest;
         let encoded = signal.encode();
         assert_eq!(Signal::decode(&encoded).as_ref(), Some(&signal));
-        missed.note_undelivered(&encoded, 0);
+
+        missed.record_undelivered(&encoded, 0);
         match signal {
             Signal::Chunk {
                 class,
@@ -30,6 +32,7 @@ pub(crate) fn feed_signals(mut bytes: &[u8]) {
             _ => {}
         }
     }
+
     assert!(
         missed
             .take(|| 0)

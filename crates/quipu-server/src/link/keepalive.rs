@@ -1,9 +1,9 @@
-//! Signs of life from a thread of their own, while long work blocks the main thread.
+//! Keepalives from a thread of their own, while long work blocks the main thread.
 //!
 //! A script, a flush or a large value can take longer than the election timeout, at the leader and at the voters
 //! that apply its entry. An election would only make the next leader repeat that work.
 //!
-//! The thread speaks only for a main thread that computes. A process that is stopped, waits for a hung disk or
+//! Keepalives are sent only while the process uses the CPU. A process that is stopped, waits for a hung disk or
 //! loops for ever falls silent, and is replaced.
 
 use std::io;
@@ -21,10 +21,10 @@ use crate::tasks::{TICK, lock, spawn_thread};
 /// The longest work that the thread covers. Requests time out after that.
 const MAX_WORK: Duration = Duration::from_secs(10);
 
-/// The least CPU time per tick of a process that computes, in seconds. A busy machine gives it little.
+/// The minimum CPU time per tick of a process that computes, in seconds. A busy machine gives it little.
 const MIN_CPU_TIME: f64 = 0.005;
 
-/// The thread that sends signs of life. It starts with the first tick.
+/// The thread that sends keepalives. It starts with the first tick.
 #[derive(Default)]
 pub(crate) struct Keepalives {
     watched: Arc<WatchedLinks>,
@@ -52,7 +52,7 @@ struct WriterState {
 }
 
 impl Keepalives {
-    /// Notes that the main thread is responsive.
+    /// Records that the main thread is responsive.
     pub(crate) fn tick(&mut self) {
         self.watched.ticks.fetch_add(1, Ordering::Relaxed);
         if !std::mem::replace(&mut self.is_started, true) {
@@ -70,6 +70,7 @@ impl Keepalives {
             sent: 0,
         };
         let state = Arc::new(Mutex::new(state));
+
         let mut writers = lock(&self.watched.writers);
         writers.retain(|writer| writer.strong_count() > 0);
         writers.push(Arc::downgrade(&state));
@@ -83,12 +84,16 @@ impl Keepalives {
     reason = "the thread has nothing else to do"
 )]
 fn watch(watched: &Weak<WatchedLinks>) {
-    let (mut ticks, mut blocked, mut cpu_time) = (0, Duration::ZERO, 0.0);
+    let mut ticks = 0;
+    let mut blocked = Duration::ZERO;
+    let mut cpu_time = 0.0;
+
     loop {
         std::thread::sleep(TICK);
         let Some(watched) = watched.upgrade() else {
             return;
         };
+
         let latest = watched.ticks.load(Ordering::Relaxed);
         blocked = if std::mem::replace(&mut ticks, latest) == latest {
             blocked + TICK
@@ -98,6 +103,7 @@ fn watch(watched: &Weak<WatchedLinks>) {
         if blocked.is_zero() || blocked > MAX_WORK {
             continue;
         }
+
         let used: f64 = cpu_times()[0].unwrap_or_default().iter().sum();
         if used - std::mem::replace(&mut cpu_time, used) >= MIN_CPU_TIME {
             let writers: Vec<_> = lock(&watched.writers)
@@ -135,6 +141,7 @@ impl WriterState {
             self.unwritten.clone_from(keepalive);
             self.sent += keepalive.len();
         }
+
         let context = &mut Context::from_waker(Waker::noop());
         if matches!(self.poll_unwritten(context), Poll::Ready(Ok(()))) {
             _ = Pin::new(&mut self.writer).poll_flush(context);
@@ -185,11 +192,13 @@ mod tests {
         writer.end_batch(Some(b"life".to_vec()));
         (0..3).for_each(|_| lock(&writer.0).send_keepalive());
         assert_eq!(writer.begin_batch(), 8);
+
         let write = async move {
             writer.write_all(b"ba").await.unwrap();
             lock(&writer.0).send_keepalive();
             writer.write_all(b"tch").await.unwrap();
         };
+
         let mut text = String::new();
         tokio::join!(write, reader.read_to_string(&mut text))
             .1

@@ -1,6 +1,6 @@
 //! The state of the links to other sites, without sockets. `replication` moves the bytes.
 //!
-//! - `state.rs`: one link. `keepalive.rs`: signs of life during long work.
+//! - `state.rs`: one link. `keepalive.rs`: keepalives during long work.
 //! - `queues.rs`: traffic classes and chunks. `chunks.rs`: reassembly. `window.rs`: flow control.
 
 mod chunks;
@@ -39,7 +39,7 @@ pub(crate) struct Links {
     connections: Rc<()>,
     /// The number of each site's data directory at its latest link, unless the site has then stopped cleanly.
     directories: BTreeMap<NodeName, u64>,
-    /// The steady time up to which an earlier run may have lost published messages.
+    /// The monotonic time up to which a previous run may have lost published messages.
     lost_until: Option<u64>,
 }
 
@@ -67,7 +67,7 @@ impl Links {
             .is_some_and(|known| *known != theirs.directory)
     }
 
-    /// Returns true if no site has missed a published message without being told.
+    /// Returns true if no site has missed a published message without being notified.
     pub(crate) fn have_reported_all(&self) -> bool {
         self.all().all(Link::has_reported_all)
             && self.ended.values().all(EndedLink::has_reported_all)
@@ -124,6 +124,7 @@ impl Links {
         } else {
             previous
         };
+
         let link = Link::new(theirs.formats.1, is_encrypted, previous);
         if theirs.role == Role::Witness {
             self.witnesses.insert(name);
@@ -133,6 +134,7 @@ impl Links {
         self.active.entry(name).insert_entry(link).get().waker()
     }
 
+    /// Ends the link to a site, and accounts for the published messages that are lost with it.
     pub(crate) fn remove(&mut self, name: NodeName, audience: &Audience, channels: &Channels) {
         if let Some(link) = self.active.remove(&name) {
             if link.is_closing() {
@@ -145,6 +147,7 @@ impl Links {
         }
     }
 
+    /// Applies the timeouts and limits of all links.
     pub(crate) fn tick(&mut self, logger: &Logger) {
         let now = steady();
         for (name, link) in &mut self.active {
@@ -190,20 +193,16 @@ impl Links {
         audience: &Audience,
         channels: &Channels,
     ) {
-        for (name, link) in self
-            .active
-            .iter_mut()
-            .filter(|(name, _)| !self.witnesses.contains(name))
-        {
-            link.publish(*name, message, audience, channels);
+        for (name, link) in &mut self.active {
+            if !self.witnesses.contains(name) {
+                link.publish(*name, message, audience, channels);
+            }
         }
+
         for (name, ended) in &mut self.ended {
             ended.miss(message.channel);
-            channels.count_dropped(u64::from(audience.has_receiver(
-                *name,
-                message.kind,
-                message.channel,
-            )));
+            let has_receiver = audience.has_receiver(*name, message.kind, message.channel);
+            channels.count_dropped(u64::from(has_receiver));
         }
     }
 }

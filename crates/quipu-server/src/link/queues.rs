@@ -74,17 +74,20 @@ impl SendQueues {
         let messages = std::mem::take(&mut self.unstamped);
         self.by_class[Class::PubSub as usize].memory -=
             messages.iter().map(memory_of).sum::<usize>();
-        stamp
-            .into_iter()
-            .map(Rope::from)
-            .chain(messages)
-            .for_each(|message| self.push(Class::PubSub, message));
+
+        if let Some(stamp) = stamp {
+            self.push(Class::PubSub, stamp);
+        }
+        for message in messages {
+            self.push(Class::PubSub, message);
+        }
     }
 
     pub(crate) const fn has_unstamped(&self) -> bool {
         !self.unstamped.is_empty()
     }
 
+    /// Returns true if messages of a class wait to be sent.
     pub(crate) fn has(&self, class: Class) -> bool {
         !self.by_class[class as usize].messages.is_empty()
     }
@@ -123,9 +126,11 @@ impl SendQueues {
             .front()
             .map_or(0, Rope::len);
         let mut batch = Vec::with_capacity(frame.min(room) + frame.min(2 * CHUNK));
+
         while self.has(Class::Heartbeat) {
             batch = self.append(Class::Heartbeat, batch, position)?;
         }
+
         let end = batch.len().saturating_add(room);
         while batch.len() < end && !self.is_empty() {
             let class = SHARING[self.turn];
@@ -135,6 +140,7 @@ impl SendQueues {
                 batch = self.append(class, batch, position)?;
             }
         }
+
         if self.is_empty() {
             self.turn = 0;
         }
@@ -165,6 +171,7 @@ impl SendQueues {
         let Some(message) = queue.messages.front() else {
             return Ok(batch);
         };
+
         let batch = if self.sends_whole || message.len() <= CHUNK {
             frame(batch, message)?
         } else {
@@ -175,9 +182,11 @@ impl SendQueues {
                 .resume
                 .take_if(is_known)
                 .map_or(queue.offset, |(_, received)| received);
+
             let piece = message.piece_at(offset);
             let bytes = Bytes::new(&piece[..piece.len().min(CHUNK)]);
             queue.offset = offset + bytes.len();
+
             let length = message.len() as u64;
             let chunk = Signal::Chunk {
                 class: class as u8,
@@ -191,6 +200,8 @@ impl SendQueues {
             }
             batch
         };
+
+        // The message is sent completely. One of Pub/Sub keeps its memory until it is acknowledged.
         queue.offset = 0;
         queue.small -= small_memory_of(message);
         match queue.messages.pop_front() {

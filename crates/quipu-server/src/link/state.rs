@@ -13,7 +13,7 @@ use super::chunks::Chunks;
 use super::queues::{CHUNK, SendQueues};
 use super::window::Window;
 use crate::clock::steady;
-use crate::net::framing::{damaged, frame, link_error};
+use crate::net::framing::{corrupt_message, frame, link_error};
 use crate::net::signal::{SIGNALS, Signal};
 use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::{BUSY, FULL, MAX_QUEUE, Pressure};
@@ -66,7 +66,7 @@ pub(crate) struct Link {
     /// The number of bytes processed since the handshake, and that number in the latest acknowledgement.
     received: u64,
     acknowledged: u64,
-    /// The time of the latest offer of room to the site.
+    /// The time at which the site was last asked for messages to send.
     offered: u64,
     /// Wakes the task that writes.
     wake: Rc<Notify>,
@@ -133,10 +133,12 @@ impl Link {
         } else {
             EndedLink::default()
         };
+
         let mut queues = SendQueues::new(has_signals);
         if let Some(resume) = chunks.resume() {
             queues.push(Class::Heartbeat, resume.encode());
         }
+
         Self {
             is_encrypted,
             may_evict: true,
@@ -164,14 +166,16 @@ impl Link {
             is_closing,
             ..
         } = self;
+
         let now = steady();
         let lost = queues
             .undelivered()
-            .filter_map(|message| missed.note_undelivered(message, now));
+            .filter_map(|message| missed.record_undelivered(message, now));
         let awaited =
             lost.filter(|message| audience.may_receive(name, message.kind, message.channel));
         channels.count_dropped(awaited.count() as u64);
-        // The other site may have crashed, and could then never say what it has dropped.
+
+        // The other site may have crashed, and could then never report what it has dropped.
         channels.end_source(name, !is_closing);
         chunks.interrupt();
         EndedLink {
@@ -230,7 +234,7 @@ impl Link {
         });
     }
 
-    /// Returns the reason for which the link ends, if there is one.
+    /// Fails with the reason why the link ends, if there is one.
     pub(crate) fn check(&mut self) -> io::Result<()> {
         self.end
             .take()
@@ -244,7 +248,8 @@ impl Link {
         }
         self.chunks.expire(now.saturating_sub(self.since));
         let is_stalled = self.window.stalled_for(now) >= STALL_TIMEOUT;
-        !std::mem::replace(&mut self.is_stalled, is_stalled) && is_stalled
+        let was_stalled = std::mem::replace(&mut self.is_stalled, is_stalled);
+        is_stalled && !was_stalled
     }
 
     /// Queues a message of the site.
@@ -269,14 +274,16 @@ impl Link {
     ) {
         let Publication { kind, channel, .. } = message;
         let is_unknown = kind == TopicKind::ShardChannel && !self.has_signals;
-        if is_unknown || self.queued() >= BUSY && !audience.may_receive(name, kind, channel) {
+        if is_unknown || (self.queued() >= BUSY && !audience.may_receive(name, kind, channel)) {
             return;
         }
-        if self.queued() < if self.is_stalled { FULL } else { MAX_QUEUE } {
+
+        let limit = if self.is_stalled { FULL } else { MAX_QUEUE };
+        if self.queued() < limit {
             self.push_published(message.encode());
         } else {
             channels.count_dropped(1);
-            self.missed.note(channel, steady());
+            self.missed.record(channel, steady());
         }
     }
 
@@ -294,8 +301,11 @@ impl Link {
         self.wake.notify_one();
     }
 
+    /// Queues the list of dropped messages. It is discarded if the site's release has no signals.
     fn push_missed(&mut self) {
-        if let Some(signal) = self.missed.take(steady).filter(|_| self.has_signals) {
+        if let Some(signal) = self.missed.take(steady)
+            && self.has_signals
+        {
             self.queues.push_unstamped(signal);
         }
     }
@@ -315,7 +325,7 @@ impl Link {
         self.stamp = Some(stamp);
     }
 
-    /// Tells the site that this one stops, after the published messages that still wait.
+    /// Notifies the site that this one stops, after the published messages that still wait.
     pub(crate) fn announce_stop(&mut self) {
         if self.has_signals {
             self.push_published(Signal::Closing.encode());
@@ -343,9 +353,10 @@ impl Link {
             && !self
                 .queues
                 .undelivered()
-                .any(|it| is_published(it) || is_loss(it))
+                .any(|message| is_published(message) || is_loss(message))
     }
 
+    /// Returns the number of bytes that may be sent now.
     pub(crate) fn room(&mut self, now: u64) -> usize {
         if self.has_signals {
             self.window.room(now)
@@ -359,7 +370,7 @@ impl Link {
         Duration::from_millis(now - self.offered) >= HEARTBEAT_INTERVAL
     }
 
-    /// Notes an offer of room to the site. Returns the classes that have no room for new messages.
+    /// Records that the site is asked for messages to send. Returns the classes that have no room for new messages.
     pub(crate) fn offer(&mut self, now: u64) -> Backlog {
         self.offered = now;
         // The site's first messages say what it already has.
@@ -386,10 +397,12 @@ impl Link {
             held,
         } = status;
         let had_backlog = self.queues.has(Class::Data) || self.queues.has(Class::Request);
+
         if self.has_signals && std::mem::replace(&mut self.held_here, held) != held {
             self.queues
                 .push(Class::Heartbeat, Signal::Holding(held as u64).encode());
         }
+
         let mut bytes = self.queues.take(room.min(2 * BATCH), self.window.sent())?;
         if self.has_signals {
             self.acknowledged = self.received;
@@ -401,8 +414,10 @@ impl Link {
             };
             bytes = frame(bytes, &ack.encode())?;
         }
+
         self.window.send(bytes.len(), now);
         self.writing = bytes.capacity();
+
         let next = if bytes.len() >= room {
             AfterBatch::AwaitAck
         } else if is_idle && !had_backlog && self.queues.is_empty() {
@@ -422,15 +437,17 @@ impl Link {
             ..
         }: SiteStatus,
     ) -> Option<Vec<u8>> {
+        if !self.has_signals {
+            return None;
+        }
+
         let ack = Signal::Ack {
             received: self.acknowledged,
             is_overloaded,
             is_busy: true,
             may_evict,
         };
-        self.has_signals
-            .then(|| frame(Vec::new(), &ack.encode()).ok())
-            .flatten()
+        frame(Vec::new(), &ack.encode()).ok()
     }
 
     /// Counts the bytes of [keepalives](Self::keepalive), which the other site acknowledges like any others.
@@ -440,13 +457,13 @@ impl Link {
         }
     }
 
-    /// Notes that all but `unwritten` bytes of the batch are sent. Returns true if backpressure can change.
+    /// Records that all but `unwritten` bytes of the batch are sent. Returns true if backpressure can change.
     pub(crate) fn note_written(&mut self, unwritten: usize) -> bool {
         if unwritten == 0 {
             self.writing = 0;
         }
         if !self.has_signals {
-            // Earlier releases acknowledge nothing, so the socket does.
+            // Older releases acknowledge nothing, so the socket does.
             self.acknowledge(self.window.sent() - unwritten as u64);
         }
         !self.has_signals
@@ -457,7 +474,7 @@ impl Link {
         self.queues.acknowledge(received);
     }
 
-    /// Notes that `size` more bytes of the site were processed.
+    /// Records that `size` more bytes of the site were processed.
     pub(crate) fn note_received(&mut self, size: usize) {
         let is_first = self.received == 0;
         self.received += size as u64;
@@ -480,8 +497,10 @@ impl Link {
             };
             message = whole;
         }
+
         if Signal::is_one(&message) {
-            let received = self.receive_signal(&Signal::decode(&message).ok_or_else(damaged)?)?;
+            let signal = Signal::decode(&message).ok_or_else(corrupt_message)?;
+            let received = self.receive_signal(&signal)?;
             return Ok(received.unwrap_or(Received::PubSub(message)));
         }
         if Class::of(&message) == Class::PubSub {
@@ -491,7 +510,7 @@ impl Link {
         Ok(Received::Message(Rope::sharing(message)))
     }
 
-    /// Handles a signal. Returns `None` for one that has its place among the published messages.
+    /// Handles a signal. Returns `None` for one that must stay in order with the published messages.
     fn receive_signal(&mut self, signal: &Signal<'_>) -> io::Result<Option<Received>> {
         match *signal {
             Signal::Ack {
@@ -519,14 +538,14 @@ impl Link {
             }
             Signal::After { .. } | Signal::Barrier(_) | Signal::Dropped { .. } => return Ok(None),
             // A chunk contains no chunk.
-            Signal::Chunk { .. } => return Err(damaged()),
+            Signal::Chunk { .. } => return Err(corrupt_message()),
         }
         Ok(Some(Received::Handled))
     }
 }
 
 impl EndedLink {
-    /// Stands for the link of an earlier run, which may have lost any message up to a steady time.
+    /// Represents the link of a previous run, which may have lost any message up to a monotonic time.
     pub(super) fn before_start(lost_until: Option<u64>) -> Self {
         Self {
             missed: Missed::until(lost_until),
@@ -544,7 +563,7 @@ impl EndedLink {
 
     /// Remembers a channel on which the site has missed a message.
     pub(super) fn miss(&mut self, channel: &[u8]) {
-        self.missed.note(channel, steady());
+        self.missed.record(channel, steady());
     }
 
     /// Drops an interrupted frame that is too old.

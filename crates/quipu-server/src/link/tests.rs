@@ -59,7 +59,9 @@ fn small_messages_overtake_large_ones_of_other_classes() {
     for message in &messages {
         queues.push(Class::of(message), message.clone());
     }
+
     assert_eq!(receive(&mut chunks, &queues.take(0, 0).unwrap()), [vec![0]]);
+
     let mut received = Vec::new();
     while !queues.is_empty() {
         let batch = queues.take(CHUNK, 0).unwrap();
@@ -67,6 +69,7 @@ fn small_messages_overtake_large_ones_of_other_classes() {
         received.extend(receive(&mut chunks, &batch));
     }
     assert!(received.iter().eq([3, 2, 0, 1].map(|at| &messages[at])));
+
     queues.acknowledge(u64::MAX);
     assert_eq!(
         (queues.memory(), queues.small_memory(), chunks.memory()),
@@ -75,7 +78,7 @@ fn small_messages_overtake_large_ones_of_other_classes() {
 }
 
 #[test]
-fn an_earlier_release_gets_whole_messages() {
+fn a_release_without_chunks_gets_whole_messages() {
     let mut queues = SendQueues::new(false);
     let message = frame(3 * CHUNK);
     queues.push(Class::Data, message.clone());
@@ -86,6 +89,7 @@ fn an_earlier_release_gets_whole_messages() {
 fn a_frame_crosses_links_that_each_carry_only_a_part() {
     let mut chunks = Chunks::default();
     let message = frame(20 * CHUNK);
+
     let arrived = (0..10).find_map(|_| {
         let mut queues = SendQueues::new(true);
         if let Some(Signal::Resume { prefix, received }) = chunks.resume() {
@@ -93,6 +97,7 @@ fn a_frame_crosses_links_that_each_carry_only_a_part() {
         }
         queues.push(Class::Data, frame(CHUNK + 1));
         queues.push(Class::Data, message.clone());
+
         let mut received = receive(&mut chunks, &queues.take(5 * CHUNK, 0).unwrap());
         chunks.interrupt();
         assert_eq!(received.remove(0), frame(CHUNK + 1));
@@ -118,22 +123,26 @@ fn chunks_that_do_not_fit_are_refused() {
 fn unacknowledged_messages_and_signals_count_as_missed() {
     let mut queues = SendQueues::new(true);
     let mut missed = Missed::default();
+
     queues.push(Class::PubSub, published(b"acked", 1));
     let position = queues.take(CHUNK, 0).unwrap().len() as u64;
-    missed.note(b"noticed", 1);
+
+    missed.record(b"noticed", 1);
     queues.push(Class::PubSub, missed.take(|| 1).unwrap());
     queues.push(Class::PubSub, published(b"sent", 1));
     queues.take(CHUNK, position).unwrap();
     queues.push(Class::PubSub, published(b"queued", 1));
+
     queues.acknowledge(position);
     assert_eq!(
         queues
             .undelivered()
-            .filter_map(|message| missed.note_undelivered(message, 5))
+            .filter_map(|message| missed.record_undelivered(message, 5))
             .count(),
         2
     );
-    missed.note(&vec![0; 2 << 20], 6);
+
+    missed.record(&vec![0; 2 << 20], 6);
     let channels = ["noticed", "queued", "sent"]
         .map(|name| (Bytes::new(name.as_bytes()), 2))
         .to_vec();

@@ -13,7 +13,7 @@ const MAX_WINDOW: u64 = 32 << 20;
 /// The intended queueing delay on a saturated link, in milliseconds.
 const SLACK: u64 = 200;
 
-/// The bytes in flight in one direction. Times are those of the steady clock, in milliseconds.
+/// The bytes in flight in one direction. Times are those of the monotonic clock, in milliseconds.
 #[derive(Default)]
 pub(crate) struct Window {
     sent: u64,
@@ -44,15 +44,15 @@ impl Window {
         now.saturating_sub(self.last_progress)
     }
 
+    /// Returns the number of bytes that may be sent now.
     pub(crate) fn room(&mut self, now: u64) -> usize {
         self.trim(now);
         let delivered = self
             .history
             .front()
             .map_or(0, |(_, before)| self.acked - before);
-        let room = (MIN_WINDOW + delivered)
-            .min(MAX_WINDOW)
-            .saturating_sub(self.sent - self.acked);
+        let window = (MIN_WINDOW + delivered).min(MAX_WINDOW);
+        let room = window.saturating_sub(self.sent - self.acked);
         usize::try_from(room).unwrap_or(usize::MAX)
     }
 
@@ -61,21 +61,24 @@ impl Window {
         self.probe.get_or_insert((self.sent, now));
     }
 
-    /// Notes that the other end has processed this many bytes since the handshake.
+    /// Records that the other end has processed this many bytes since the handshake.
     pub(crate) fn acknowledge(&mut self, received: u64, now: u64) {
         let received = received.min(self.sent);
         if received <= self.acked {
             return;
         }
+
         if let Some((_, since)) = self.probe.take_if(|(position, _)| *position <= received) {
             self.min_round_trip = Some(self.min_round_trip.unwrap_or(u64::MAX).min(now - since));
         }
+
         self.trim(now);
         self.history.push_back((now, self.acked));
         self.acked = received;
         self.last_progress = now;
     }
 
+    /// Forgets the acknowledgements that are older than two round trips plus [`SLACK`].
     fn trim(&mut self, now: u64) {
         let horizon = 2 * self.min_round_trip.unwrap_or(0) + SLACK;
         while self

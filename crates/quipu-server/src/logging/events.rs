@@ -55,6 +55,7 @@ impl Subscriber for LineSubscriber {
             .split("::")
             .nth(1)
             .unwrap_or(SOURCE);
+
         let mut line = EventLine(format!("{module}:"));
         event.record(&mut line);
         lock(&self.0).push(line.0);

@@ -15,6 +15,7 @@ const SAMPLE_INTERVAL: u64 = 61;
 
 /// The maximum number of error codes that are counted.
 const MAX_ERROR_CODES: usize = 128;
+
 /// The number of buckets in a histogram of durations.
 const BUCKETS: usize = 256;
 
@@ -123,14 +124,17 @@ impl CommandStats {
         self.commands[number].get_or_insert_with(|| Box::new(Calls::new(command.name)))
     }
 
+    /// Records how long a call took.
     pub(crate) fn time(&mut self, command: &'static CommandSpec, took: Duration) {
         let are_kept = self.durations.are_kept;
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+
         let calls = self.of(command);
         // The call may have reset the counts.
         calls.count = calls.count.max(1);
         calls.timed += 1;
         calls.nanos = calls.nanos.saturating_add(nanos);
+
         let bucket = &mut calls.durations[bucket(nanos)];
         *bucket = bucket.saturating_add(are_kept.into());
     }
@@ -139,7 +143,7 @@ impl CommandStats {
     #[cold]
     pub(crate) fn note_error(&mut self, reply: &[u8]) {
         let code = reply[1..]
-            .split(|letter| b" \r".contains(letter))
+            .split(|byte| b" \r".contains(byte))
             .next()
             .unwrap_or_default();
         let code = String::from_utf8_lossy(code).into_owned();
@@ -148,53 +152,56 @@ impl CommandStats {
         }
     }
 
+    /// Returns the entries of all commands that were called.
     pub(crate) fn commands(&self) -> impl Iterator<Item = &Calls> {
         self.commands.iter().flatten().map(|calls| &**calls)
     }
 
+    /// Returns the total number of error replies.
     pub(crate) fn errors(&self) -> u64 {
         self.errors.values().sum()
     }
 
     /// Writes the section `Commandstats` of `INFO`.
     pub(crate) fn write_calls(&self, text: &mut String) -> fmt::Result {
-        self.commands().try_for_each(
-            |calls @ Calls {
-                 name,
-                 count,
-                 refused,
-                 failed,
-                 ..
-             }| {
-                write!(
-                    text,
-                    "cmdstat_{name}:calls={count},usec={:.0},",
-                    calls.micros()
-                )?;
-                write!(
-                    text,
-                    "usec_per_call={:.2},rejected_calls={refused},failed_calls={failed}\r\n",
-                    calls.mean()
-                )
-            },
-        )
+        for calls in self.commands() {
+            let Calls {
+                name,
+                count,
+                refused,
+                failed,
+                ..
+            } = calls;
+            write!(
+                text,
+                "cmdstat_{name}:calls={count},usec={:.0},",
+                calls.micros()
+            )?;
+            write!(
+                text,
+                "usec_per_call={:.2},rejected_calls={refused},failed_calls={failed}\r\n",
+                calls.mean()
+            )?;
+        }
+        Ok(())
     }
 
     /// Writes the section `Latencystats` of `INFO`.
     pub(crate) fn write_latencies(&self, text: &mut String) -> fmt::Result {
-        self.commands()
-            .filter(|calls| calls.durations != [0; BUCKETS])
-            .try_for_each(|calls| {
-                let show =
-                    |percent: &f64| format!("p{percent}={:.3}", calls.duration(percent / 100.0));
-                let shown: Vec<_> = self.durations.shown.iter().map(show).collect();
-                write!(
-                    text,
-                    "latency_percentiles_usec_{}:{}\r\n",
-                    calls.name,
-                    shown.join(",")
-                )
-            })
+        for calls in self.commands() {
+            if calls.durations == [0; BUCKETS] {
+                continue;
+            }
+            let show = |percent: &f64| format!("p{percent}={:.3}", calls.duration(percent / 100.0));
+            let shown: Vec<_> = self.durations.shown.iter().map(show).collect();
+            write!(
+                text,
+                "latency_percentiles_usec_{}:{}\r\n",
+                calls.name,
+                shown.join(",")
+            )?;
+        }
+        Ok(())
     }
 
     /// Writes the section `Errorstats` of `INFO`.
@@ -289,7 +296,8 @@ fn bucket(nanos: u64) -> usize {
 
 /// Returns the end of a bucket in nanoseconds.
 fn end(bucket: usize) -> f64 {
-    let (doublings, quarter) = (bucket / 4, bucket % 4);
+    let doublings = bucket / 4;
+    let quarter = bucket % 4;
     if bucket < 4 {
         bucket as f64
     } else {
@@ -314,17 +322,18 @@ mod tests {
 
     #[test]
     fn commands_show_calls_times_and_errors() {
-        let mut usage = CommandStats::default();
+        let mut stats = CommandStats::default();
         let get = CommandSpec::find(&[b"GET"]).unwrap();
         for micros in 1..=1000 {
-            usage.count(get);
-            usage.time(get, Duration::from_micros(micros));
+            stats.count(get);
+            stats.time(get, Duration::from_micros(micros));
         }
-        usage.settle();
-        usage.fail(get);
-        usage.refuse(get);
-        usage.note_error(b"-WRONGTYPE Operation\r\n");
-        let get = usage.commands().next().unwrap();
+        stats.settle();
+        stats.fail(get);
+        stats.refuse(get);
+        stats.note_error(b"-WRONGTYPE Operation\r\n");
+
+        let get = stats.commands().next().unwrap();
         assert!((get.micros() - 500_500.0).abs() < 1.0);
         assert!(
             (495.0..640.0).contains(&get.duration(0.5)),
@@ -332,9 +341,10 @@ mod tests {
             get.duration(0.5)
         );
         assert_eq!(get.doublings().last(), Some(&(2048, 1000)));
+
         let mut text = String::new();
-        usage.write_calls(&mut text).unwrap();
-        usage.write_errors(&mut text).unwrap();
+        stats.write_calls(&mut text).unwrap();
+        stats.write_errors(&mut text).unwrap();
         assert_eq!(
             text,
             "cmdstat_get:calls=1000,usec=500500,usec_per_call=500.50,rejected_calls=1,failed_calls=1\r\nerrorstat_WRONGTYPE:count=1\r\n"

@@ -13,7 +13,7 @@ pub(crate) struct Counters {
     /// Bytes of commands and replies.
     pub(crate) input: u64,
     pub(crate) output: u64,
-    /// The most memory that was used.
+    /// The peak of the used memory, in bytes.
     pub(crate) peak: u64,
     pub(crate) rates: Rates,
 }

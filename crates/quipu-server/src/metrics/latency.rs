@@ -1,6 +1,6 @@
 //! The latency monitor of Redis: events that took long.
 //!
-//! Nothing is noted while `latency-monitor-threshold` is 0.
+//! Nothing is recorded while `latency-monitor-threshold` is 0.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Write as _};
@@ -70,12 +70,13 @@ impl Latency {
         self.threshold > 0
     }
 
-    /// Notes an event if it took long. `now` is the time in milliseconds.
+    /// Records an event if it took long. `now` is the time in milliseconds.
     pub(crate) fn note(&mut self, event: &'static str, took: Duration, now: u64) {
         let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         if !self.is_on() || millis < self.threshold {
             return;
         }
+
         let event = self.events.entry(event).or_default();
         event.max = event.max.max(millis);
         match event.samples.back_mut() {
@@ -93,7 +94,7 @@ impl Latency {
         self.is_on().then(clock::instant)
     }
 
-    /// Notes an event that [began](Self::begin) earlier and ends at `now`, in milliseconds.
+    /// Records an event that [began](Self::begin) earlier and ends at `now`, in milliseconds.
     #[inline]
     pub(crate) fn end(&mut self, event: &'static str, begin: Option<Instant>, now: u64) {
         if let Some(begin) = begin {
@@ -132,6 +133,7 @@ impl Latency {
                 "Latency monitoring is disabled. Enable it with CONFIG SET latency-monitor-threshold MILLISECONDS.\n".to_owned()
             };
         }
+
         let mut text = String::new();
         for (name, event @ LatencyEvent { max, .. }) in self.events() {
             let count = event.samples.len() as u64;
@@ -171,6 +173,7 @@ impl LatencyEvent {
         let durations = || samples.iter().map(|(_, millis)| *millis);
         let low = durations().min().unwrap_or(0);
         let high = durations().max().unwrap_or(0);
+
         let mut text = String::new();
         writeln!(
             text,
@@ -178,6 +181,7 @@ impl LatencyEvent {
             self.max
         )?;
         writeln!(text, "{}", "-".repeat(COLUMNS))?;
+
         for row in (0..ROWS).rev() {
             let is_filled = |millis: u64| (millis - low) * (ROWS - 1) / (high - low).max(1) >= row;
             let line: String = durations()
@@ -185,6 +189,7 @@ impl LatencyEvent {
                 .collect();
             writeln!(text, "{}", line.trim_end())?;
         }
+
         let ages: Vec<String> = samples
             .iter()
             .map(|(second, _)| age(now.saturating_sub(*second)))
@@ -224,12 +229,14 @@ mod tests {
                 .report()
                 .starts_with("Latency monitoring is disabled")
         );
+
         latency.threshold = 100;
         for (seconds, millis) in [(1, 99), (1, 100), (2, 200), (2, 150), (70, 400)] {
             latency.note("command", Duration::from_millis(millis), 1000 * seconds);
         }
         let (name, event) = latency.find(b"COMMAND").unwrap();
         assert_eq!(event.samples, [(1, 100), (2, 200), (70, 400)]);
+
         let graph = event.graph(name, 70).unwrap();
         let lines: Vec<_> = graph.lines().collect();
         assert_eq!(
@@ -237,6 +244,7 @@ mod tests {
             "command - high 400 ms, low 100 ms (all time high 400 ms)"
         );
         assert_eq!(lines[2..], ["  #", "  #", " ##", "###", "", "110", "mms"]);
+
         assert!(
             latency
                 .report()

@@ -65,7 +65,7 @@ pub(crate) fn system_memory() -> u64 {
         * 1024
 }
 
-/// Returns the memory that this process may use, in bytes: the least of the machine's, its cgroup's and its
+/// Returns the memory that this process may use, in bytes: the minimum of the machine's, its cgroup's and its
 /// address space. Returns 0 if the system reports none of them.
 pub(crate) fn available_memory() -> u64 {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
@@ -80,6 +80,7 @@ pub(crate) fn available_memory() -> u64 {
         "memory/memory.limit_in_bytes",
     ];
     let of_cgroup = files.map(|file| read(&format!("/sys/fs/cgroup/{file}")).trim().parse().ok());
+
     let others = [Some(system_memory()), getrlimit(Resource::As).current];
     of_cgroup
         .into_iter()
@@ -135,6 +136,7 @@ fn cpu_time(of: &str) -> [f64; 2] {
         .unwrap_or_default()
         .split_whitespace()
         .collect();
+
     let ticks = |at: usize| {
         fields
             .get(at)

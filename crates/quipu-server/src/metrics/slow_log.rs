@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use quipu_store::Output;
 
-/// The most arguments that are kept of a slow command, and most bytes of each argument, as in Redis.
+/// The maximum number of arguments that are kept of a slow command, as in Redis.
 const MAX_ARGS: usize = 32;
 
+/// The maximum number of bytes that are kept of each argument, as in Redis.
 const MAX_ARG_BYTES: usize = 128;
 
 /// Constant-time commands are measured only if the limit for slow commands is below this, in microseconds.
@@ -53,7 +54,7 @@ impl SlowLog {
         self.settings.slower_than >= 0 && (!is_quick || self.settings.slower_than < QUICK_THRESHOLD)
     }
 
-    /// Notes a command if it was slow. Its arguments from the position `secrets` on are redacted.
+    /// Records a command if it was slow. Its arguments from the position `secrets` on are redacted.
     pub(crate) fn note(
         &mut self,
         took: Duration,
@@ -67,6 +68,7 @@ impl SlowLog {
         if !u128::try_from(self.settings.slower_than).is_ok_and(|threshold| micros >= threshold) {
             return;
         }
+
         self.entries.push_front(SlowEntry {
             id: self.next,
             seconds: now / 1000,
@@ -87,6 +89,7 @@ impl SlowLog {
         self.entries.clear();
     }
 
+    /// Writes the newest `max` entries as the reply of `SLOWLOG GET`.
     pub(crate) fn show(&self, max: usize, out: &mut dyn Output) {
         out.array(max.min(self.entries.len()));
         for entry in self.entries.iter().take(max) {
@@ -102,6 +105,7 @@ impl SlowLog {
     }
 }
 
+/// Returns the arguments as they are kept: limited in number and length, and redacted from `secrets` on.
 fn shortened(args: &[&[u8]], secrets: usize) -> Vec<Vec<u8>> {
     let shown = if args.len() > MAX_ARGS {
         MAX_ARGS - 1

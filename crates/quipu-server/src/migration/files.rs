@@ -45,6 +45,7 @@ pub fn import_files(
             _ => datasets.push(files),
         }
     }
+
     let mut done = 0;
     for files in &datasets {
         let mut dataset = Dataset {
@@ -60,7 +61,8 @@ pub fn import_files(
         if let Err(ImportStop::Failed(lost @ ImportError::Server(_))) = result {
             return Err(lost);
         }
-        // A failed or interrupted import needs it, too.
+
+        // The held TTLs must also be released after a failed or interrupted import.
         let ended = import
             .end_replay()
             .and_then(|()| import.count_last_evicted());
@@ -88,6 +90,7 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_path_buf()]);
     }
+
     let mut manifests = fs::read_dir(path)?
         .map(|file| Ok(file?.path()))
         .collect::<io::Result<Vec<_>>>()?;
@@ -97,6 +100,7 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
         let is_temporary = |name: &OsStr| name.as_encoded_bytes().starts_with(b"temp-");
         manifests.retain(|file| !file.file_name().is_some_and(is_temporary));
     }
+
     let listed = match &manifests[..] {
         [manifest] => listed(&fs::read_to_string(manifest)?)?,
         [] => return Err(io::Error::other("the directory has no `*.manifest` file")),
@@ -128,6 +132,7 @@ fn listed(manifest: &str) -> io::Result<Vec<String>> {
                 .find(|[arg, _]| arg == name)
                 .map(|[_, value]| &value[..])
         };
+
         match (value(b"file").map(String::from_utf8_lossy), value(b"type")) {
             // The file is no longer needed.
             (_, Some(b"h")) => {}
@@ -140,6 +145,7 @@ fn listed(manifest: &str) -> io::Result<Vec<String>> {
             }
         }
     }
+
     if listed.is_empty() {
         Err(io::Error::other("the manifest lists no file"))
     } else {
@@ -156,7 +162,7 @@ struct Dataset<'a, 'b> {
     /// True once an RDB file is imported.
     has_snapshot: bool,
     progress: &'a mut (dyn FnMut(&Summary, u64) -> ControlFlow<()> + 'b),
-    /// The number of bytes in earlier files.
+    /// The number of bytes in the previous files.
     done: u64,
 }
 
@@ -167,9 +173,10 @@ impl Dataset<'_, '_> {
         if let Some(first) = files.first().filter(is_aof) {
             self.expect_commands(first)?;
         }
+
         let result = files.iter().try_for_each(|file| self.read_file(file));
         match (self.scratch.take(), &result) {
-            // The data before a damaged place is imported.
+            // The data before a corrupt part is imported.
             (Some(scratch), Ok(()) | Err(ImportStop::Failed(ImportError::File(..)))) => {
                 self.send_result(scratch).and(result)
             }
@@ -182,6 +189,7 @@ impl Dataset<'_, '_> {
         if std::mem::replace(&mut self.has_commands, true) {
             return Ok(());
         }
+
         let is_incremental =
             self.has_snapshot || path.as_os_str().as_encoded_bytes().ends_with(b".incr.aof");
         if self.import.needs_scratch(path, is_incremental)? {
@@ -190,13 +198,14 @@ impl Dataset<'_, '_> {
         Ok(self.target().begin_replay()?)
     }
 
+    /// Returns the import that receives keys and commands: the scratch store if there is one.
     fn target(&mut self) -> &mut Import {
         self.scratch.as_mut().unwrap_or(self.import)
     }
 
-    fn report_progress(&mut self, place: u64) -> ImportStep {
+    fn report_progress(&mut self, offset: u64) -> ImportStep {
         let summary = self.scratch.as_ref().unwrap_or(self.import).summary();
-        if (self.progress)(summary, self.done + place).is_break() {
+        if (self.progress)(summary, self.done + offset).is_break() {
             Err(ImportStop::Interrupted)
         } else {
             Ok(())
@@ -211,6 +220,7 @@ impl Dataset<'_, '_> {
             input = self.read_snapshot(path, input)?;
             self.has_snapshot = true;
         }
+
         let mut batch = Batch::default();
         self.target().select(0);
         let is_truncated = loop {
@@ -221,12 +231,14 @@ impl Dataset<'_, '_> {
                 Err(Error::Incomplete(_)) if input.place() > 0 => break true,
                 Err(error) => return Err(failed(error)),
             };
+
             self.expect_commands(path)?;
             if let Some(commands) = batch.add(command) {
                 self.target().run(&commands)?;
             }
             self.report_progress(input.place())?;
         };
+
         for (is_incomplete, what) in [(is_truncated, "command"), (batch.is_open(), "transaction")] {
             if is_incomplete && self.import.takes(b"") {
                 let reason = format!("the last {what} is incomplete, as after a crash");
@@ -234,10 +246,12 @@ impl Dataset<'_, '_> {
                     .leave_out(&reason, path.as_os_str().as_encoded_bytes());
             }
         }
+
         self.done += input.place();
         Ok(())
     }
 
+    /// Imports an RDB file, and returns the input after it.
     fn read_snapshot<R: Read>(&mut self, path: &Path, input: Input<R>) -> ImportStep<Input<R>> {
         let failed = |error| ImportStop::Failed(ImportError::File(path.to_path_buf(), error));
         let mut reader = Reader::new(input).map_err(failed)?;
@@ -251,6 +265,7 @@ impl Dataset<'_, '_> {
         Ok(reader.into_input())
     }
 
+    /// Sends the content of the scratch store to the server.
     fn send_result(&mut self, scratch: Import) -> ImportStep {
         let Some(file) = self.import.absorb(scratch)? else {
             return Ok(());

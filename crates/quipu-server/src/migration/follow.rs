@@ -1,8 +1,8 @@
 //! `REPLICAOF`: this site follows a running Redis.
 //!
 //! A thread connects to the Redis as a replica does, and to this server as a client. It imports a snapshot of
-//! the content, and then executes the commands that the Redis sends. After a lost link it goes on where it
-//! was, if the Redis still has what came after.
+//! the content, and then executes the commands that the Redis sends. After a lost link it resumes at its
+//! offset, if the Redis still has the later changes in its backlog.
 
 use std::fmt::{self, Write as _};
 use std::io::{self, Read, Write};
@@ -63,8 +63,9 @@ pub(crate) struct FollowProgress(Mutex<FollowState>);
 )]
 struct FollowState {
     stage: SyncStage,
-    /// True after the first `REPLICAOF NO ONE`, and once the thread is to end.
+    /// True after the first `REPLICAOF NO ONE`.
     is_leaving: bool,
+    /// True once the thread must end.
     is_stopped: bool,
     /// True if everything is executed up to the end that the Redis has named.
     is_confirmed: bool,
@@ -132,12 +133,14 @@ impl FollowProgress {
             error,
             ..
         } = &*self.state();
+
         let link = if *stage == SyncStage::Streaming {
             "up"
         } else {
             "down"
         };
         let silence = steady().saturating_sub(*last_io) / 1000;
+
         write!(
             text,
             "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{silence}\r\n"
@@ -153,6 +156,7 @@ impl FollowProgress {
             "master_sync_keys:{}\r\nmaster_sync_commands:{}\r\n",
             summary.keys, summary.commands
         )?;
+
         write!(
             text,
             "master_sync_left_out:{}\r\n",
@@ -192,6 +196,7 @@ impl FollowProgress {
         let state = self.state();
         let missing = state.end.saturating_sub(state.offset);
         let mut warnings = Vec::new();
+
         if !state.has_snapshot {
             let arrived = format!("{} keys have arrived", state.summary.keys);
             warnings.push(format!(
@@ -206,6 +211,7 @@ impl FollowProgress {
                 "Redis has not confirmed the end: its last changes may be missing".to_owned(),
             );
         }
+
         if state.has_failed {
             let error = state
                 .error
@@ -222,9 +228,11 @@ impl FollowProgress {
                 error.to_string().replace(char::is_control, " ")
             ));
         }
+
         let left_out = state.summary.left_out.iter();
         warnings
             .extend(left_out.map(|(reason, keys)| format!("left out: {}", keys.describe(reason))));
+
         if warnings.is_empty() {
             "OK".to_owned()
         } else {
@@ -294,6 +302,7 @@ impl FollowProgress {
         self.state().is_stopped
     }
 
+    /// Returns true if the thread must end, because it was stopped or has failed.
     fn is_over(&self) -> bool {
         self.is_stopped() || self.state().has_failed
     }
@@ -325,24 +334,24 @@ impl Loopback {
         port: u16,
         held: &[u16],
     ) -> io::Result<(Self, tokio::net::UnixStream)> {
-        let (socket, servers) = UnixStream::pair()?;
-        servers.set_nonblocking(true)?;
+        let (socket, server_end) = UnixStream::pair()?;
+        server_end.set_nonblocking(true)?;
+
         let slots = held
             .iter()
             .map(|range| config.range(*range).map(Range::slots))
             .collect();
         let password = config.password.clone().unwrap_or_default();
         let tls = config.has_only_tls().then(|| config.tls.clone());
-        Ok((
-            Self {
-                socket,
-                port,
-                password,
-                tls,
-                slots,
-            },
-            servers.try_into()?,
-        ))
+
+        let loopback = Self {
+            socket,
+            port,
+            password,
+            tls,
+            slots,
+        };
+        Ok((loopback, server_end.try_into()?))
     }
 
     /// Connects to another server of a sharded cluster.
@@ -374,18 +383,16 @@ struct RedisLink {
 type LinkInput = Input<RedisLink>;
 
 impl RedisLink {
+    /// Acknowledges the applied offset. Before streaming, it sends an empty line, as a replica of Redis does.
     fn heartbeat(&mut self) -> io::Result<()> {
         self.last_heartbeat = steady();
         if self.progress.stage() != SyncStage::Streaming {
-            return self
-                .stream
-                .write_all(b"\n")
-                .and_then(|()| self.stream.flush());
+            self.stream.write_all(b"\n")?;
+            return self.stream.flush();
         }
-        request(
-            &mut self.stream,
-            &["REPLCONF", "ACK", &self.progress.offset().to_string()],
-        )
+
+        let offset = self.progress.offset().to_string();
+        request(&mut self.stream, &["REPLCONF", "ACK", &offset])
     }
 }
 
@@ -397,6 +404,7 @@ impl Read for RedisLink {
             if stage != SyncStage::Connecting && steady() >= self.last_heartbeat + INTERVAL {
                 self.heartbeat()?;
             }
+
             match self.stream.read(bytes) {
                 // The reader of commands has other work, and measures the silence itself.
                 Err(error)
@@ -423,6 +431,7 @@ impl Write for RedisLink {
     }
 }
 
+/// The thread that follows a Redis.
 pub(super) struct Follower {
     source: Source,
     target: Loopback,
@@ -453,6 +462,7 @@ impl Follower {
         self.progress.state().stage = SyncStage::Ended;
     }
 
+    /// Follows the Redis, and reconnects, until the thread is stopped or must give up.
     fn follow_to_end(&mut self) -> Result<(), FollowError> {
         let mut import = self.connect_here()?;
         let result = loop {
@@ -470,16 +480,19 @@ impl Follower {
             import.count_evicted()?;
             park_timeout(Duration::from_millis(INTERVAL));
         };
+
         // If this fails, the server releases the TTLs when the connection ends.
         let ended = import
             .end_replay()
             .and_then(|()| import.count_last_evicted());
         let ended = ended.and_then(|()| self.find_idle_servers(&mut import));
+
         self.publish_summary(&import);
         result.and(ended.map_err(FollowError::from))?;
         Ok(self.finish(&mut import)?)
     }
 
+    /// Begins the import into this server.
     fn connect_here(&self) -> Result<Import, FollowError> {
         let stream = BlockingStream::Unix(self.target.socket.try_clone()?);
         let mut import = Import::new(RemoteConnection::new(stream), true)?;
@@ -495,6 +508,7 @@ impl Follower {
         let Some(own) = &self.target.slots else {
             return Ok(());
         };
+
         let nodes = import.text(&[b"CLUSTER", b"NODES"])?;
         for (address, slots) in nodes.lines().filter_map(with_slots) {
             let open = || Import::new(self.target.open_other(&address)?, false);
@@ -503,6 +517,7 @@ impl Follower {
                 |info: String| info.contains("master_sync_keys:") || info.contains("last_master:");
             let is_own =
                 |slots: &RangeInclusive<u16>| own.iter().any(|own| own.contains(slots.start()));
+
             if !slots.iter().all(is_own) && !info().is_ok_and(has_followed) {
                 import.leave_out(
                     "the slots of a server that has not run REPLICAOF",
@@ -513,12 +528,14 @@ impl Follower {
         Ok(())
     }
 
+    /// Connects to the Redis, and follows it until the link is lost.
     fn follow(&mut self, import: &mut Import) -> Result<(), FollowError> {
         let stream = self.source.connect(Duration::from_millis(INTERVAL))?;
         self.progress.state().link = Some(stream.as_fd().try_clone_to_owned()?);
         if self.progress.is_over() {
             return Ok(());
         }
+
         let progress = Arc::clone(&self.progress);
         let mut input = Input::new(RedisLink {
             stream,
@@ -526,6 +543,7 @@ impl Follower {
             last_heartbeat: steady(),
         });
         self.source.log_in(&mut input)?;
+
         let port = self.target.port.to_string();
         // Valkey sends newer types only to newer versions.
         for (name, value) in [
@@ -541,6 +559,7 @@ impl Follower {
                 Err(error) => return Err(error),
             }
         }
+
         let known = self.progress.state().replication_id.clone();
         let is_resumed = known.is_some();
         let from = if is_resumed {
@@ -550,6 +569,7 @@ impl Follower {
         };
         let name = known.unwrap_or_else(|| "?".to_owned());
         request(input.source(), &["PSYNC", &name, &from])?;
+
         let reply = read_reply(&mut input)?;
         let unknown = || FollowError::UnknownReply(reply.clone());
         let replication_id = match reply.split(' ').collect::<Vec<_>>()[..] {
@@ -563,10 +583,12 @@ impl Follower {
             ["CONTINUE", name] if is_resumed => name.to_owned(),
             _ => return Err(unknown()),
         };
+
         self.progress.state().replication_id = Some(replication_id);
         self.execute(import, &mut input)
     }
 
+    /// Imports a snapshot of the Redis, in place of any previous one. Returns the input after it.
     fn full_sync(
         &self,
         import: &mut Import,
@@ -576,12 +598,14 @@ impl Follower {
         if is_again && self.progress.state().has_writes {
             return Err(FollowError::WouldUndoWrites);
         }
+
         self.progress.state().has_snapshot = false;
         self.progress.state().replication_id = None;
         if is_again {
             import.start_again()?;
         }
         self.progress.state().stage = SyncStage::Syncing;
+
         // Empty lines are keepalives until the snapshot is ready.
         let mark = loop {
             match input.line()? {
@@ -590,6 +614,7 @@ impl Follower {
                 None => return Err(FollowError::Closed),
             }
         };
+
         let mut reader = Reader::new(input)?;
         let mut published = steady();
         while let Some(item) = reader.next_item()? {
@@ -602,27 +627,31 @@ impl Follower {
                 return Err(FollowError::Stopped);
             }
         }
+
         // A Redis that is a replica itself sends no `SELECT` first.
         import.select(reader.stream_database());
         let mut input = reader.into_input();
         if let Some(mark) = mark {
             input.take(mark.len())?;
         }
+
         import.finish()?;
         self.progress.state().has_snapshot = true;
         Ok(input)
     }
 
-    /// Executes the commands of the Redis. After a lost link, it sends an incomplete transaction again.
+    /// Executes the commands of the Redis. After a lost link, the Redis repeats an incomplete transaction.
     fn execute(&mut self, import: &mut Import, input: &mut LinkInput) -> Result<(), FollowError> {
         self.finish(import)?;
         self.progress.state().error = None;
         self.progress.state().stage = SyncStage::Streaming;
         input.source().heartbeat()?;
+
         let begin = self.arrived.wrapping_sub(input.place());
         let mut batch = Batch::default();
         let mut finished = steady();
         let mut counted = steady();
+
         while !self.progress.is_over() {
             let mut wants_ack = false;
             match input.command() {
@@ -642,6 +671,7 @@ impl Follower {
                 }
                 Err(error) => return Err(error.into()),
             }
+
             if steady() >= counted + INTERVAL {
                 // This also keeps the connection from being idle.
                 import.count_evicted()?;

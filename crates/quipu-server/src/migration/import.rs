@@ -154,6 +154,7 @@ impl Import {
         Ok(import)
     }
 
+    /// Begins an import into a store in this process.
     pub(super) fn to_scratch() -> Self {
         Self::to(Receiver::Scratch(Box::new(Scratch::new())), true)
     }
@@ -188,6 +189,7 @@ impl Import {
         if has_keys && !self.replaces {
             return Err(ImportError::NotEmpty(path.to_path_buf()));
         }
+
         let has_libraries = self.ask(&[b"FUNCTION", b"LIST"])? != Reply::Array(Vec::new());
         self.keeps_databases = is_incremental && has_keys;
         Ok(!self.keeps_databases && (has_keys || has_libraries || self.slots.is_some()))
@@ -206,6 +208,7 @@ impl Import {
                 ..other.summary
             });
         }
+
         let Receiver::Scratch(scratch) = other.receiver else {
             return Ok(None);
         };
@@ -217,7 +220,8 @@ impl Import {
         self.slots = Some(slots);
     }
 
-    /// Returns true if the server has a key. One server has the empty key, and counts what concerns no key.
+    /// Returns true if a key belongs to this server. Callers pass the empty key for what concerns no key, so
+    /// that only one server of a cluster counts it.
     pub(super) fn takes(&self, key: &[u8]) -> bool {
         self.slots
             .as_ref()
@@ -229,11 +233,13 @@ impl Import {
         &self.summary
     }
 
+    /// Waits for all replies.
     pub(super) fn finish(&mut self) -> Result<(), ImportError> {
         while self.receive()? {}
         Ok(())
     }
 
+    /// Sends a command, and waits for its reply.
     fn ask(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
         self.send(args, Awaited::Query)?;
         self.finish()?;
@@ -267,18 +273,20 @@ impl Import {
         self.finish()
     }
 
-    /// Removes all keys, and forgets what was left out of them.
+    /// Removes all keys and libraries, and resets the summary.
     pub(super) fn start_again(&mut self) -> Result<(), ImportError> {
         self.send(&[REPLAY, b"0", b"FLUSHALL"], Awaited::Required)?;
         self.finish()?;
         if self.summary.libraries > 0 {
             self.send(&[b"FUNCTION", b"FLUSH"], Awaited::Required)?;
         }
+
         self.evicted = self.evictions()?;
         self.summary = Summary::default();
         Ok(())
     }
 
+    /// Reads the server's counts of evicted keys.
     fn evictions(&mut self) -> Result<Evicted, ImportError> {
         let here = field(&self.text(&[b"INFO", b"stats"])?, "evicted_keys");
         let elsewhere = field(
@@ -310,6 +318,7 @@ impl Import {
             info.lines()
                 .filter(move |line| line.starts_with("peer") && line.contains(link))
         };
+
         for absent in peers(",link=down,") {
             let name = absent
                 .split([':', ','])
@@ -317,6 +326,7 @@ impl Import {
             self.summary
                 .leave_out(UNSYNCED_SITES, name.unwrap_or_default().as_bytes(), 1);
         }
+
         if field(&info, "evicting_peers") == 0 {
             return self.count_evicted();
         }
@@ -328,6 +338,7 @@ impl Import {
         };
         self.summary
             .leave_out(UNSYNCED_SITES, b"", linked.saturating_sub(reached));
+
         for _ in 0..MAX_WAITS {
             let before = self.evicted.elsewhere;
             park_timeout(QUIET);
@@ -363,6 +374,7 @@ impl Import {
         }
     }
 
+    /// Restores a key, or the first chunk of a large one.
     fn add_key(&mut self, chunk: Piece, version: u32) -> Result<(), ImportError> {
         self.has_begun = false;
         if !self.is_replaying && chunk.expiry.is_some_and(|expiry| expiry <= clock::wall()) {
@@ -375,6 +387,7 @@ impl Import {
         if chunk.has_producers {
             self.leave_out(PRODUCER_IDS, &chunk.key);
         }
+
         // 0 stands for no expiry.
         let expiry = chunk.expiry.map_or(0, |expiry| expiry.max(1)).to_string();
         let dump = seal_dump(chunk.content, u16::try_from(version).unwrap_or(u16::MAX));
@@ -388,6 +401,7 @@ impl Import {
         ];
         let args = &args[..if self.replaces { 6 } else { 5 }];
         self.send_to(chunk.database, args, Awaited::Key(chunk.key.clone()))?;
+
         if chunk.has_more {
             self.finish()?;
             self.has_begun = !matches!(self.latest, Reply::Error(_));
@@ -424,6 +438,7 @@ impl Import {
                 return Ok(());
             }
         };
+
         if !args.is_empty() {
             let args: Vec<&[u8]> = [command.as_bytes(), &chunk.key]
                 .into_iter()
@@ -431,6 +446,7 @@ impl Import {
                 .collect();
             self.send_to(chunk.database, &args, Awaited::More(chunk.key.clone()))?;
         }
+
         for (field, expiry) in args
             .iter()
             .step_by(2)
@@ -448,7 +464,10 @@ impl Import {
             ];
             self.send_to(chunk.database, &args, Awaited::More(chunk.key.clone()))?;
         }
-        if let Some(expiry) = chunk.expiry.filter(|_| !self.is_replaying) {
+
+        if !self.is_replaying
+            && let Some(expiry) = chunk.expiry
+        {
             // If the key has expired meanwhile, this chunk has created it again without a TTL.
             let expiry = expiry.to_string();
             let args: [&[u8]; 3] = [b"PEXPIREAT", &chunk.key, expiry.as_bytes()];
@@ -472,10 +491,12 @@ impl Import {
         Ok(())
     }
 
+    /// Sends one command of the source, unless it concerns another server or must be left out.
     fn run_one(&mut self, args: &[&[u8]]) -> Result<(), ImportError> {
         let Some(name) = args.first().map(|name| name.to_ascii_lowercase()) else {
             return Ok(());
         };
+
         let command = CommandSpec::find(args);
         let keys = command.map_or_else(
             || args.get(1).copied().into_iter().collect(),
@@ -485,6 +506,7 @@ impl Import {
             .get(destination(command, keys.len()))
             .copied()
             .unwrap_or_default();
+
         let key_start = &key[..key.len().min(MAX_NAME)];
         let label = || {
             [&name.to_ascii_uppercase()[..], b" ", key_start]
@@ -492,6 +514,7 @@ impl Import {
                 .trim_ascii_end()
                 .to_vec()
         };
+
         let is_eval = command.is_some_and(|command| {
             command.writes
                 && matches!(
@@ -499,11 +522,12 @@ impl Import {
                     Some(ScriptSource::Text | ScriptSource::Hash)
                 )
         });
-        match TREATMENTS
+        let treatment = TREATMENTS
             .iter()
             .find(|(known, _)| name == known.as_bytes())
-            .map(|(_, treatment)| treatment)
-        {
+            .map(|(_, treatment)| treatment);
+
+        match treatment {
             Some(Treatment::Select) => {
                 let number = args
                     .get(1)
@@ -552,14 +576,14 @@ impl Import {
         self.summary.leave_out(reason, name, 1);
     }
 
+    /// Sends a command for a database.
     fn send_to(&mut self, database: u64, args: &[&[u8]], kind: Awaited) -> Result<(), ImportError> {
         if !self.is_replaying {
             return self.send_plain(database, args, kind);
         }
-        self.send(
-            &[&[REPLAY, database.to_string().as_bytes()], args].concat(),
-            kind,
-        )
+
+        let database = database.to_string();
+        self.send(&[&[REPLAY, database.as_bytes()], args].concat(), kind)
     }
 
     /// Sends a command for a database without `QUIPU.REPLAY`, as an ordinary client does.
@@ -578,14 +602,17 @@ impl Import {
         self.send(args, kind)
     }
 
+    /// Sends a command in the pipeline. If too much is pending, it first reads some replies.
     fn send(&mut self, args: &[&[u8]], kind: Awaited) -> Result<(), ImportError> {
         while self.pending.len() >= MAX_COMMANDS || self.bytes >= MAX_BYTES {
             self.receive()?;
         }
+
         match &mut self.receiver {
             Receiver::Server(server) => server.send(args)?,
             Receiver::Scratch(scratch) => scratch.send(args),
         }
+
         let size = args.iter().map(|arg| arg.len()).sum();
         self.pending.push_back((kind, size));
         self.bytes += size;
@@ -598,6 +625,7 @@ impl Import {
             return Ok(false);
         };
         self.bytes -= size;
+
         let reply = match &mut self.receiver {
             Receiver::Server(server) => server.receive()?,
             Receiver::Scratch(scratch) => scratch.receive(),
@@ -605,6 +633,7 @@ impl Import {
         self.count_reply(kind, reply).map(|()| true)
     }
 
+    /// Counts the result of a command in the summary. Fails if the import cannot continue.
     fn count_reply(&mut self, kind: Awaited, reply: Reply) -> Result<(), ImportError> {
         match (kind, &reply) {
             (_, Reply::Error(error)) if FATAL.contains(&error_code(error)) => {
@@ -639,6 +668,7 @@ impl Import {
             (Awaited::Command(_), _) => self.summary.commands += 1,
             (Awaited::More(_) | Awaited::Required | Awaited::Query, _) => {}
         }
+
         self.latest = reply;
         Ok(())
     }
@@ -682,6 +712,7 @@ impl Batch {
                 .sum::<usize>();
             self.commands.push(command);
         }
+
         if self.is_open && self.size < MAX_TRANSACTION {
             return None;
         }

@@ -27,6 +27,7 @@ pub use summary::{LeftOut, Summary};
 pub fn with_slots(line: &str) -> Option<(String, Vec<RangeInclusive<u16>>)> {
     let fields: Vec<&str> = line.split(' ').collect();
     let address = fields.get(1)?.split('@').next()?.to_owned();
+
     let slots = fields.get(8..)?.iter().filter_map(|slots| {
         let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
         Some(first.parse().ok()?..=last.parse().ok()?)

@@ -44,6 +44,7 @@ pub(crate) struct Migration {
 }
 
 impl Migration {
+    /// Returns the Redis that this site follows.
     #[inline]
     pub(crate) const fn following(&self) -> Option<&Following> {
         self.following.as_ref()
@@ -61,9 +62,11 @@ impl Migration {
         fs::write(&marker, source.to_string())?;
         fs::File::open(&marker)?.sync_all()?;
         fs::File::open(directory)?.sync_all()?;
+
         let progress = Arc::new(FollowProgress::default());
         let follower = Follower::new(source.clone(), target, Arc::clone(&progress));
         std::thread::spawn(move || follower.run());
+
         self.following = Some(Following {
             source,
             progress,
@@ -77,10 +80,12 @@ impl Migration {
     /// Logs the link's state. `held` are the server's ranges. Returns true if the replication has just ended.
     pub(crate) fn tick(&mut self, held: Vec<u16>, directory: &Path, logger: &mut Logger) -> bool {
         if !std::mem::replace(&mut self.has_started, true)
-            && let Some(warning) = interruption(directory).filter(|_| self.following.is_none())
+            && self.following.is_none()
+            && let Some(warning) = interruption(directory)
         {
             logger.log(Level::Warning, warning);
         }
+
         let Some(Following {
             source,
             progress,
@@ -91,10 +96,12 @@ impl Migration {
             return false;
         };
         let source = source.to_string();
+
         if *ranges != held {
             *ranges = held;
             progress.fail(FollowError::RangeMoved);
         }
+
         let stage = progress.stage();
         let (error, summary) = progress.report();
         if let Some(error) = error {
@@ -102,6 +109,7 @@ impl Migration {
         } else if stage == SyncStage::Streaming {
             logger.link_state(&source, IN_SYNC);
         }
+
         for (reason, left_out) in &summary.left_out {
             if !reported.contains(reason) {
                 reported.push(reason.clone());
@@ -111,6 +119,7 @@ impl Migration {
                 );
             }
         }
+
         let has_ended = stage == SyncStage::Ended && progress.is_stopped();
         if has_ended {
             logger.forget(&source);
@@ -120,7 +129,7 @@ impl Migration {
         has_ended
     }
 
-    /// Notes that a client replays commands. Returns false if that is known.
+    /// Records that a client replays commands. Returns false if that was already recorded.
     pub(crate) fn add_replayer(&mut self, id: u64) -> bool {
         let is_new = !self.replayers.contains(&id);
         if is_new {
@@ -147,6 +156,7 @@ impl Migration {
             "evicting_peers:{evicting_peers}\r\nevicting_peers_removed_keys:{}\r\n",
             self.removed
         )?;
+
         let Some(Following {
             source, progress, ..
         }) = &self.last
@@ -168,6 +178,7 @@ pub(crate) fn take_interruption(directory: &Path, logger: &Logger) -> String {
     warning.map_or_else(|| "OK".to_owned(), |warning| format!("OK, but {warning}"))
 }
 
+/// Returns a warning if a previous run has left its marker file.
 fn interruption(directory: &Path) -> Option<String> {
     let source = fs::read(directory.join(MARKER)).ok()?;
     Some(format!(

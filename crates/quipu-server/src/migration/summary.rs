@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// Maximum number of keys that a summary names for each reason.
-const NAMED: usize = 10;
+const MAX_NAMES: usize = 10;
 
 /// Maximum number of reasons. Some errors contain the name of their key.
 const MAX_REASONS: usize = 50;
@@ -40,7 +40,7 @@ impl LeftOut {
     /// Returns the count, the reason and the first names as one line.
     pub fn describe(&self, reason: &str) -> impl fmt::Display + use<> {
         let colon = if self.names.is_empty() { "" } else { ": " };
-        let more = if self.names.len() == NAMED && self.count > NAMED as u64 {
+        let more = if self.names.len() == MAX_NAMES && self.count > MAX_NAMES as u64 {
             ", ..."
         } else {
             ""
@@ -60,14 +60,16 @@ impl Summary {
         self.libraries = self.libraries.max(other.libraries);
         self.commands += other.commands;
         self.expired += other.expired;
+
         for (reason, more) in &other.left_out {
             let left_out = self.left_out.entry(reason.clone()).or_default();
             left_out.count += more.count;
-            let room = NAMED.saturating_sub(left_out.names.len());
+            let room = MAX_NAMES.saturating_sub(left_out.names.len());
             left_out.names.extend(more.names.iter().take(room).cloned());
         }
     }
 
+    /// Returns the number of keys and commands that are left out.
     pub(super) fn total_left_out(&self) -> u64 {
         self.left_out.values().map(|left_out| left_out.count).sum()
     }
@@ -77,14 +79,14 @@ impl Summary {
         if count == 0 {
             return;
         }
+
         let reason = &reason[..reason.floor_char_boundary(MAX_NAME)];
         let has_room = self.left_out.len() < MAX_REASONS || self.left_out.contains_key(reason);
-        let left_out = self
-            .left_out
-            .entry(if has_room { reason } else { "other errors" }.to_owned())
-            .or_default();
+        let reason = if has_room { reason } else { "other errors" };
+
+        let left_out = self.left_out.entry(reason.to_owned()).or_default();
         left_out.count += count;
-        if left_out.names.len() < NAMED && !name.is_empty() {
+        if left_out.names.len() < MAX_NAMES && !name.is_empty() {
             let name = name[..name.len().min(MAX_NAME)].escape_ascii().to_string();
             if !left_out.names.contains(&name) {
                 left_out.names.push(name);

@@ -8,7 +8,7 @@ const MAX_AGE: u64 = 7000;
 /// The time without a message after which a site is cut off or has everything, in milliseconds.
 const MAX_PAUSE: u64 = 2000;
 
-/// The progress of one session. Times are those of the steady clock.
+/// The progress of one session. Times are those of the monotonic clock.
 #[derive(Clone, Copy)]
 pub(super) struct Backlog {
     /// The site has read all that the log had at this time.
@@ -28,23 +28,23 @@ impl Backlog {
         }
     }
 
-    /// Notes the end of the log, as the answer to a request at the time `asked`.
-    pub(super) fn note_end(&mut self, position: u64, asked: u64) {
-        self.awaited.get_or_insert((position, asked));
-        self.settle();
+    /// Records the end of the log, from the reply to a request that was sent at `requested_at`.
+    pub(super) fn record_end(&mut self, position: u64, requested_at: u64) {
+        self.awaited.get_or_insert((position, requested_at));
+        self.advance();
     }
 
-    pub(super) fn note_read(&mut self, position: u64, now: u64) {
+    pub(super) fn record_read(&mut self, position: u64, now: u64) {
         self.read = Some((position, now));
-        self.settle();
+        self.advance();
     }
 
-    fn settle(&mut self) {
+    fn advance(&mut self) {
         // A session that has read nothing has begun at the end.
         let is_reached =
             |(end, _): &mut (u64, u64)| self.read.is_none_or(|(position, _)| position >= *end);
-        if let Some((_, asked)) = self.awaited.take_if(is_reached) {
-            self.complete_at = asked;
+        if let Some((_, requested_at)) = self.awaited.take_if(is_reached) {
+            self.complete_at = requested_at;
         }
     }
 
@@ -64,26 +64,26 @@ mod tests {
     #[test]
     fn a_site_is_behind_while_it_reads_what_is_old() {
         let mut progress = Backlog::new(0);
-        progress.note_read(10, 1000);
-        progress.note_end(100, 2000);
-        progress.note_read(50, 7000);
+        progress.record_read(10, 1000);
+        progress.record_end(100, 2000);
+        progress.record_read(50, 7000);
         assert!(!progress.is_behind(7000) && progress.is_behind(7001));
 
         // The end that it reaches is old by then.
-        progress.note_end(200, 8000);
-        progress.note_read(150, 10_000);
+        progress.record_end(200, 8000);
+        progress.record_read(150, 10_000);
         assert!(progress.is_behind(10_000));
 
-        progress.note_end(200, 11_000);
-        progress.note_read(200, 11_500);
+        progress.record_end(200, 11_000);
+        progress.record_read(200, 11_500);
         assert!(!progress.is_behind(11_500));
     }
 
     #[test]
     fn a_site_that_is_cut_off_is_not_behind() {
         let mut progress = Backlog::new(0);
-        progress.note_read(10, 1000);
-        progress.note_end(100, 2000);
+        progress.record_read(10, 1000);
+        progress.record_end(100, 2000);
         assert!(!progress.is_behind(60_000));
     }
 }

@@ -36,7 +36,7 @@ const CHUNK: usize = 128 << 10;
 const MAX_PART: usize = 1 << 30;
 
 /// Time without a new chunk after which unfinished snapshots are removed.
-const ABANDONED: Duration = Duration::from_mins(1);
+const ABANDON_TIMEOUT: Duration = Duration::from_mins(1);
 
 const NO_BUCKET: &str = "NATS has no object store for snapshots";
 const CANNOT_READ: &str = "cannot read the snapshot";
@@ -82,7 +82,7 @@ struct Listing {
 }
 
 impl Bucket {
-    /// Opens the bucket. A new one gets the replicas and the size limit of the stream `log`.
+    /// Opens the bucket, and creates it if necessary. A new one gets the replicas and the size limit of the stream `log`.
     pub(crate) async fn open(
         context: &Context,
         traffic: &Rc<Traffic>,
@@ -102,14 +102,15 @@ impl Bucket {
             };
             context.create_object_store(config).await.map_err(|error| {
                 match failed(NO_BUCKET)(error) {
-                    problem if log.max_bytes > 0 => NatsError::new(format!(
-                        "{problem}; it needs {} bytes, like the log: see --shared-log-max-bytes",
+                    error if log.max_bytes > 0 => NatsError::new(format!(
+                        "{error}; it needs {} bytes, like the log: see --shared-log-max-bytes",
                         log.max_bytes
                     )),
-                    problem => problem,
+                    error => error,
                 }
             })?
         };
+
         Ok(Self {
             name: name.to_owned(),
             context: context.clone(),
@@ -137,19 +138,21 @@ impl Bucket {
         } else if had_snapshot {
             return Err(NatsError::new("the snapshot was removed from NATS"));
         }
+
         let is_abandoned = {
             let mut unfinished = self.unfinished.borrow_mut();
             if unfinished.0 != content.unfinished {
                 *unfinished = (content.unfinished.clone(), instant());
             }
-            !unfinished.0.is_empty() && unfinished.1.elapsed() >= ABANDONED
+            !unfinished.0.is_empty() && unfinished.1.elapsed() >= ABANDON_TIMEOUT
         };
+
         // Older releases cannot start from a snapshot that lacks chunks.
-        let is_damaged = !content.is_complete
+        let is_corrupt = !content.is_complete
             && content.meta["chunks"]
                 .as_u64()
                 .is_some_and(|chunks| chunks > 0);
-        if self.author.is_some() && (is_abandoned || is_damaged) {
+        if self.author.is_some() && (is_abandoned || is_corrupt) {
             self.clean(content).await?;
         }
         Ok(())
@@ -160,6 +163,7 @@ impl Bucket {
         if !self.content().await?.is_complete {
             return Ok(None);
         }
+
         self.had_snapshot.set(true);
         *self.loading.lock().await = Some(
             self.traffic
@@ -169,6 +173,7 @@ impl Bucket {
         self.load_more().await
     }
 
+    /// Returns the next part of the snapshot that [`Bucket::load`] has opened.
     pub(crate) async fn load_more(&self) -> Result<Option<Vec<u8>>, NatsError> {
         let mut loading = self.loading.lock().await;
         let Some(object) = &mut *loading else {
@@ -185,6 +190,7 @@ impl Bucket {
         *self.loading.lock().await = None;
     }
 
+    /// Performs one step of writing a snapshot.
     pub(crate) async fn save(&self, step: SnapshotStep) -> Result<(), NatsError> {
         let mut saving = self.saving.lock().await;
         match (step, &mut *saving) {
@@ -211,6 +217,7 @@ impl Bucket {
     async fn begin(&self) -> Result<Upload, NatsError> {
         let content = self.content().await?;
         let author = self.author.as_deref().unwrap_or_default();
+
         // Otherwise a site that is interrupted again and again would fill the bucket.
         let has_own = content
             .unfinished
@@ -221,6 +228,7 @@ impl Bucket {
         } else {
             content.sequence
         };
+
         let id = format!("{author}{:016x}", fastrand::u64(..));
         Ok(Upload {
             id,
@@ -231,6 +239,7 @@ impl Bucket {
         })
     }
 
+    /// Makes an upload the current snapshot. If another site was faster, it removes the upload and fails.
     async fn end(&self, saving: &Upload) -> Result<(), NatsError> {
         let meta = json!({
             "name": OBJECT,
@@ -241,6 +250,7 @@ impl Bucket {
             "digest": format!("SHA-256={}", URL_SAFE.encode(saving.digest.clone().finalize())),
             "options": { "max_chunk_size": CHUNK },
         });
+
         let has_all = self
             .chunks()
             .await?
@@ -249,23 +259,19 @@ impl Bucket {
             self.had_snapshot.set(true);
             return Ok(());
         }
+
         self.purge(&saving.id, None).await?;
         Err(overtaken())
     }
 
     /// Cancels and removes all snapshots that are not complete. Returns the result of [`Bucket::commit`].
     async fn clean(&self, content: Listing) -> Result<Option<u64>, NatsError> {
-        let none =
-            || json!({ "name": OBJECT, "bucket": self.name, "nuid": "none", "deleted": true });
-        self.commit(
-            &if content.is_complete {
-                content.meta
-            } else {
-                none()
-            },
-            content.sequence,
-        )
-        .await
+        let meta = if content.is_complete {
+            content.meta
+        } else {
+            json!({ "name": OBJECT, "bucket": self.name, "nuid": "none", "deleted": true })
+        };
+        self.commit(&meta, content.sequence).await
     }
 
     /// Stores a meta message, and removes older chunks. Returns its sequence, or `None` if it lost a race.
@@ -284,14 +290,12 @@ impl Bucket {
                 CANNOT_WRITE,
             )
             .await?;
+
         if sequence.is_some() {
-            for (id, _) in self
-                .chunks()
-                .await?
-                .iter()
-                .filter(|(id, _)| meta["nuid"] != **id)
-            {
-                self.purge(id, sequence).await?;
+            for (id, _) in self.chunks().await? {
+                if meta["nuid"] != *id {
+                    self.purge(&id, sequence).await?;
+                }
             }
         }
         Ok(sequence)
@@ -310,6 +314,7 @@ impl Bucket {
             .map(drop)
     }
 
+    /// Lists the meta message and the chunks, consistently with each other.
     async fn content(&self) -> Result<Listing, NatsError> {
         let (mut sequence, mut meta) = self.meta().await?;
         loop {
@@ -325,6 +330,7 @@ impl Bucket {
                     continue;
                 }
             }
+
             chunks.retain(|(id, _)| meta["nuid"] != **id);
             return Ok(Listing {
                 meta,
@@ -357,6 +363,7 @@ impl Bucket {
                 .await
                 .map_err(failed(NO_BUCKET))?;
             check_retention(&subjects.info.config)?;
+
             // Without a limit, the list would ask for a further page.
             let count = usize::try_from(subjects.info.state.subjects_count).unwrap_or(usize::MAX);
             let mut subjects = subjects.take(count);
@@ -369,6 +376,7 @@ impl Bucket {
                         .map(|id| (id.to_owned(), count)),
                 );
             }
+
             chunks.sort();
             Ok(chunks)
         };

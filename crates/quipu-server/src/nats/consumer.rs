@@ -69,12 +69,14 @@ impl Consumer {
             memory_storage: true,
             ..pull::Config::default()
         };
+
         let consumer = stream
             .create_consumer(config)
             .await
             .map_err(failed(CANNOT_READ))?;
         let info = consumer.cached_info();
         let subject = format!("{api}.CONSUMER.MSG.NEXT.{}.{}", info.stream_name, info.name);
+
         let context = context.clone();
         let client = context.client();
         let inbox = client.new_inbox();
@@ -82,6 +84,7 @@ impl Consumer {
             .subscribe(inbox.clone())
             .await
             .map_err(failed(CANNOT_READ))?;
+
         Ok(Self {
             client,
             context,
@@ -98,6 +101,7 @@ impl Consumer {
         self.position
     }
 
+    /// Waits for the next messages, and returns at least one.
     pub(crate) async fn read(
         &mut self,
         traffic: &Traffic,
@@ -117,6 +121,7 @@ impl Consumer {
         Ok(batch)
     }
 
+    /// Waits for a message or a status. Sends a new pull request if the previous one is used up.
     async fn next(&mut self) -> Result<Option<Message>, NatsError> {
         if self.pending.0 == 0 || self.pending.1 == 0 {
             let expires = EXPIRES.as_nanos();
@@ -132,6 +137,7 @@ impl Consumer {
             sent.await.map_err(failed(CANNOT_READ))?;
             self.pending = (MAX_MESSAGES, MAX_BYTES);
         }
+
         self.messages
             .next()
             .await
@@ -168,6 +174,7 @@ impl Consumer {
                 )));
             }
         }
+
         self.pending = (
             self.pending.0.saturating_sub(1),
             self.pending.1.saturating_sub(message.length),
@@ -179,10 +186,13 @@ impl Consumer {
         let info = message
             .info()
             .map_err(|error| NatsError::new(format!("{CANNOT_READ}: {error}")))?;
+
+        // A gap in the consumer's sequence means that the client has dropped a message.
         self.delivered += 1;
         if info.consumer_sequence != self.delivered {
             return Err(interrupted(LOST));
         }
+
         self.position = info.stream_sequence;
         let site = NodeName::new(&decode(
             message.subject.rsplit('.').next().unwrap_or_default(),

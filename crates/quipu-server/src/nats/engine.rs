@@ -56,7 +56,7 @@ const SPECIAL: &AsciiSet = &CONTROLS
     .add(b'$');
 
 /// The error if another process has appended as this site.
-const TWIN: &str = "two sites have the same name: give each its own with --site";
+const DUPLICATE_SITE: &str = "two sites have the same name: give each its own with --site";
 
 /// A reply of the engine that owns its content.
 pub(crate) enum NatsReply {
@@ -96,15 +96,15 @@ pub(crate) struct Engine {
     bucket: Bucket,
     traffic: Rc<Traffic>,
     subject: String,
-    /// The state of the connection.
-    events: watch::Receiver<Option<String>>,
+    /// Becomes true when the connection is lost.
+    is_lost: watch::Receiver<bool>,
     reading: Mutex<Option<Consumer>>,
     /// The number of messages that are missing after the first one, and the position of the last of them.
     deleted: Cell<(u64, u64)>,
 }
 
 /// Returns the name of a shared log and the addresses of its servers.
-fn parts(address: &str) -> (String, Vec<String>) {
+fn parse_address(address: &str) -> (String, Vec<String>) {
     let mut name = DEFAULT_NAME.to_owned();
     let servers = address.split(',').map(|server| {
         let (scheme, rest) = server
@@ -180,6 +180,7 @@ pub(super) fn check_retention(config: &Config) -> Result<(), NatsError> {
             "a mirror or sources",
         ),
     ];
+
     let found: Vec<&str> = settings
         .into_iter()
         .filter_map(|(is_set, name)| is_set.then_some(name))
@@ -187,16 +188,17 @@ pub(super) fn check_retention(config: &Config) -> Result<(), NatsError> {
     if found.is_empty() {
         return Ok(());
     }
+
     let found = found.join(" and ");
-    let cure = "so NATS could lose changes: remove that setting";
+    let hint = "so NATS could lose changes: remove that setting";
     Err(NatsError::new(format!(
-        "the stream {} has {found}, {cure}",
+        "the stream {} has {found}, {hint}",
         config.name
     )))
 }
 
 /// Returns the settings of the stream of a new shared log.
-fn new_stream(name: &str, settings: &SharedLog, about: &ServerInfo) -> Config {
+fn new_stream(name: &str, settings: &SharedLog, server_info: &ServerInfo) -> Config {
     Config {
         name: format!("{name}-0"),
         subjects: vec![format!("{name}.0.*")],
@@ -204,7 +206,7 @@ fn new_stream(name: &str, settings: &SharedLog, about: &ServerInfo) -> Config {
         max_bytes: settings
             .max_bytes
             .map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
-        num_replicas: if about.cluster.is_some() && can_replicate(&about.version) {
+        num_replicas: if server_info.cluster.is_some() && can_replicate(&server_info.version) {
             REPLICAS
         } else {
             1
@@ -223,6 +225,7 @@ async fn check_ranges(
     if context.get_stream(own).await.is_ok() {
         return Ok(());
     }
+
     let count = |stream: &str| {
         let numbers = stream
             .strip_prefix(name)?
@@ -231,11 +234,12 @@ async fn check_ranges(
         let (count, number) = numbers.split_once('-')?;
         number.parse::<u16>().and(count.parse::<u16>()).ok()
     };
+
     // A user of NATS may not be allowed to list them.
     let mut streams = context.stream_names();
     while let Some(Ok(stream)) = streams.next().await {
-        if let Some(count) =
-            count(&stream).filter(|count| range.is_none_or(|range| range.count != *count))
+        if let Some(count) = count(&stream)
+            && range.is_none_or(|range| range.count != count)
         {
             return Err(NatsError::new(format!(
                 "the shared log has {count} ranges: start with --ranges {count}, or give the log another name (nats://HOST:PORT/NAME)"
@@ -245,14 +249,14 @@ async fn check_ranges(
     Ok(())
 }
 
-/// Opens a connection. `events` receives the reason if it ends.
+/// Opens a connection. `is_lost` is set when it ends.
 async fn open(
     settings: &SharedLog,
     tls: &Tls,
     servers: &[String],
     site: NodeName,
     runtime: &Handle,
-    events: watch::Sender<Option<String>>,
+    is_lost: watch::Sender<bool>,
 ) -> Result<Client, NatsError> {
     let options = ConnectOptions::new()
         .name(format!("quipu {site}"))
@@ -265,10 +269,11 @@ async fn open(
         .event_callback(move |event| {
             // The client drops the messages of a slow subscription.
             if let Event::Disconnected | Event::Closed | Event::SlowConsumer(_) = event {
-                events.send_replace(Some("the connection was lost".to_owned()));
+                is_lost.send_replace(true);
             }
             std::future::ready(())
         });
+
     let servers: Vec<ServerAddr> = servers
         .to_server_addrs()
         .map_err(failed("the address of the shared log"))?
@@ -278,6 +283,7 @@ async fn open(
         .spawn(log_in(options, servers))
         .await
         .map_err(failed(NO_THREAD))??;
+
     let max = client.max_payload();
     if max < MAX_MESSAGE {
         return Err(NatsError::new(format!(
@@ -295,15 +301,17 @@ impl Engine {
         site: NodeName,
         range: Option<Range>,
     ) -> Result<Self, NatsError> {
-        let (sender, events) = watch::channel(None);
-        let (mut name, servers) = parts(&settings.address);
+        let (mut name, servers) = parse_address(&settings.address);
         let family = name.clone();
         let directory = range.map(|_| format!("{name}.directory"));
         if let Some(Range { number, count }) = range {
             name = format!("{name}-{count}-{number}");
         }
+
+        let (sender, is_lost) = watch::channel(false);
         let runtime = thread::runtime().map_err(failed(NO_THREAD))?;
         let client = open(settings, tls, &servers, site, runtime, sender).await?;
+
         let api = settings.domain.as_ref().map_or_else(
             || "$JS.API".to_owned(),
             |domain| format!("$JS.{domain}.API"),
@@ -318,19 +326,21 @@ impl Engine {
         let setup = context(TIMEOUT);
         let context = context(MAX_WAIT);
         let traffic = Rc::new(Traffic::new(client.statistics()));
+
         let stream = format!("{name}-0");
         check_ranges(&setup, &family, &stream, range).await?;
-        let about = client.server_info();
+        let server_info = client.server_info();
         // Each range has a stream and a bucket.
         let streams = 2 * i64::from(range.map_or(1, |range| range.count));
         let found = Box::pin(provision::get_or_create(
             &setup,
-            new_stream(&name, settings, &about),
+            new_stream(&name, settings, &server_info),
             streams,
         ))
         .await?;
         check_retention(&found)?;
-        check_replicas(&about.version, found.num_replicas)?;
+        check_replicas(&server_info.version, found.num_replicas)?;
+
         let stream = context
             .get_stream_no_info(stream)
             .await
@@ -340,6 +350,7 @@ impl Engine {
             .wait(Bucket::open(&context, &traffic, &name, &found, author))
             .await?;
         bucket.check().await?;
+
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
             client,
@@ -352,13 +363,13 @@ impl Engine {
             stream,
             bucket,
             traffic,
-            events,
+            is_lost,
             reading: Mutex::default(),
             deleted: Cell::default(),
         })
     }
 
-    /// Returns the runtime of the client. Its tasks go on while the main thread is busy.
+    /// Returns the runtime of the client. Its tasks keep running while the main thread is busy.
     pub(crate) const fn runtime(&self) -> &Handle {
         self.runtime
     }
@@ -381,14 +392,11 @@ impl Engine {
         self.directory.as_ref()
     }
 
+    /// Waits until the connection is lost.
     pub(crate) async fn lost(&self) -> NatsError {
-        let mut events = self.events.clone();
-        let problem = events
-            .wait_for(Option::is_some)
-            .await
-            .ok()
-            .and_then(|problem| problem.clone());
-        NatsError::new(problem.unwrap_or_default()).of_kind(FailureKind::Transient)
+        // A sender that is gone also means that the connection has ended.
+        let _ = self.is_lost.clone().wait_for(|is_lost| *is_lost).await;
+        NatsError::new("the connection was lost").of_kind(FailureKind::Transient)
     }
 
     /// Returns the positions of the first message, the last one, and this site's last one.
@@ -410,9 +418,9 @@ impl Engine {
 
     /// Returns the highest position that the stream no longer has. Fails if the stream could lose messages.
     pub(crate) async fn removed(&self) -> Result<u64, NatsError> {
-        let asked = steady();
+        let requested_at = steady();
         let state = self.info(false).await?.state;
-        self.note_progress(|progress| progress.note_end(state.last_sequence, asked));
+        self.update_progress(|progress| progress.record_end(state.last_sequence, requested_at));
 
         let first = state.first_sequence.max(1);
         let missing = (state.last_sequence + 1).saturating_sub(first + state.messages);
@@ -424,6 +432,7 @@ impl Engine {
         Ok(self.deleted.get().1.max(first - 1))
     }
 
+    /// Fetches the state of the stream. Fails if its settings could lose or reorder messages.
     async fn info(&self, with_deleted: bool) -> Result<Info, NatsError> {
         let info = self
             .stream
@@ -432,7 +441,8 @@ impl Engine {
             .fetch();
         let info = self.traffic.request(info, "NATS").await?.info;
         check_retention(&info.config)?;
-        check_replicas(&self.client.server_info().version, info.config.num_replicas).map(|()| info)
+        check_replicas(&self.client.server_info().version, info.config.num_replicas)?;
+        Ok(info)
     }
 
     /// Returns the position of this site's last message, or 0.
@@ -465,6 +475,7 @@ impl Engine {
         }
     }
 
+    /// Appends a message if this site's previous one is at `after`. Returns its position.
     async fn append(&self, after: u64, message: Vec<u8>) -> Result<u64, NatsError> {
         let size = message.len();
         let message = PublishMessage::build()
@@ -476,7 +487,9 @@ impl Engine {
             .await?
         {
             Some(position) => Ok(position),
-            None if self.own().await? != 0 => Err(NatsError::new(TWIN).of_kind(FailureKind::Twin)),
+            None if self.own().await? != 0 => {
+                Err(NatsError::new(DUPLICATE_SITE).of_kind(FailureKind::Twin))
+            }
             // Usually another site has removed it, because a snapshot covers it.
             None => Err(
                 NatsError::new("cannot append: the previous message was removed")
@@ -485,6 +498,7 @@ impl Engine {
         }
     }
 
+    /// Waits for the messages after a position. The consumer is reused if it stands there.
     async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, NatsError> {
         let mut reading = self.reading.lock().await;
         let consumer =
@@ -499,11 +513,11 @@ impl Engine {
 
         let consumer = reading.insert(consumer);
         let messages = consumer.read(&self.traffic).await?;
-        self.note_progress(|progress| progress.note_read(consumer.position(), steady()));
+        self.update_progress(|progress| progress.record_read(consumer.position(), steady()));
         Ok(messages)
     }
 
-    fn note_progress(&self, change: impl FnOnce(&mut Backlog)) {
+    fn update_progress(&self, change: impl FnOnce(&mut Backlog)) {
         let mut progress = self.progress.get();
         change(&mut progress);
         self.progress.set(progress);
@@ -521,16 +535,16 @@ mod tests {
 
     #[test]
     fn an_address_can_have_several_servers_and_the_name_of_the_log() {
-        let parts = |address| {
-            let (name, servers) = parts(address);
+        let parse_address = |address| {
+            let (name, servers) = parse_address(address);
             (name, servers.join(" "))
         };
         assert_eq!(
-            parts("nats://one:4222"),
+            parse_address("nats://one:4222"),
             ("quipu".to_owned(), "nats://one:4222".to_owned())
         );
         assert_eq!(
-            parts("one,tls://u:p@two:1/shop"),
+            parse_address("one,tls://u:p@two:1/shop"),
             ("shop".to_owned(), "nats://one tls://u:p@two:1".to_owned())
         );
     }

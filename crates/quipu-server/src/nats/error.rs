@@ -39,19 +39,19 @@ impl fmt::Display for NatsError {
     }
 }
 
+/// Returns a function for `map_err` that describes an error with its cause, after the text `what`.
 pub(crate) fn failed<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> NatsError {
     move |error| describe(what, &error)
 }
 
 fn describe(what: &str, error: &dyn std::error::Error) -> NatsError {
-    let text = error.to_string();
-    // Some texts have their cause, and some not.
-    let cause = error
-        .source()
-        .map(ToString::to_string)
-        .filter(|cause| !text.contains(cause.as_str()));
-    NatsError::new(format!(
-        "{what}: {text}{}",
-        cause.map_or(String::new(), |cause| format!(": {cause}"))
-    ))
+    let mut text = error.to_string();
+
+    // Some errors of `async-nats` include their cause in their text, and others do not.
+    if let Some(cause) = error.source().map(ToString::to_string)
+        && !text.contains(&cause)
+    {
+        text = format!("{text}: {cause}");
+    }
+    NatsError::new(format!("{what}: {text}"))
 }

@@ -24,11 +24,14 @@ pub(super) fn add_credentials(
             .lines()
             .map(str::trim)
             .find(|line| line.starts_with("SU"));
-        options = match seed.filter(|_| !text.contains("NATS USER JWT")) {
-            Some(seed) => options.nkey(seed.to_owned()),
-            None => options.credentials(&text).map_err(unusable)?,
+
+        // A file with a JWT has a seed, too.
+        options = match seed {
+            Some(seed) if !text.contains("NATS USER JWT") => options.nkey(seed.to_owned()),
+            _ => options.credentials(&text).map_err(unusable)?,
         };
     }
+
     options = match servers
         .iter()
         .find_map(|server| Some((server.username()?, server.password())))
@@ -37,6 +40,7 @@ pub(super) fn add_credentials(
         Some((token, None)) => options.token(decode(token)),
         None => options,
     };
+
     if !tls.authorities().is_empty() || tls.client_identity().is_some() {
         let config = nats_config(tls).map_err(|error| NatsError::new(error.to_string()))?;
         options = options.tls_client_config(config);
@@ -58,6 +62,8 @@ pub(super) async fn log_in(
             Ok(client) => return Ok(client),
             Err(error) => error,
         };
+
+        // `async-nats` has no error kinds for a missing greeting or for TLS alerts.
         let text = error.to_string();
         let was_silent =
             error.kind() == ConnectErrorKind::TimedOut || text.contains("expected INFO");
@@ -65,15 +71,16 @@ pub(super) async fn log_in(
             options = options.tls_first();
             continue;
         }
+
         // The alert for a missing certificate depends on the release of NATS.
         let is_rejected = text.contains("CertificateRequired") || text.contains("BadCertificate");
         return Err(match certificate_problem(&error) {
             _ if is_rejected => NatsError::new(
                 "NATS requires a client certificate that it trusts: set --tls-client-cert-file and --tls-client-key-file",
             ),
-            Some(problem) => NatsError::new(format!(
-                "no TLS with NATS: {problem}; see --tls-ca-cert-file"
-            )),
+            Some(cause) => {
+                NatsError::new(format!("no TLS with NATS: {cause}; see --tls-ca-cert-file"))
+            }
             None => failed("no connection to NATS")(error),
         });
     }

@@ -73,6 +73,7 @@ impl NatsSession {
         self.backs_off.set(backs_off);
     }
 
+    /// Waits until the session is over.
     pub(crate) async fn ended(&self) {
         if !self.is_over() {
             self.end.notified().await;
@@ -84,7 +85,7 @@ impl NatsSession {
         self.end.notify_waiters();
     }
 
-    /// Returns the subject on which a site accepts links and questions.
+    /// Returns the subject on which a site accepts links and requests.
     pub(crate) fn dial_subject(&self, site: &str) -> String {
         format!("{}.dial.{}", self.engine.name(), token(site))
     }
@@ -94,13 +95,13 @@ impl NatsSession {
         format!("{}.witnesses", self.engine.name())
     }
 
-    /// Asks a site for a missing value, without a link. A lost question is repeated.
-    pub(crate) fn ask(self: Rc<Self>, site: &str, question: Vec<u8>) {
+    /// Asks a site for a missing value, without a link. A lost request is repeated.
+    pub(crate) fn ask(self: Rc<Self>, site: &str, request: Vec<u8>) {
         let subject = self.dial_subject(site);
         spawn(async move {
             _ = timeout(
                 SHORT_TIMEOUT,
-                self.engine.client().publish(subject, question.into()),
+                self.engine.client().publish(subject, request.into()),
             )
             .await;
         });
@@ -126,6 +127,7 @@ impl NatsSession {
             }
             self.engine.client().flush().await.ok()
         };
+
         // Otherwise silence ends the links.
         let _ = timeout(SHORT_TIMEOUT, close_tunnels).await;
         self.finish();

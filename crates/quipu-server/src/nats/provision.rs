@@ -21,16 +21,19 @@ pub(super) async fn get_or_create(
         if config.max_bytes > 0 {
             config.discard = DiscardPolicy::New;
         }
+
         let error = match context.get_or_create_stream(config.clone()).await {
             Ok(stream) => return Ok(stream.cached_info().config.clone()),
             Err(error) => error,
         };
+
         let code = if let CreateStreamErrorKind::JetStream(error) = error.kind() {
             Some(error.error_code())
         } else {
             None
         };
-        let problem = failed("NATS has no stream for the shared log")(error);
+        let error = failed("NATS has no stream for the shared log")(error);
+
         match code {
             // A leaf node names a cluster, although it is a single server.
             Some(ErrorCode::STREAM_REPLICAS_NOT_SUPPORTED) if config.num_replicas > 1 => {
@@ -42,14 +45,14 @@ pub(super) async fn get_or_create(
             }
             Some(_) if config.max_bytes > 0 => {
                 return Err(NatsError::new(format!(
-                    "{problem}; it needs {} bytes: see --shared-log-max-bytes",
+                    "{error}; it needs {} bytes: see --shared-log-max-bytes",
                     config.max_bytes
                 )));
             }
-            Some(_) => return Err(problem),
+            Some(_) => return Err(error),
             None => {
                 return Err(NatsError::new(format!(
-                    "{problem}; behind a leaf node, see --shared-log-domain"
+                    "{error}; behind a leaf node, see --shared-log-domain"
                 )));
             }
         }
@@ -67,6 +70,7 @@ fn default_max_bytes(account: &Value, replicas: usize, streams: i64) -> i64 {
             .filter(|bytes| *bytes > 0)
             .unwrap_or(i64::MAX)
     };
+
     let share = limit("max_storage") / 2 / streams / i64::try_from(replicas).unwrap_or(1).max(1);
     share
         .min(limit("storage_max_stream_bytes"))

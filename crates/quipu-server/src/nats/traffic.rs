@@ -66,6 +66,7 @@ impl Traffic {
             .await
     }
 
+    /// Returns the last message of a subject, if it has one.
     pub(crate) async fn last_message(
         &self,
         stream: &Stream<()>,
@@ -98,6 +99,7 @@ impl Traffic {
         };
         let stored: Result<_, PublishError> = self.wait(stored.map(Ok)).await?;
         self.confirm(size);
+
         match stored {
             Ok(stored) => Ok(Some(stored.sequence)),
             Err(error) => match error.kind() {
@@ -108,10 +110,12 @@ impl Traffic {
         }
     }
 
-    /// Counts single seconds, so that a time in which this process did not run counts as one.
+    /// Completes when a request has timed out. It counts single seconds, so that a time in which this process
+    /// did not run counts as one.
     async fn silence(&self) -> NatsError {
         let total = || self.statistics.in_bytes.load(Ordering::Relaxed) + self.confirmed.get();
         let mut idle = 0;
+
         for _ in 0..MAX_WAIT.as_secs() {
             let before = total();
             sleep(Duration::from_secs(1)).await;

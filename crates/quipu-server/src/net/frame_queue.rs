@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use super::framing::{damaged, frame, receive_bytes};
+use super::framing::{corrupt_message, frame, receive_bytes};
 
 /// The time from the last message to a heartbeat.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -74,7 +74,7 @@ impl FrameQueue {
     }
 }
 
-/// Receives the next message of a [`FrameQueue`]. Fails if not even heartbeats arrive.
+/// Receives the next message of a [`FrameQueue`]. Fails if the connection is silent, without heartbeats.
 pub(crate) async fn receive_queued<T: DeserializeOwned>(
     reader: &mut (impl AsyncRead + Unpin),
     max_length: usize,
@@ -82,7 +82,7 @@ pub(crate) async fn receive_queued<T: DeserializeOwned>(
     loop {
         let message = receive_bytes(reader, max_length).await?;
         if !message.is_empty() {
-            return postcard::from_bytes(&message).map_err(|_| damaged());
+            return postcard::from_bytes(&message).map_err(|_| corrupt_message());
         }
     }
 }

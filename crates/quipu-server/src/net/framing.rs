@@ -45,6 +45,7 @@ pub(crate) fn frame_with(
     bytes.extend_from_slice(&[0; 4]);
     let begin = bytes.len();
     let mut bytes = append(bytes);
+
     let length = u32::try_from(bytes.len() - begin).map_err(io::Error::other)?;
     bytes[begin - 4..begin].copy_from_slice(&length.to_le_bytes());
     Ok(bytes)
@@ -93,12 +94,13 @@ async fn read(reader: &mut (impl AsyncRead + Unpin), length: usize) -> io::Resul
 /// Limits the time of one step, such as a connection attempt or the arrival of the next byte.
 pub(crate) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout(SILENCE, step).await.unwrap_or_else(|_| {
-        let problem = format!("no answer for {} seconds", SILENCE.as_secs());
-        Err(io::Error::new(io::ErrorKind::TimedOut, problem))
+        let message = format!("no answer for {} seconds", SILENCE.as_secs());
+        Err(io::Error::new(io::ErrorKind::TimedOut, message))
     })
 }
 
-pub(crate) fn damaged() -> io::Error {
+/// Returns the error for a message that cannot be decoded.
+pub(crate) fn corrupt_message() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "a damaged message")
 }
 
@@ -130,7 +132,7 @@ pub(crate) fn first_message(input: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Proves knowledge of the cluster's secret by answering a challenge. Only sites with the same secret give
-/// the same answer. `binding` belongs to one encrypted connection, so nobody in between can relay it.
+/// the same answer. `binding` belongs to one encrypted connection, so a man in the middle cannot relay it.
 pub(crate) fn proof(secret: Option<&str>, challenge: u128, site: &str, binding: &[u8]) -> Vec<u8> {
     let mut code = Hmac::<Sha256>::new_from_slice(secret.unwrap_or_default().as_bytes())
         .expect("any length will do");

@@ -26,27 +26,24 @@ pub(crate) fn reserve_files(clients: usize) -> usize {
         .saturating_add(RESERVED_FILES);
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let mut limit = current.unwrap_or(u64::MAX);
+
     if limit < wanted {
-        let higher = maximum.map_or(wanted, |maximum| maximum.min(wanted));
-        let set = |files| {
-            setrlimit(
-                Resource::Nofile,
-                Rlimit {
-                    current: Some(files),
-                    maximum,
-                },
-            )
-            .is_ok()
+        let try_set = |files| {
+            let current = Some(files);
+            setrlimit(Resource::Nofile, Rlimit { current, maximum }).is_ok()
         };
-        if set(higher) {
+
+        let higher = maximum.map_or(wanted, |maximum| maximum.min(wanted));
+        if try_set(higher) {
             limit = higher;
         } else if cfg!(target_os = "macos")
             && (limit..higher).contains(&MACOS_OPEN_MAX)
-            && set(MACOS_OPEN_MAX)
+            && try_set(MACOS_OPEN_MAX)
         {
             limit = MACOS_OPEN_MAX;
         }
     }
+
     let available = usize::try_from(limit.saturating_sub(RESERVED_FILES)).unwrap_or(usize::MAX);
     clients.min(available.max(1))
 }
@@ -56,14 +53,14 @@ pub(crate) fn set_keepalive(socket: &TcpStream, seconds: u16) -> io::Result<()> 
     if seconds == 0 {
         return Ok(());
     }
+
     // Linux accepts no longer time.
     let seconds = seconds.min(i16::MAX.unsigned_abs());
+    let interval = (seconds / PROBES).max(1);
+
     set_socket_keepalive(socket, true)?;
     set_tcp_keepidle(socket, Duration::from_secs(seconds.into()))?;
-    set_tcp_keepintvl(
-        socket,
-        Duration::from_secs((seconds / PROBES).max(1).into()),
-    )?;
+    set_tcp_keepintvl(socket, Duration::from_secs(interval.into()))?;
     Ok(set_tcp_keepcnt(socket, PROBES.into())?)
 }
 
@@ -85,13 +82,17 @@ mod tests {
             },
         )
         .unwrap();
+
         assert_eq!(reserve_files(50), 50);
         assert_eq!(reserve_files(60), 60);
         assert_eq!(
             getrlimit(Resource::Nofile).current,
             Some(RESERVED_FILES + 60)
         );
-        if let Some(maximum) = maximum.filter(|_| cfg!(target_os = "linux")) {
+
+        if cfg!(target_os = "linux")
+            && let Some(maximum) = maximum
+        {
             assert_eq!(
                 reserve_files(usize::MAX),
                 usize::try_from(maximum - RESERVED_FILES).unwrap()

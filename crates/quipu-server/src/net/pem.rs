@@ -1,4 +1,4 @@
-//! The files of certificates and keys, and the causes for which one that OpenSSL accepts is unusable here.
+//! The files of certificates and keys, and the reasons why one that OpenSSL accepts is unusable here.
 
 use std::fmt::Debug;
 use std::fs;
@@ -28,7 +28,7 @@ const KINDS: [(&[u8], &str); 5] = [
     ),
 ];
 
-/// The names of errors of rustls and webpki about the other end's certificate, each with its cause and cure.
+/// The names of errors of rustls and webpki about the other end's certificate, each with its cause and fix.
 #[rustfmt::skip]
 const CAUSES: [(&str, &str); 10] = [
     ("UnsupportedCertVersion", "the certificate has X.509 version 1, which cannot be verified here: issue it with an extension such as subjectAltName"),
@@ -43,7 +43,7 @@ const CAUSES: [(&str, &str); 10] = [
     ("NoCertificatesPresented", "no certificate was presented, which also happens if its key is unsupported, such as P-521"),
 ];
 
-/// Returns the cause and the cure if a handshake has failed because of the other end's certificate.
+/// Returns the cause and the fix if a handshake has failed because of the other end's certificate.
 pub fn certificate_problem(error: &dyn Debug) -> Option<&'static str> {
     // The errors of webpki are hidden in a trait object.
     let text = format!("{error:?}");

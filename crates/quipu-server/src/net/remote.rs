@@ -80,7 +80,7 @@ impl Remote {
     /// Connects and logs in.
     ///
     /// # Errors
-    /// The error of the connection, or the server's refusal with the kind [`ErrorKind::Other`].
+    /// The error of the connection, or the server's error reply with the kind [`ErrorKind::Other`].
     pub fn open(&self) -> io::Result<RemoteConnection> {
         let mut connection = RemoteConnection::new(self.connect()?);
         connection.set_timeout(REPLY_TIMEOUT)?;
@@ -97,10 +97,11 @@ impl Remote {
 
     /// Returns the command that logs in, if there is a password.
     pub(crate) fn login(&self) -> Option<Vec<&str>> {
-        let args = ["AUTH", &self.user, &self.password]
-            .into_iter()
-            .filter(|arg| !arg.is_empty());
-        (!self.password.is_empty()).then(|| args.collect())
+        if self.password.is_empty() {
+            return None;
+        }
+        let args = ["AUTH", &self.user, &self.password];
+        Some(args.into_iter().filter(|arg| !arg.is_empty()).collect())
     }
 
     /// Connects, and completes the TLS handshake.
@@ -110,9 +111,10 @@ impl Remote {
         let Some(config) = &self.tls else {
             return Ok(stream);
         };
+
+        let name = name_of(&self.location.to_string());
         let mut session =
-            ClientConnection::new(Arc::clone(config), name_of(&self.location.to_string()))
-                .map_err(io::Error::other)?;
+            ClientConnection::new(Arc::clone(config), name).map_err(io::Error::other)?;
         while session.is_handshaking() {
             session.complete_io(&mut stream).map_err(|error| {
                 if is_timeout(&error) {
@@ -122,9 +124,9 @@ impl Remote {
                 }
             })?;
         }
-        Ok(BlockingStream::Tls(Box::new(StreamOwned::new(
-            session, stream,
-        ))))
+
+        let encrypted = StreamOwned::new(session, stream);
+        Ok(BlockingStream::Tls(Box::new(encrypted)))
     }
 
     fn connect_plain(&self) -> io::Result<BlockingStream> {
@@ -132,18 +134,18 @@ impl Remote {
             Location::Tcp(address) => address,
             Location::Unix(path) => return UnixStream::connect(path).map(BlockingStream::Unix),
         };
-        let mut failure = io::Error::new(ErrorKind::NotFound, "the host name does not resolve");
+
+        let mut last_error = io::Error::new(ErrorKind::NotFound, "the host name does not resolve");
         for address in address.to_socket_addrs()? {
             match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
                 Ok(stream) => {
-                    return stream
-                        .set_nodelay(true)
-                        .map(|()| BlockingStream::Tcp(stream));
+                    stream.set_nodelay(true)?;
+                    return Ok(BlockingStream::Tcp(stream));
                 }
-                Err(error) => failure = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(failure)
+        Err(last_error)
     }
 
     /// Succeeds if the server sends anything on a new connection.
@@ -214,12 +216,12 @@ pub struct RemoteConnection(Input<Buffered>);
 impl RemoteConnection {
     /// Wraps a stream. Its timeouts stay as they are.
     pub(crate) fn new(stream: BlockingStream) -> Self {
+        let probed = Probed {
+            stream,
+            server: None,
+        };
         Self(Input::new(Buffered(BufWriter::with_capacity(
-            BUFFER,
-            Probed {
-                stream,
-                server: None,
-            },
+            BUFFER, probed,
         ))))
     }
 
@@ -228,12 +230,8 @@ impl RemoteConnection {
     /// # Errors
     /// The error of the socket.
     pub fn set_timeout(&mut self, timeout: Duration) -> io::Result<()> {
-        self.0
-            .source()
-            .0
-            .get_ref()
-            .stream
-            .set_timeouts(timeout, timeout)
+        let probed = self.0.source().0.get_ref();
+        probed.stream.set_timeouts(timeout, timeout)
     }
 
     /// Waits for replies as long as `server` answers other connections. A full disk holds up replies.
@@ -255,14 +253,17 @@ impl RemoteConnection {
         flatten(self.receive()?, &mut texts).map(|()| texts)
     }
 
+    /// Buffers a command. [`Self::receive`] flushes it.
     pub(crate) fn send(&mut self, args: &[&[u8]]) -> io::Result<()> {
         write_command(&mut self.0.source().0, args)
     }
 
+    /// Sends the buffered commands, and reads the next reply.
     pub(crate) fn receive(&mut self) -> io::Result<Reply> {
         self.0.source().0.flush()?;
-        // An alert has no line.
-        if self.0.is_before(&[ALERT]).map_err(failure)? {
+
+        // A TLS alert has no line ending, so reading a line would wait for ever.
+        if self.0.is_before(&[ALERT]).map_err(to_io_error)? {
             return Err(io::Error::new(
                 ErrorKind::InvalidData,
                 "the port accepts only TLS",
@@ -271,6 +272,7 @@ impl RemoteConnection {
         self.read(MAX_DEPTH)
     }
 
+    /// Reads a reply with at most `depth` levels of arrays.
     fn read(&mut self, depth: usize) -> io::Result<Reply> {
         let unreadable = || {
             io::Error::new(
@@ -278,20 +280,22 @@ impl RemoteConnection {
                 "the reply is not in the Redis protocol",
             )
         };
+
         let line = self
             .0
             .line()
-            .map_err(failure)?
+            .map_err(to_io_error)?
             .ok_or(ErrorKind::UnexpectedEof)?;
         let (&mark, text) = line.split_first().ok_or_else(unreadable)?;
         let text = String::from_utf8_lossy(text).into_owned();
+
         Ok(match (mark, text.parse::<u32>()) {
             (b'-', _) => Reply::Error(text),
             (b'+', _) => Reply::Status(text),
             (b':', _) => Reply::Integer(text.parse().map_err(|_| unreadable())?),
             (b'$', Ok(length)) => {
                 let length = length as usize;
-                Reply::Bulk(self.0.take(length + 2).map_err(failure)?[..length].to_vec())
+                Reply::Bulk(self.0.take(length + 2).map_err(to_io_error)?[..length].to_vec())
             }
             (b'*', Ok(length)) if depth > 0 => Reply::Array(
                 (0..length)
@@ -304,6 +308,7 @@ impl RemoteConnection {
     }
 }
 
+/// Appends the texts and numbers of a reply. Fails at the first error reply in it.
 fn flatten(reply: Reply, texts: &mut Vec<String>) -> io::Result<()> {
     match reply {
         Reply::Error(error) => return Err(io::Error::other(error)),
@@ -320,7 +325,7 @@ fn flatten(reply: Reply, texts: &mut Vec<String>) -> io::Result<()> {
     Ok(())
 }
 
-/// A stream with a buffer for commands. [`Input`] has that for replies.
+/// A stream with a buffer for commands. [`Input`] buffers the replies.
 struct Buffered(BufWriter<Probed>);
 
 impl Read for Buffered {
@@ -372,7 +377,7 @@ pub(crate) fn is_timeout(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 
-fn failure(error: Error) -> io::Error {
+fn to_io_error(error: Error) -> io::Error {
     match error {
         Error::Source(error) => error,
         other => io::Error::new(ErrorKind::InvalidData, other.to_string()),

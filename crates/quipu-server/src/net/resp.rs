@@ -38,7 +38,7 @@ pub(crate) enum Request<'a> {
     Command(RawArgs<'a>, usize),
     /// A whole command as a line of text, and the number of bytes that it takes.
     Line(Vec<Vec<u8>>, usize),
-    /// An incomplete command, and the least number of bytes that it has in total.
+    /// An incomplete command, and the minimum number of bytes that it has in total.
     Partial(usize),
     /// Not a command of this protocol. The connection is closed after the error.
     Invalid(ProtocolError),
@@ -87,7 +87,7 @@ pub(crate) fn parse(buffer: &[u8], is_authorized: bool) -> Request<'_> {
 }
 
 /// Reads a command that begins with `*`, passes on its arguments, and returns its length. Fails with a
-/// [`Request`] that is no command, maybe after some arguments.
+/// [`Request`] that is not a command, maybe after some arguments.
 #[inline]
 pub(crate) fn parse_array<'a>(
     buffer: &'a [u8],
@@ -100,6 +100,7 @@ pub(crate) fn parse_array<'a>(
         ParsedNumber::Long => return Err(ProtocolError::CountLineTooLong.into()),
         ParsedNumber::Invalid => return Err(ProtocolError::InvalidCount.into()),
     };
+
     // A negative length is an empty command, as in Redis.
     let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
     if count > MAX_ARGS {
@@ -108,12 +109,14 @@ pub(crate) fn parse_array<'a>(
     if !is_authorized && count > MAX_UNAUTHENTICATED_ARGS {
         return Err(ProtocolError::UnauthenticatedCount.into());
     }
+
     for left in (0..count).rev() {
         match buffer.get(at) {
             None => return Err(Request::Partial(at + MIN_ARG_SIZE * (left + 1))),
             Some(b'$') => {}
             Some(other) => return Err(ProtocolError::NotBulk(char::from(*other)).into()),
         }
+
         let (length, after) = match number(buffer, at) {
             ParsedNumber::Is(length, after) => (length, after),
             ParsedNumber::Partial => {
@@ -133,6 +136,7 @@ pub(crate) fn parse_array<'a>(
         if !is_authorized && length > MAX_UNAUTHENTICATED_LENGTH {
             return Err(ProtocolError::UnauthenticatedLength.into());
         }
+
         let end = after + length + 2;
         if buffer.len() < end {
             return Err(Request::Partial(end + MIN_ARG_SIZE * left));
@@ -171,6 +175,7 @@ fn short_number(line: &[u8]) -> Option<(i64, usize)> {
     if let [ten @ b'1'..=b'9', one @ b'0'..=b'9', b'\r', _, ..] = line {
         return Some((10 * i64::from(ten - b'0') + i64::from(one - b'0'), 4));
     }
+
     let mut number = 0;
     for (at, byte) in line.iter().take(MAX_FAST_DIGITS).enumerate() {
         match byte {
@@ -182,6 +187,7 @@ fn short_number(line: &[u8]) -> Option<(i64, usize)> {
     None
 }
 
+/// Reads any number that [`short_number`] does not. `at` is the position of the mark before `line`.
 fn long_number(line: &[u8], at: usize) -> ParsedNumber {
     let Some(end) = line.iter().take(MAX_LINE).position(|byte| *byte == b'\r') else {
         return if line.len() > 32 {
@@ -193,6 +199,7 @@ fn long_number(line: &[u8], at: usize) -> ParsedNumber {
     if line.len() < end + 2 {
         return ParsedNumber::Partial;
     }
+
     if matches!(line[..end], [b'+', ..] | [b'0', _, ..]) {
         return ParsedNumber::Invalid;
     }
@@ -208,13 +215,13 @@ fn long_number(line: &[u8], at: usize) -> ParsedNumber {
 /// Reads a command from a line of text, as people type it into telnet.
 fn parse_line(buffer: &[u8]) -> Request<'_> {
     let Some(end) = buffer.iter().take(MAX_LINE).position(|byte| *byte == b'\n') else {
-        let is_long = buffer.len() >= MAX_LINE;
-        return if is_long {
+        return if buffer.len() >= MAX_LINE {
             ProtocolError::InlineTooLong.into()
         } else {
             Request::Partial(buffer.len() + 1)
         };
     };
+
     match split_args(&buffer[..end]) {
         Some(args) => Request::Line(args, end + 1),
         None => ProtocolError::UnbalancedQuotes.into(),
@@ -279,6 +286,7 @@ fn inline_arg(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     }
 }
 
+/// Writes a command as a client does: an array of bulk strings.
 pub(crate) fn write_command(out: &mut impl Write, args: &[impl AsRef<[u8]>]) -> io::Result<()> {
     write!(out, "*{}\r\n", args.len())?;
     args.iter().map(AsRef::as_ref).try_for_each(|arg| {
@@ -288,12 +296,14 @@ pub(crate) fn write_command(out: &mut impl Write, args: &[impl AsRef<[u8]>]) -> 
     })
 }
 
+/// Returns the encoding of a command.
 pub(crate) fn encode(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
     let mut bytes = Vec::new();
     write_command(&mut bytes, args).expect("a vector accepts all bytes");
     bytes
 }
 
+/// Decodes two hexadecimal digits.
 pub(crate) fn hex_byte(high: u8, low: u8) -> Option<u8> {
     let digit = |digit: u8| {
         char::from(digit)
@@ -303,6 +313,7 @@ pub(crate) fn hex_byte(high: u8, low: u8) -> Option<u8> {
     Some(digit(high)? << 4 | digit(low)?)
 }
 
+/// Returns the bytes as hexadecimal digits in lower case.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
     bytes
@@ -374,6 +385,7 @@ impl Writer {
     fn grow(&mut self, more: usize) -> bool {
         let length = self.bytes.len();
         let capacity = (length + more).max(2 * length).max(256).min(self.limit);
+
         let fits =
             length + more <= self.limit && self.bytes.try_reserve_exact(capacity - length).is_ok();
         if !fits {
@@ -549,7 +561,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_read_in_both_forms() {
+    fn arrays_and_inline_commands_are_parsed() {
         assert_eq!(args(b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"), [&b"GET"[..], b"k"]);
         assert_eq!(args(b"*1\r\n$0\r\n\r\n"), [b""]);
         assert_eq!(args(b"SET  k \"a b\"\r\n"), [&b"SET"[..], b"k", b"a b"]);
@@ -577,7 +589,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_requests_get_the_errors_of_redis() {
+    fn malformed_requests_get_the_errors_of_redis() {
         for (bytes, expected) in [
             (&b"*x\r\n"[..], "invalid multibulk length"),
             (b"*2000000000\r\n", "invalid multibulk length"),
@@ -594,6 +606,7 @@ mod tests {
             };
             assert_eq!(error.to_string(), format!("ERR Protocol error: {expected}"));
         }
+
         assert!(matches!(parse(b"*11\r\n", false), Request::Invalid(_)));
         assert!(matches!(
             parse(b"*1\r\n$20000\r\n", false),

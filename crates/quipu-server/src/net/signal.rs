@@ -51,12 +51,12 @@ pub(crate) enum Signal<'a> {
 }
 
 impl<'a> Signal<'a> {
-    /// Returns true if a message is a signal, which may be damaged.
+    /// Returns true if a message is a signal, which may be corrupt.
     pub(crate) fn is_one(message: &[u8]) -> bool {
         message.first() == Some(&TAG)
     }
 
-    /// Decodes a signal. Returns `None` for other messages and for damaged bytes.
+    /// Decodes a signal. Returns `None` for other messages and for corrupt bytes.
     pub(crate) fn decode(message: &'a [u8]) -> Option<Self> {
         postcard::from_bytes(message.strip_prefix(&[TAG])?).ok()
     }

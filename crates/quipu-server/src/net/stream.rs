@@ -46,6 +46,7 @@ impl Accepted {
                 return Ok((ReadEnd::Unix(reader), WriteEnd::Unix(writer)));
             }
         };
+
         socket.set_nodelay(true)?;
         set_keepalive(&socket, keepalive)?;
         open(socket, acceptor, requires_tls).await
@@ -82,6 +83,7 @@ pub(crate) enum WriteEnd {
 /// The time in which a new connection must begin its TLS handshake. After that, it counts as plain.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Waits for the next connection, and retries after errors.
 pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
@@ -106,19 +108,20 @@ pub(crate) async fn open(
     }
 }
 
+/// Splits a plain connection.
 pub(crate) fn plain(socket: TcpStream) -> (ReadEnd, WriteEnd) {
     let (reader, writer) = socket.into_split();
     (ReadEnd::Plain(reader), WriteEnd::Plain(writer))
 }
 
+/// Returns true if the client's first byte begins a TLS handshake. The byte stays in the socket.
 async fn is_encrypted(socket: &TcpStream) -> bool {
     let mut first = [0];
-    matches!(
-        timeout(DETECTION_TIMEOUT, socket.peek(&mut first)).await,
-        Ok(Ok(1))
-    ) && first[0] == HANDSHAKE
+    let peeked = timeout(DETECTION_TIMEOUT, socket.peek(&mut first)).await;
+    matches!(peeked, Ok(Ok(1))) && first[0] == HANDSHAKE
 }
 
+/// Splits an encrypted connection, and derives its channel binding.
 pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, WriteEnd)> {
     let label = b"EXPORTER-quipu-link";
     let binding = match &stream {
@@ -131,11 +134,13 @@ pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, Wr
             .1
             .export_keying_material([0; 32], label, None),
     };
+
     let has_certificate = stream.get_ref().1.peer_certificates().is_some();
     let session = TlsSession {
         binding: binding.map_err(io::Error::other)?,
         has_certificate,
     };
+
     let (reader, writer) = split(stream);
     Ok((
         ReadEnd::Tls(reader, session),
@@ -144,6 +149,7 @@ pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, Wr
 }
 
 impl ReadEnd {
+    /// Returns the TLS session, if the connection is encrypted.
     pub(crate) const fn session(&self) -> Option<&TlsSession> {
         match self {
             Self::Plain(_) | Self::Unix(_) | Self::Quiet => None,

@@ -35,12 +35,14 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
+    /// Reads and checks all files that the settings name.
     pub(crate) fn load(tls: &Tls) -> Result<Self, TlsError> {
         match (&tls.client_cert_file, &tls.client_key_file) {
             (Some(cert), Some(key)) => _ = pem::identity(cert, key)?,
             (None, None) => {}
             _ => return Err(TlsError::IncompleteClientIdentity),
         }
+
         let (cert_file, key_file) = match (&tls.cert_file, &tls.key_file) {
             (Some(cert), Some(key)) => (cert, key),
             (None, None) if tls.port.is_none() && tls.cluster == TlsRule::No => {
@@ -48,6 +50,7 @@ impl Certificates {
             }
             _ => return Err(TlsError::NoIdentity),
         };
+
         let acceptor = Some(Arc::new(server_config(tls, cert_file, key_file)?).into());
         let connector = if tls.cluster == TlsRule::No {
             None
@@ -60,6 +63,7 @@ impl Certificates {
         })
     }
 
+    /// Returns the acceptor of encrypted connections, if there is a certificate.
     pub(crate) fn acceptor(&self) -> Option<TlsAcceptor> {
         self.acceptor.clone()
     }
@@ -73,6 +77,7 @@ impl Certificates {
 fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerConfig, TlsError> {
     let builder =
         ServerConfig::builder_with_provider(provider()).with_protocol_versions(&versions(tls)?)?;
+
     let rule = match tls.auth_clients() {
         // Sites have certificates, although clients need none.
         TlsRule::No if tls.cluster != TlsRule::No => TlsRule::Optional,
@@ -107,11 +112,13 @@ fn versions(tls: &Tls) -> Result<Vec<&'static SupportedProtocolVersion>, TlsErro
     let names = tls.protocols.to_ascii_lowercase();
     let is_allowed =
         |name| names.is_empty() || names.split([' ', ',']).any(|allowed| allowed == name);
+
     let all = [("tlsv1.3", &version::TLS13), ("tlsv1.2", &version::TLS12)];
     let versions: Vec<_> = all
         .into_iter()
         .filter_map(|(name, version)| is_allowed(name).then_some(version))
         .collect();
+
     if versions.is_empty() {
         Err(TlsError::NoProtocol)
     } else {
@@ -119,6 +126,7 @@ fn versions(tls: &Tls) -> Result<Vec<&'static SupportedProtocolVersion>, TlsErro
     }
 }
 
+/// Returns the times at which the files of certificates and keys were last changed.
 pub(crate) fn modification_times(tls: &Tls) -> [Option<SystemTime>; 6] {
     [
         &tls.cert_file,
@@ -162,7 +170,7 @@ fn link_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
     }
 
     let mut config = redis_config(tls)?;
-    // A site without TLS takes the first message for a line; this ends it, so it replies.
+    // A site without TLS reads the handshake as an inline command. The line feed ends it, so that site replies.
     config.alpn_protocols = vec![b"\n".to_vec()];
     Ok(config)
 }
@@ -213,7 +221,7 @@ fn system_authorities() -> RootCertStore {
     roots
 }
 
-/// Returns the name of a server for the first message of a connection. Proxies can use it.
+/// Returns the server name (SNI) for an address. Proxies can route by it.
 pub(crate) fn name_of(address: &str) -> ServerName<'static> {
     let host = address
         .rsplit_once(':')

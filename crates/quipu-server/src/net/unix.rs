@@ -24,11 +24,13 @@ impl SocketFile {
     /// Creates the socket. It has its permissions before the first client can connect.
     pub(crate) async fn bind(UnixSocket { path, mode }: &UnixSocket) -> io::Result<Self> {
         remove_stale(path).await?;
+
         let socket = tokio::net::UnixSocket::new_stream()?;
         socket.bind(path)?;
         if let Some(mode) = mode {
             fs::set_permissions(path, Permissions::from_mode(*mode))?;
         }
+
         Ok(Self {
             listener: socket.listen(BACKLOG)?,
             path: path.clone(),
@@ -67,6 +69,7 @@ async fn remove_stale(path: &Path) -> io::Result<()> {
             "the file exists and is not a socket: choose another --unixsocket",
         ));
     }
+
     match UnixStream::connect(path).await {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => fs::remove_file(path),
         Err(error) => Err(error),

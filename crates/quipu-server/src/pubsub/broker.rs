@@ -25,7 +25,7 @@ pub(crate) struct Broker {
     /// The routes that no task serves yet.
     new_routes: Vec<Rc<Route>>,
     route_added: Rc<Notify>,
-    /// The steady time up to which an earlier run may have lost messages for other servers.
+    /// The monotonic time up to which a previous run may have lost messages for other servers.
     lost_until: Option<u64>,
     /// The number of uses of strong channels that this server has treated as ordinary ones.
     weakened: u64,
@@ -69,7 +69,7 @@ impl Broker {
         &mut self.events
     }
 
-    /// Makes the routes that are added later begin with a loss on all channels up to a steady time.
+    /// Makes the routes that are added later begin with a loss on all channels up to a monotonic time.
     pub(crate) const fn inherit_loss(&mut self, until: Option<u64>) {
         self.lost_until = until;
     }
@@ -84,6 +84,7 @@ impl Broker {
         self.weakened
     }
 
+    /// Adds a route to a server, unless there is one.
     pub(crate) fn add_route(&mut self, address: String) {
         if self.routes.iter().all(|route| route.address != address) {
             let route = Rc::new(Route {
@@ -125,6 +126,7 @@ impl Broker {
         self.congestion.update(None, pressure);
     }
 
+    /// Records the backpressure of a shard's queues.
     pub(crate) fn note_pressure(&mut self, range: u16, pressure: Pressure) {
         self.congestion.update(Some(range), pressure);
     }

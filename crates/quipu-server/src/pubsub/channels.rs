@@ -15,7 +15,7 @@ use crate::registry::{Client, Push};
 /// One client's subscription to one channel or pattern.
 struct Subscriber {
     client: Rc<Client>,
-    /// The steady clock at the subscription.
+    /// The monotonic time of the subscription.
     since: u64,
     /// The linked sites that have sent it messages.
     sources: RefCell<Vec<NodeName>>,
@@ -68,6 +68,8 @@ impl Channels {
             channel,
             payload,
         } = message;
+
+        // The channel and the payload are copied once, and only if somebody subscribes.
         let mut shared = None::<[Rc<[u8]>; 2]>;
         let mut receivers = 0;
         for (pattern, subscribers) in self.matching(kind, channel) {
@@ -82,8 +84,11 @@ impl Channels {
                 };
                 if !subscriber.is_killed.get() && subscriber.client.send(message) {
                     let mut sources = subscriber.sources.borrow_mut();
-                    let new = source.filter(|source| !sources.contains(source));
-                    sources.extend(new);
+                    if let Some(source) = source
+                        && !sources.contains(&source)
+                    {
+                        sources.push(source);
+                    }
                     receivers += 1;
                 } else {
                     self.count_dropped(1);
@@ -129,7 +134,7 @@ impl Channels {
         (self.dropped.get(), self.disconnected.get())
     }
 
-    /// Accounts for an encoded message or signal that arrived at a steady time and cannot be delivered.
+    /// Accounts for an encoded message or signal that arrived at a monotonic time and cannot be delivered.
     pub(crate) fn note_lost(&self, message: &[u8], time: u64) {
         let Some(Publication { channel, .. }) = Publication::decode(message) else {
             return self.disconnect_dropped(Signal::decode(message));
@@ -138,13 +143,13 @@ impl Channels {
         self.disconnect(Some(channel), time);
     }
 
-    /// Disconnects the subscribers of a channel, or of all, that missed a message at a steady time.
+    /// Disconnects the subscribers of a channel, or of all, that missed a message at a monotonic time.
     fn disconnect(&self, channel: Option<&[u8]>, time: u64) {
         let has_missed = |subscriber: &&Subscriber| subscriber.since <= time;
         let kill = |subscriber| self.kill(subscriber);
         match channel {
             Some(channel) => self.receivers(channel).filter(has_missed).for_each(kill),
-            None => self.everyone().filter(has_missed).for_each(kill),
+            None => self.all_subscribers().filter(has_missed).for_each(kill),
         }
     }
 
@@ -169,7 +174,7 @@ impl Channels {
         self.disconnect_dropped_from(signal, &|_, _| true);
     }
 
-    /// Does the same. A loss on unknown channels affects only the topics that the sender `may_serve`.
+    /// Like [`Self::disconnect_dropped`], but a loss on unknown channels affects only the topics that the sender `may_serve`.
     pub(crate) fn disconnect_dropped_from(
         &self,
         signal: Option<Signal<'_>>,
@@ -178,6 +183,7 @@ impl Channels {
         let Some(Signal::Dropped { channels, unlisted }) = signal else {
             return;
         };
+
         let now = steady();
         for (channel, age) in channels {
             self.disconnect(Some(channel), now.saturating_sub(age));
@@ -197,9 +203,9 @@ impl Channels {
         }
     }
 
-    /// Notes that the link to a site has ended. If it `is_broken`, its subscribers are disconnected.
+    /// Handles the end of the link to a site. If it `is_broken`, those who got its messages are disconnected.
     pub(crate) fn end_source(&self, source: NodeName, is_broken: bool) {
-        for subscriber in self.everyone() {
+        for subscriber in self.all_subscribers() {
             let mut sources = subscriber.sources.borrow_mut();
             if is_broken && sources.contains(&source) {
                 self.kill(subscriber);
@@ -240,7 +246,7 @@ impl Channels {
             .flat_map(|(_, subscribers)| subscribers)
     }
 
-    fn everyone(&self) -> impl Iterator<Item = &Subscriber> {
+    fn all_subscribers(&self) -> impl Iterator<Item = &Subscriber> {
         self.tables.iter().flat_map(BTreeMap::values).flatten()
     }
 

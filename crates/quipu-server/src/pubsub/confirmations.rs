@@ -50,7 +50,7 @@ pub(super) struct Confirmations {
 
 struct Unconfirmed {
     client: Rc<Client>,
-    /// The changes in the order of their commands, each with the steady clock at its command.
+    /// The changes in the order of their commands, each with the monotonic time of its command.
     changes: VecDeque<(u64, SubscriptionChange)>,
     memory: usize,
 }
@@ -67,7 +67,7 @@ impl Confirmations {
         waiting.changes.push_back((now, change));
     }
 
-    /// Notes that a home has confirmed a barrier. Applies and confirms the changes that wait for no other.
+    /// Records that a home has confirmed a barrier. Applies and confirms the changes that wait for no other.
     pub(super) fn confirm(&mut self, home: NodeName, barrier: u64, channels: &mut Channels) {
         for Unconfirmed {
             client,
@@ -80,6 +80,7 @@ impl Confirmations {
                     .barriers
                     .retain(|site, awaited| *site != home || *awaited > barrier);
             }
+
             while let Some((_, change)) =
                 changes.pop_front_if(|(_, change)| change.barriers.is_empty())
             {
@@ -88,6 +89,7 @@ impl Confirmations {
                 client.send(Push::Line(change.reply.into()));
             }
         }
+
         self.clients
             .retain(|_, waiting| !waiting.changes.is_empty());
     }
@@ -123,26 +125,22 @@ impl Confirmations {
 
     /// Returns the subscriptions that are not in effect yet, each with its client.
     pub(super) fn subscribers(&self) -> impl Iterator<Item = (TopicKind, &[u8], &Client)> {
-        self.clients.values().flat_map(
-            |Unconfirmed {
-                 client, changes, ..
-             }| {
-                let joined = changes
-                    .iter()
-                    .flat_map(|(_, change)| &change.topics)
-                    .filter(|(.., joins)| *joins);
-                joined.map(move |(kind, name, _)| (*kind, &name[..], &**client))
-            },
-        )
+        self.clients.values().flat_map(|waiting| {
+            let topics = waiting
+                .changes
+                .iter()
+                .flat_map(|(_, change)| &change.topics);
+            topics
+                .filter(|(.., joins)| *joins)
+                .map(move |(kind, name, _)| (*kind, &name[..], &*waiting.client))
+        })
     }
 
     fn disconnect_if(&self, has_failed: &dyn Fn(&(u64, SubscriptionChange)) -> bool) {
-        for waiting in self
-            .clients
-            .values()
-            .filter(|waiting| waiting.changes.iter().any(has_failed))
-        {
-            waiting.client.kill();
+        for waiting in self.clients.values() {
+            if waiting.changes.iter().any(has_failed) {
+                waiting.client.kill();
+            }
         }
     }
 }

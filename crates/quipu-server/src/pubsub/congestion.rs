@@ -40,6 +40,7 @@ impl Pressure {
         }
     }
 
+    /// Returns the combined backpressure of two sets of queues.
     pub(crate) const fn or(self, other: Self) -> Self {
         Self {
             is_full: self.is_full || other.is_full,
@@ -66,18 +67,20 @@ impl Congestion {
         self.total
     }
 
+    /// Returns true if some commands may have to wait.
     #[inline]
     pub(crate) const fn is_any(&self) -> bool {
         self.total.is_full || self.total.is_overloaded_elsewhere
     }
 
-    /// Notes the backpressure of a shard's queues, or of those to other servers. Call it after each change.
+    /// Records the backpressure of a shard's queues, or of those to other servers. Call it after each change.
     pub(super) fn update(&mut self, range: Option<u16>, pressure: Pressure) {
         self.parts.insert(range, pressure);
         let total = self
             .parts
             .values()
             .fold(Pressure::default(), |total, part| total.or(*part));
+
         if self.total.is_full && !total.is_full {
             self.room.notify_waiters();
         }

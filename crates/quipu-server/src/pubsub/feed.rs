@@ -34,7 +34,7 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
-    /// Creates a feed whose receiver may have missed any message up to a steady time.
+    /// Creates a feed whose receiver may have missed any message up to a monotonic time.
     pub(crate) fn after_loss(time: Option<u64>) -> Self {
         Self {
             missed: RefCell::new(Missed::until(time)),
@@ -44,13 +44,12 @@ impl Feed {
 
     /// Queues a published message, or drops it if there is no room.
     pub(crate) fn push(&self, message: Rc<[u8]>, channels: &Channels) {
-        if self.memory.get()
-            >= if self.is_stalled.get() {
-                FULL
-            } else {
-                MAX_QUEUE
-            }
-        {
+        let limit = if self.is_stalled.get() {
+            FULL
+        } else {
+            MAX_QUEUE
+        };
+        if self.memory.get() >= limit {
             return self.note_dropped(&message, channels);
         }
         self.insert(self.len(), message);
@@ -70,10 +69,12 @@ impl Feed {
             self.insert(self.in_flight.get(), Rc::clone(stamp));
             self.in_flight.update(|in_flight| in_flight + 1);
         }
+
         // The list of dropped messages goes ahead of all messages that were not taken yet.
         if let Some(signal) = self.missed.borrow_mut().take(steady) {
             self.insert(self.in_flight.get(), signal.into());
         }
+
         let messages = self.messages.borrow();
         let mut size = 0;
         let fits = |message: &&Rc<[u8]>| {
@@ -86,6 +87,7 @@ impl Feed {
             .take_while(fits)
             .cloned()
             .collect();
+
         self.in_flight.update(|in_flight| in_flight + taken.len());
         stamps.extend(taken);
         stamps
@@ -99,24 +101,26 @@ impl Feed {
             .update(|in_flight| in_flight.saturating_sub(1));
         self.memory
             .update(|memory| memory - OVERHEAD - message.len());
+
         if messages.is_empty() {
             messages.shrink_to(64);
         }
         Some(message)
     }
 
+    /// Accounts for a message that may not have arrived.
     pub(crate) fn note_dropped(&self, message: &[u8], channels: &Channels) {
         let is_published = self
             .missed
             .borrow_mut()
-            .note_undelivered(message, steady())
+            .record_undelivered(message, steady())
             .is_some();
 
         channels.count_dropped(u64::from(is_published && !self.lacks_receiver.get()));
         self.wake.notify_one();
     }
 
-    /// Notes a disconnect. Drops the messages if one is in flight, or a new connection `has_failed`.
+    /// Handles a disconnect. Drops the messages if one is in flight, or a new connection `has_failed`.
     pub(crate) fn interrupt(&self, has_failed: bool, channels: &Channels) {
         self.is_stalled.set(true);
         if has_failed || self.in_flight() > 0 {
@@ -126,10 +130,12 @@ impl Feed {
         }
     }
 
+    /// Records whether a receiver is known to listen. Without one, dropped messages are not counted.
     pub(crate) fn set_has_receiver(&self, has_receiver: bool) {
         self.lacks_receiver.set(!has_receiver);
     }
 
+    /// Records that the connection works again, so publishers wait for a full feed.
     pub(crate) fn resume(&self) {
         self.is_stalled.set(false);
     }
@@ -143,6 +149,7 @@ impl Feed {
         self.messages.borrow().len()
     }
 
+    /// Returns true if there is nothing to send or to acknowledge.
     pub(crate) fn is_idle(&self) -> bool {
         self.len() == 0 && self.missed.borrow().is_empty()
     }
@@ -196,17 +203,20 @@ mod tests {
             payload: Bytes::new(&payload),
         }
         .encode();
+
         let push = || feed.push(message.as_slice().into(), &channels);
         for holds in [false, true, true] {
             push();
             assert_eq!((feed.holds_publishers(), channels.losses().0), (holds, 0));
         }
+
         feed.is_stalled.set(true);
         push();
         assert_eq!(
             (feed.holds_publishers(), channels.losses().0, feed.len()),
             (false, 1, 3)
         );
+
         let [signal] = &feed.take(100, Vec::new())[..] else {
             panic!("the large message does not fit")
         };

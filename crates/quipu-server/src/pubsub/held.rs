@@ -2,7 +2,7 @@
 //!
 //! The sender puts a stamp, [`Signal::After`], before the messages whose writes are new. The receiver must
 //! keep reading, because those writes can be on the same connection. It therefore holds the messages, and
-//! tells a linked sender their size, which counts towards the sender's [backpressure](super::congestion).
+//! reports their size to a linked sender, which counts towards the sender's [backpressure](super::congestion).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -30,7 +30,7 @@ pub(crate) struct HeldMessages {
 
 #[derive(Default)]
 struct HeldQueue {
-    /// The entries in order of arrival, each with the steady clock at that time.
+    /// The entries in order of arrival, each with its monotonic time.
     entries: VecDeque<(u64, HeldEntry)>,
     memory: usize,
 }
@@ -45,7 +45,7 @@ impl HeldMessages {
     /// Receives a stamp, a published message or a barrier. Returns it if it is to be delivered at once.
     ///
     /// # Errors
-    /// A message for which there is no room, or a damaged stamp.
+    /// A message for which there is no room, or a corrupt stamp.
     pub(crate) fn receive(
         &mut self,
         from: NodeName,
@@ -65,6 +65,7 @@ impl HeldMessages {
             }
             return Ok(None);
         }
+
         match self.queues.get_mut(&from) {
             None => Ok(Some(message)),
             Some(queue) if queue.memory >= MAX_QUEUE => Err(message),
@@ -89,17 +90,24 @@ impl HeldMessages {
                 }
             }
         }
+
         self.queues.retain(|_, queue| !queue.entries.is_empty());
         released
     }
 
     /// Drops the messages that have waited too long. Returns the sites that had sent some.
     pub(crate) fn expire(&mut self, now: u64, channels: &Channels) -> Vec<NodeName> {
-        let until = now.checked_sub(HOLD_TIMEOUT);
-        let has_lost = |(from, queue): (&NodeName, &mut HeldQueue)| {
-            queue.drop_until(until?, channels).then_some(*from)
+        let Some(until) = now.checked_sub(HOLD_TIMEOUT) else {
+            return Vec::new();
         };
-        self.queues.iter_mut().filter_map(has_lost).collect()
+
+        let mut senders = Vec::new();
+        for (from, queue) in &mut self.queues {
+            if queue.drop_until(until, channels) {
+                senders.push(*from);
+            }
+        }
+        senders
     }
 
     /// Drops the messages of a site whose link has broken. It may have crashed, and lost their writes.
@@ -147,10 +155,10 @@ impl HeldQueue {
                 }
             }
         }
+
         // The latest stamp also applies to later messages, until another one follows.
-        if let Some(stamp) =
-            stamp.filter(|_| !matches!(self.entries.front(), Some((_, HeldEntry::Stamp(_)))))
-        {
+        let has_stamp = matches!(self.entries.front(), Some((_, HeldEntry::Stamp(_))));
+        if !has_stamp && let Some(stamp) = stamp {
             self.entries.push_front(stamp);
         }
         self.memory < before
@@ -185,13 +193,21 @@ mod tests {
     /// The sender writes and publishes, and the writes arrive at random times, sometimes too late.
     #[test]
     fn no_message_overtakes_a_write_or_another_message() {
-        let (from, channels) = (NodeName::new("paris"), Channels::default());
+        let from = NodeName::new("paris");
+        let channels = Channels::default();
+
         for seed in 0..200 {
             let mut rng = fastrand::Rng::with_seed(seed);
             let mut held = HeldMessages::default();
-            let (mut written, mut stamped, mut arrived, mut now) = (0, 0, 0, 0);
+            let mut written = 0;
+            let mut stamped = 0;
+            let mut arrived = 0;
+            let mut now = 0;
             // The number of writes before each message, and the latest delivered message.
-            let (mut causes, mut latest, mut has_lost) = (Vec::new(), None, false);
+            let mut causes = Vec::new();
+            let mut latest = None;
+            let mut has_lost = false;
+
             for step in 0..=60 {
                 let mut delivered = Vec::new();
                 match if step == 60 { 0 } else { rng.u8(..8) } {
@@ -215,6 +231,7 @@ mod tests {
                         }
                     }
                 }
+
                 has_lost |= !held.expire(now, &channels).is_empty();
                 let released = held.release(&|needed| version(arrived).includes(needed));
                 for message in delivered
@@ -231,6 +248,7 @@ mod tests {
                     assert!(number == next || has_lost && number > next, "seed {seed}");
                 }
             }
+
             assert!(
                 held.is_empty() && (has_lost || latest == causes.len().checked_sub(1)),
                 "seed {seed}"
@@ -240,7 +258,9 @@ mod tests {
 
     #[test]
     fn a_full_queue_refuses_messages_until_they_have_expired() {
-        let (from, mut held) = (NodeName::new("paris"), HeldMessages::default());
+        let from = NodeName::new("paris");
+        let mut held = HeldMessages::default();
+
         assert_eq!(held.receive(from, stamp(1), &|_| false, 0), Ok(None));
         assert_eq!(
             held.receive(from, vec![0; MAX_QUEUE], &|_| false, 0),

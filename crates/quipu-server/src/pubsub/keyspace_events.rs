@@ -7,11 +7,11 @@ use super::channels::Channels;
 /// The classes that `A` stands for, in the order in which Redis lists them.
 const ALL: &str = "g$lshzxetd";
 
-/// All letters of the setting except `A`: classes, and the two forms of messages, `K` and `E`.
-const LETTERS: &str = "g$lshzxetdnKEm";
+/// All flags of the setting except `A`: classes, and the two kinds of channels, `K` and `E`.
+const FLAGS: &str = "g$lshzxetdnKEm";
 
-/// The letters of the two forms of messages.
-const FORMS: [char; 2] = ['K', 'E'];
+/// The flags that enable keyspace and keyevent channels.
+const CHANNEL_FLAGS: [char; 2] = ['K', 'E'];
 
 /// The class of `keymiss`, which is accepted but never raised.
 const KEY_MISS: char = 'm';
@@ -19,22 +19,21 @@ const KEY_MISS: char = 'm';
 /// The settings `notify-keyspace-events` and `notify-remote-writes`.
 #[derive(Debug, Default)]
 pub(crate) struct Events {
-    /// Letters in the order of [`LETTERS`].
+    /// Flags in the order of [`FLAGS`].
     enabled: String,
     has_remote_writes: bool,
 }
 
 impl Events {
-    /// Sets the letters. Returns false if one is unknown.
-    pub(crate) fn set(&mut self, letters: &str) -> bool {
-        let is_wanted = |letter: &char| {
-            letters.contains(*letter) || letters.contains('A') && ALL.contains(*letter)
-        };
-        let is_valid = letters
+    /// Sets the flags. Returns false if one is unknown.
+    pub(crate) fn set(&mut self, flags: &str) -> bool {
+        let is_wanted =
+            |flag: &char| flags.contains(*flag) || (flags.contains('A') && ALL.contains(*flag));
+        let is_valid = flags
             .chars()
-            .all(|letter| letter == 'A' || LETTERS.contains(letter));
+            .all(|flag| flag == 'A' || FLAGS.contains(flag));
         if is_valid {
-            self.enabled = LETTERS.chars().filter(is_wanted).collect();
+            self.enabled = FLAGS.chars().filter(is_wanted).collect();
         }
         is_valid
     }
@@ -47,10 +46,10 @@ impl Events {
         self.has_remote_writes
     }
 
-    /// Returns the events that stores must raise. Without a form of messages there are none.
+    /// Returns the events that stores must raise. Without `K` or `E` there are none.
     pub(crate) fn filter(&self) -> EventFilter {
-        let classes = if self.enabled.contains(FORMS) {
-            self.enabled.replace(FORMS, "")
+        let classes = if self.enabled.contains(CHANNEL_FLAGS) {
+            self.enabled.replace(CHANNEL_FLAGS, "")
         } else {
             String::new()
         };
@@ -79,7 +78,7 @@ impl Events {
         }
     }
 
-    /// Returns the letters in the form that Redis shows.
+    /// Returns the flags as Redis shows them.
     pub(crate) fn flags(&self) -> String {
         self.enabled
             .strip_prefix(ALL)
@@ -93,7 +92,7 @@ mod tests {
 
     #[test]
     fn the_setting_is_shown_as_redis_shows_it() {
-        for (letters, shown) in [
+        for (flags, shown) in [
             ("KA", "AK"),
             ("gKE", "gKE"),
             ("$lshzxeKE", "$lshzxeKE"),
@@ -101,7 +100,7 @@ mod tests {
             ("", ""),
         ] {
             let mut events = Events::default();
-            assert!(events.set(letters));
+            assert!(events.set(flags));
             assert_eq!(events.flags(), shown);
         }
         assert!(!Events::default().set("KEy"));

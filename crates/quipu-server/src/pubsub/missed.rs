@@ -13,7 +13,7 @@ const MAX_NAMES: usize = 1 << 20;
 /// The approximate memory of a name without its bytes.
 const OVERHEAD: usize = 64;
 
-/// The time of the latest dropped message of each channel, by the steady clock.
+/// The time of the latest dropped message of each channel, by the monotonic clock.
 #[derive(Default)]
 pub(crate) struct Missed {
     channels: BTreeMap<Vec<u8>, u64>,
@@ -22,7 +22,7 @@ pub(crate) struct Missed {
 }
 
 impl Missed {
-    /// Begins with a loss on all channels up to a steady time, if there is one.
+    /// Begins with a loss on all channels up to a monotonic time, if there is one.
     pub(crate) fn until(time: Option<u64>) -> Self {
         Self {
             unlisted: time,
@@ -34,7 +34,8 @@ impl Missed {
         self.channels.is_empty() && self.unlisted.is_none()
     }
 
-    pub(crate) fn note(&mut self, channel: &[u8], now: u64) {
+    /// Records that a message on a channel was dropped at `now`.
+    pub(crate) fn record(&mut self, channel: &[u8], now: u64) {
         if let Some(time) = self.channels.get_mut(channel) {
             *time = now;
         } else if self.memory + OVERHEAD + channel.len() <= MAX_NAMES {
@@ -45,19 +46,21 @@ impl Missed {
         }
     }
 
-    /// Notes a Pub/Sub message that may not have arrived. Returns it if a client published it.
-    pub(crate) fn note_undelivered<'a>(
+    /// Records a Pub/Sub message that may not have arrived. Returns it if a client published it.
+    pub(crate) fn record_undelivered<'a>(
         &mut self,
         message: &'a [u8],
         now: u64,
     ) -> Option<Publication<'a>> {
         if let Some(Signal::Dropped { channels, unlisted }) = Signal::decode(message) {
             for (channel, _) in channels {
-                self.note(channel, now);
+                self.record(channel, now);
             }
-            self.unlisted = unlisted.map(|_| now).or(self.unlisted);
+            if unlisted.is_some() {
+                self.unlisted = Some(now);
+            }
         }
-        Publication::decode(message).inspect(|message| self.note(message.channel, now))
+        Publication::decode(message).inspect(|message| self.record(message.channel, now))
     }
 
     /// Takes the channels as an encoded signal, unless there are none.
@@ -65,6 +68,7 @@ impl Missed {
         if self.is_empty() {
             return None;
         }
+
         let Self {
             channels, unlisted, ..
         } = std::mem::take(self);
@@ -73,16 +77,12 @@ impl Missed {
             .iter()
             .map(|(name, time)| (Bytes::new(name), now - time))
             .collect();
-        Some(
-            Signal::Dropped {
-                channels,
-                unlisted: unlisted.map(|time| now - time),
-            }
-            .encode(),
-        )
+        let unlisted = unlisted.map(|time| now - time);
+        Some(Signal::Dropped { channels, unlisted }.encode())
     }
 }
 
+/// Returns true if an encoded message was published by a client, and is not a signal.
 pub(crate) fn is_published(message: &[u8]) -> bool {
     Publication::decode(message).is_some()
 }

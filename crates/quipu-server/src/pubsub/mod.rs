@@ -1,6 +1,6 @@
 //! Messages that clients receive without asking for each one.
 //!
-//! - `broker.rs`: the way of a published message.
+//! - `broker.rs`: the routing of published messages.
 //! - `channels.rs`: subscribers. `confirmations.rs`: subscriptions that wait for a home.
 //! - `held.rs`: messages that wait for their writes.
 //! - `keyspace_events.rs`, `tracking.rs`, `monitor.rs`: notifications.

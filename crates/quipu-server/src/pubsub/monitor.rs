@@ -40,6 +40,7 @@ impl Monitors {
         if self.0.is_empty() {
             return;
         }
+
         let mut line = format!(
             "+{}.{:06} [{database} {source}]",
             now / 1000,
@@ -55,6 +56,7 @@ impl Monitors {
             line.extend([" \"", &arg, "\""]);
         }
         line.push_str("\r\n");
+
         let line: Rc<[u8]> = line.into_bytes().into();
         self.0
             .retain(|monitor| monitor.send(Push::Line(Rc::clone(&line))));

@@ -73,12 +73,14 @@ pub(crate) enum Scope {
 impl TrackingMode {
     /// Returns the flags that `CLIENT LIST` shows for tracking.
     pub(crate) fn flags(&self) -> String {
-        [
-            "t",
-            if self.is_broken { "R" } else { "" },
-            if self.scope.has_prefixes() { "B" } else { "" },
-        ]
-        .concat()
+        let mut flags = "t".to_owned();
+        if self.is_broken {
+            flags.push('R');
+        }
+        if self.scope.has_prefixes() {
+            flags.push('B');
+        }
+        flags
     }
 }
 
@@ -99,6 +101,7 @@ impl Tracking {
         )
     }
 
+    /// Returns true if any client uses tracking.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
         !self.clients.is_empty()
@@ -132,6 +135,7 @@ impl Tracking {
         keys.map(|(key, _)| key.clone()).collect()
     }
 
+    /// Returns the options of a client that uses tracking.
     pub(crate) fn mode(&self, client: u64) -> Option<&TrackingMode> {
         self.clients.get(&client)
     }
@@ -155,6 +159,7 @@ impl Tracking {
             }
             return was_on;
         };
+
         if let Scope::Prefixes(prefixes) = &mode.scope {
             let bytes = prefixes
                 .iter()
@@ -185,6 +190,7 @@ impl Tracking {
         })
     }
 
+    /// Records the keys that a client reads, so that it is notified when they change.
     pub(crate) fn note_reads(
         &self,
         site: &mut Site,
@@ -211,15 +217,12 @@ impl Tracking {
         } else {
             (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES)
         };
-        site.track_reads(
-            client,
-            database,
-            keys,
-            TrackingLimits {
-                max_keys,
-                max_bytes,
-            },
-        );
+
+        let limits = TrackingLimits {
+            max_keys,
+            max_bytes,
+        };
+        site.track_reads(client, database, keys, limits);
     }
 
     /// Begins or ends the effect of `CLIENT CACHING`.
@@ -244,6 +247,7 @@ impl Tracking {
         }
     }
 
+    /// Invalidates all keys for all clients.
     pub(crate) fn invalidate_all(&mut self, clients: &Clients) {
         self.changed.clear();
         let ids: Vec<u64> = self.clients.keys().copied().collect();
@@ -262,6 +266,7 @@ impl Tracking {
         if stale.all {
             self.invalidate_all(clients);
         }
+
         let has_prefixes = self.prefixes().next().is_some();
         for StaleKey {
             name,
@@ -272,6 +277,7 @@ impl Tracking {
             let key = site.key_of(&name).to_vec();
             let request = result.and_then(|serial| stale.requests.get(&serial).copied());
             let author = author_of(request, &key);
+
             let keys: Rc<[Vec<u8>]> = [key.clone()].into();
             for client in readers {
                 let Some(mode) = self.mode(client) else {
@@ -279,11 +285,12 @@ impl Tracking {
                 };
                 let is_spared = mode.skips_own && author == Some(client);
                 // The author stays a reader, because its request can have read the key after the change.
-                let is_due = result.is_none() || !is_spared && site.untrack_read(client, &name);
+                let is_due = result.is_none() || (!is_spared && site.untrack_read(client, &name));
                 if is_due && !is_spared && !mode.scope.has_prefixes() {
                     self.send(clients, client, Some(Rc::clone(&keys)));
                 }
             }
+
             if has_prefixes {
                 // A change of another client counts, whichever came last.
                 let known = self.changed.entry(key).or_insert(author);
@@ -297,6 +304,7 @@ impl Tracking {
         if self.changed.is_empty() {
             return;
         }
+
         let mut messages = Vec::new();
         // Most clients follow the same prefixes.
         let mut known = BTreeMap::new();
@@ -311,6 +319,7 @@ impl Tracking {
                 }
             }
         }
+
         for (client, keys) in messages {
             self.send(clients, client, Some(keys));
         }
@@ -322,6 +331,7 @@ impl Tracking {
         let Some(mode) = self.clients.get_mut(&client) else {
             return;
         };
+
         let served = |client: u64| clients.get(client).filter(|client| client.has_queue());
         // A client that reads too slowly is disconnected.
         if let Some(receiver) = served(mode.redirect.unwrap_or(client)) {

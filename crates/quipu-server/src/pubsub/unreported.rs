@@ -1,4 +1,4 @@
-//! The file that says that other servers may have missed published messages, and were not told.
+//! The file that says that other servers may have missed published messages, and were not notified.
 //!
 //! The lists of missed channels are in memory, and a crash also loses the messages in flight. A site that starts
 //! with this file therefore reports a loss on all channels. The file is created with the first message for another
@@ -17,7 +17,7 @@ const FILE: &str = "unreported-messages";
 pub(crate) struct UnreportedMark {
     directory: PathBuf,
     is_set: bool,
-    /// The steady time of the start, if the previous run has left the file.
+    /// The monotonic time of the start, if the previous run has left the file.
     inherited: Option<u64>,
 }
 
@@ -51,7 +51,7 @@ impl UnreportedMark {
         }
     }
 
-    /// Returns the steady time up to which an earlier run may have lost messages.
+    /// Returns the monotonic time up to which a previous run may have lost messages.
     pub(crate) const fn inherited(&self) -> Option<u64> {
         self.inherited
     }

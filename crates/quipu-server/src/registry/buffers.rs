@@ -88,6 +88,7 @@ impl OutputLimits {
         let (classes @ [_, ..], []) = args.as_chunks::<4>() else {
             return Err(LimitError::ArgumentCount);
         };
+
         for [class, hard, soft, seconds] in classes {
             let class = match &*class.to_ascii_lowercase() {
                 "normal" => &mut self.normal,
@@ -99,6 +100,7 @@ impl OutputLimits {
             else {
                 return Err(LimitError::InvalidNumber);
             };
+
             *class = ClassLimit {
                 hard,
                 soft,
@@ -153,7 +155,7 @@ impl Budget {
         } = self.limits.get();
         let classes = [("normal", normal), ("slave", replica), ("pubsub", pubsub)];
         classes
-            .map(|(name, it)| format!("{name} {} {} {}", it.hard, it.soft, it.seconds))
+            .map(|(name, limit)| format!("{name} {} {} {}", limit.hard, limit.soft, limit.seconds))
             .join(" ")
     }
 
@@ -189,21 +191,24 @@ impl Budget {
         self.total.get() as u64
     }
 
+    /// Returns the limit of all buffers together.
     pub(super) fn limit(&self, max_memory: u64) -> u64 {
         let chosen = match self.max_total.get() {
             MaxTotal::Bytes(bytes) => bytes,
             MaxTotal::Percent(percent) => max_memory / 100 * percent,
         };
-        or(chosen, || {
-            let default_limit = (or(self.available, || u64::MAX) / 4).max(MIN_BUDGET);
-            or(max_memory, || u64::MAX)
-                .max(MIN_BUDGET_WITH_MAXMEMORY)
-                .min(default_limit)
-        })
+        if chosen > 0 {
+            return chosen;
+        }
+
+        let by_machine = (nonzero_or_else(self.available, || u64::MAX) / 4).max(MIN_BUDGET);
+        let by_maxmemory = nonzero_or_else(max_memory, || u64::MAX).max(MIN_BUDGET_WITH_MAXMEMORY);
+        by_maxmemory.min(by_machine)
     }
 }
 
-fn or(setting: u64, default: impl FnOnce() -> u64) -> u64 {
+/// Returns a setting, or its default if it is 0.
+fn nonzero_or_else(setting: u64, default: impl FnOnce() -> u64) -> u64 {
     if setting > 0 { setting } else { default() }
 }
 
@@ -307,14 +312,15 @@ impl Buffers {
 
     /// Counts a message for the client's queue. Returns false if it exceeds the hard limit.
     pub(super) fn add_message(&self, bytes: usize) -> bool {
-        let fits =
-            (self.messages.get() + bytes) as u64 <= or(self.class_limit(true).hard, || MAX_REPLY);
+        let limit = nonzero_or_else(self.class_limit(true).hard, || MAX_REPLY);
+        let fits = (self.messages.get() + bytes) as u64 <= limit;
         if fits {
             self.messages.update(|messages| messages + bytes);
         }
         fits
     }
 
+    /// Records that a message has left the client's queue.
     pub(crate) fn remove_message(&self, bytes: usize) {
         self.messages.update(|messages| messages - bytes);
     }
@@ -324,26 +330,30 @@ impl Buffers {
         self.get(Buffer::Output) + self.get(Buffer::Response) + self.messages.get()
     }
 
+    /// Returns the maximum size of the replies that wait for the client.
     pub(super) fn reply_limit(&self, is_subscriber: bool, max_memory: u64) -> usize {
-        let default = || or(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY);
+        let default = || {
+            nonzero_or_else(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY)
+        };
         let budget = if self.is_protected() {
             u64::MAX
         } else {
             self.budget.limit(max_memory)
         };
-        usize::try_from(or(self.class_limit(is_subscriber).hard, default).min(budget))
-            .unwrap_or(usize::MAX)
+
+        let limit = nonzero_or_else(self.class_limit(is_subscriber).hard, default);
+        usize::try_from(limit.min(budget)).unwrap_or(usize::MAX)
     }
 
     /// Returns true if the output has exceeded the soft limit for too long. Called once a second.
     pub(super) fn check_soft_limit(&self, is_subscriber: bool) -> bool {
         let ClassLimit { soft, seconds, .. } = self.class_limit(is_subscriber);
         let checks = &self.checks_over_soft_limit;
-        checks.set(if soft > 0 && self.output() as u64 >= soft {
-            checks.get() + 1
+        if soft > 0 && self.output() as u64 >= soft {
+            checks.update(|checks| checks + 1);
         } else {
-            0
-        });
+            checks.set(0);
+        }
         checks.get() > seconds.saturating_add(1)
     }
 
@@ -389,6 +399,7 @@ mod tests {
             budget.limits(),
             "normal 1048576 2000 3 slave 0 0 0 pubsub 33554432 8388608 60"
         );
+
         for wrong in [
             "",
             "normal 1 2",
@@ -410,6 +421,7 @@ mod tests {
             budget.set_max_total(setting).unwrap();
             budget.limit(max_memory << 20) >> 20
         };
+
         assert_eq!(
             [megabytes(8000, "0", 0), megabytes(500, "0", 0)],
             [2000, 256]
@@ -431,11 +443,14 @@ mod tests {
     #[test]
     fn the_total_forgets_a_client_that_has_left() {
         let budget = Rc::default();
-        let (one, other) = (Buffers::new(&budget), Buffers::new(&budget));
+        let one = Buffers::new(&budget);
+        let other = Buffers::new(&budget);
+
         one.set(Buffer::Input, 5);
         other.set(Buffer::Output, 9);
         other.set(Buffer::Output, 7);
         assert_eq!(budget.total(), 12);
+
         drop(one);
         assert_eq!(budget.total(), 7);
     }

@@ -155,6 +155,7 @@ impl Client {
         self.state.get().names + self.state.get().patterns + self.state.get().shard_channels > 0
     }
 
+    /// Returns the name of the client's latest command.
     pub(crate) const fn command(&self) -> &'static str {
         self.last_command.get()
     }
@@ -177,18 +178,18 @@ impl Client {
         self.last_input_at.set(now);
     }
 
-    /// Notes whether the server waits for the client's next command.
+    /// Records whether the server waits for the client's next command.
     pub(crate) fn set_idle(&self, is_idle: bool) {
         self.idle_seconds.set(is_idle.then_some(0));
     }
 
     /// Adds a second to the time of an idle client, and returns the previous time.
     pub(super) fn count_idle_second(&self) -> Option<u32> {
-        self.idle_seconds.replace(
-            self.idle_seconds
-                .get()
-                .map(|seconds| seconds.saturating_add(1)),
-        )
+        let next = self
+            .idle_seconds
+            .get()
+            .map(|seconds| seconds.saturating_add(1));
+        self.idle_seconds.replace(next)
     }
 
     /// Counts a command. Fails if there were more than `max` in this second. `now` is in ms.
@@ -212,6 +213,7 @@ impl Client {
         self.buffers.reply_limit(self.is_subscriber(), max_memory)
     }
 
+    /// Creates the queue of messages to a new client.
     pub(crate) fn open_queue(&self) -> UnboundedReceiver<Push> {
         let (sender, receiver) = unbounded_channel();
         self.messages.get_or_init(|| sender);
@@ -276,10 +278,12 @@ impl Client {
         self.state.get().watched > 0
     }
 
+    /// Returns true while the client queues the commands of a transaction.
     pub(crate) const fn is_in_transaction(&self) -> bool {
         self.state.get().queued.is_some()
     }
 
+    /// Completes after [`Client::kill`].
     pub(crate) fn killed(&self) -> Notified<'_> {
         self.killed.notified()
     }
@@ -303,6 +307,7 @@ impl Client {
             is_resp3,
             database,
         } = self.state.get();
+
         let flags = [
             ('P', self.is_subscriber()),
             ('x', queued.is_some()),
@@ -316,6 +321,7 @@ impl Client {
             .filter_map(|(flag, is_set)| is_set.then_some(flag));
         let flags: String = flags.chain(tracking.chars()).collect();
         let flags = if flags.is_empty() { "N" } else { &flags };
+
         format!(
             "id={id} addr={address} laddr={local} fd=0 name={} age={} idle={} flags={flags} db={database} sub={names} psub={patterns} ssub={shard_channels} multi={} watch={watched} qbuf={} \
          qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={} user={} redir={redirect} \
@@ -358,7 +364,7 @@ pub(crate) enum Push {
     },
     /// The client that should receive messages about changed keys has left.
     NoRedirect(u64),
-    /// No message: the client reads slowly, and the rest of its replies must be sent.
+    /// Not a message: the client reads slowly, and the rest of its replies must be sent.
     Rest,
 }
 

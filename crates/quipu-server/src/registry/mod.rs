@@ -73,6 +73,7 @@ impl Clients {
         self.by_id.len()
     }
 
+    /// Returns the id of the newest client.
     pub(crate) const fn last_id(&self) -> u64 {
         self.last_id
     }
@@ -106,6 +107,7 @@ impl Clients {
         self.last_id += 1;
         client.id = self.last_id;
         client.buffers = Buffers::new(&self.budget);
+
         self.logger.log(
             Level::Verbose,
             format!("client {} connected from {}", client.id, client.address),
@@ -129,9 +131,11 @@ impl Clients {
         self.by_id.remove(&id).inspect(|client| client.kill())
     }
 
+    /// Removes a client whose connection has ended.
     pub(crate) fn remove(&mut self, client: &Client) {
         self.by_id.remove(&client.id);
         client.buffers.set_evicted(false);
+
         if client.buffers.is_over_output_limit() {
             self.counts.over_output_limit += 1;
             self.log_disconnect(client, "its output exceeds client-output-buffer-limit");
@@ -146,6 +150,7 @@ impl Clients {
         Buffers::new(&self.budget).reply_limit(false, max_memory)
     }
 
+    /// Disconnects the largest clients if all together exceed `maxmemory-clients`.
     #[inline]
     pub(crate) fn enforce_budget(&mut self, max_memory: u64) {
         if self.budget.total() > self.budget.limit(max_memory) {
@@ -155,12 +160,16 @@ impl Clients {
 
     /// Enforces the soft limits, and the budget including messages. The caller repeats this once a second.
     pub(crate) fn check_buffers(&mut self, max_memory: u64) {
-        let over = self
-            .iter()
-            .filter(|client| client.buffers.check_soft_limit(client.is_subscriber()));
-        over.for_each(|client| client.kill_for_output());
+        for client in self.iter() {
+            if client.buffers.check_soft_limit(client.is_subscriber()) {
+                client.kill_for_output();
+            }
+        }
+
         self.evict(max_memory);
-        self.iter().for_each(|client| client.buffers.age_messages());
+        for client in self.iter() {
+            client.buffers.age_messages();
+        }
     }
 
     /// Disconnects idle clients, except subscribers and monitors. The caller repeats this once a second.
@@ -190,15 +199,18 @@ impl Clients {
         if total <= limit {
             return;
         }
+
         let mut largest: Vec<_> = evictable
             .map(|client| (Reverse(client.buffers.charged()), client.id))
             .collect();
         largest.sort();
+
         for (Reverse(size), id) in largest {
             if total <= limit {
                 break;
             }
             total -= size;
+
             // The client frees its memory in its next turn, and must not count until then.
             let Some(client) = self.kill(id) else {
                 continue;

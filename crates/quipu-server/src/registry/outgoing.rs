@@ -7,13 +7,12 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
 
+use quipu_site::WalOffset;
 use tokio::sync::Notify;
 
 use super::buffers::Buffer;
 use super::client::{Client, Push};
 use crate::net::stream::WriteEnd;
-
-use quipu_site::WalOffset;
 
 /// The capacity kept for the next replies, in bytes. Otherwise one large reply would pin its memory.
 const KEPT_CAPACITY: usize = 16 << 10;
@@ -84,6 +83,7 @@ impl Outgoing {
         limit.min(MAX_IN_MEMORY).saturating_sub(sent.borrow().len())
     }
 
+    /// Returns true if everything was sent.
     pub(crate) fn is_done(&self) -> bool {
         self.holds.get() == 0 && self.bytes.borrow().is_empty() && self.socket.is_flushed()
     }
@@ -113,6 +113,7 @@ impl Outgoing {
         } else {
             bytes.extend(std::mem::take(from));
         }
+
         if bytes.len() > SHRINK_THRESHOLD {
             bytes.shrink_to_fit();
         }
@@ -128,6 +129,8 @@ impl Outgoing {
                 bytes.clear();
                 bytes.shrink_to(KEPT_CAPACITY);
                 self.sent.set(0);
+
+                // Bytes that were sent to memory still count as the client's output.
                 let kept = if let WriteEnd::Memory(sent) = &self.socket {
                     sent.borrow().len()
                 } else {
@@ -153,6 +156,7 @@ impl Outgoing {
         if self.holds.get() > 0 {
             return;
         }
+
         // After an error the connection's task finds the same one.
         if self.send().is_err() || !self.is_done() {
             self.client.enqueue(Push::Rest);
@@ -177,14 +181,16 @@ impl HeldReplies {
         });
     }
 
-    /// Notes a commit, after which the WAL ends at `end`.
+    /// Records a commit, after which the WAL ends at `end`.
     pub(crate) fn note_commit(&mut self, end: WalOffset) {
         let new = self
             .0
             .iter_mut()
             .rev()
             .take_while(|held| held.position.is_none());
-        new.for_each(|held| held.position = Some(end));
+        for held in new {
+            held.position = Some(end);
+        }
     }
 
     /// Sends the replies that need nothing after `durable`. If the WAL `is_stuck`, only writes wait.
@@ -193,13 +199,15 @@ impl HeldReplies {
             let Some(position) = held.position else {
                 return true;
             };
+
             // A command that changed nothing has not made a frame.
             let own = if held.wrote <= position {
                 held.wrote
             } else {
                 held.decided
             };
-            let is_due = durable >= position || is_stuck && durable >= own;
+
+            let is_due = durable >= position || (is_stuck && durable >= own);
             if is_due {
                 held.outgoing.release();
             }

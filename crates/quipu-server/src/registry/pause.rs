@@ -14,7 +14,7 @@ const UNTIL_STOP: u64 = 3_600_000;
 /// The pause of this site's clients.
 #[derive(Clone, Default)]
 pub(crate) struct Pause {
-    /// The end by the steady clock, in milliseconds.
+    /// The end by the monotonic clock, in milliseconds.
     end: Option<u64>,
     /// True if all commands wait, not only those that write.
     is_for_all: bool,
@@ -45,6 +45,7 @@ impl Pause {
         self.is_final && self.is_for_all
     }
 
+    /// Forgets a pause that is over.
     pub(crate) fn tick(&mut self) {
         self.end.take_if(|end| *end <= steady());
     }
@@ -52,7 +53,7 @@ impl Pause {
     /// Begins a pause, or extends the current one.
     pub(crate) fn extend(&mut self, millis: u64, is_for_all: bool) {
         if !self.is_final {
-            self.is_for_all = is_for_all || self.is_for_all && self.is_active();
+            self.is_for_all = is_for_all || (self.is_for_all && self.is_active());
             self.end = self.end.max(Some(steady().saturating_add(millis)));
         }
     }
@@ -65,6 +66,7 @@ impl Pause {
         self.is_final = true;
     }
 
+    /// Ends the pause, unless the server is stopping.
     pub(crate) fn resume(&mut self) {
         if !self.is_final {
             self.end = None;

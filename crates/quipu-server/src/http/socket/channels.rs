@@ -100,7 +100,7 @@ impl SocketChannels {
                 .unwrap_or(0)
     }
 
-    /// Executes a line, and queues its reply. Breaks if the line is no request.
+    /// Executes a line, and queues its reply. Breaks if the line is not a request.
     pub(super) async fn execute(&mut self, line: InputLine) -> ControlFlow<()> {
         let (InputLine::Whole(text) | InputLine::TooLong(text)) = &line;
         let Some((tag, verb)) = parse(text) else {
@@ -109,16 +109,15 @@ impl SocketChannels {
 
         let outcome = match line {
             InputLine::Whole(_) => self.dispatch(tag, verb).await,
-            InputLine::TooLong(_) => Err(self.refuse_long_line(tag)),
+            InputLine::TooLong(_) => Err(self.reject_long_line(tag)),
         };
         match outcome {
             Ok(Some(reply)) => self.reply_with(&reply.line(tag)),
             Ok(None) => {}
-            Err(problem) => self.reply_with(
-                &SocketReply::of_problem(&self.gateway, problem)
-                    .await
-                    .line(tag),
-            ),
+            Err(problem) => {
+                let reply = SocketReply::of_problem(&self.gateway, problem).await;
+                self.reply_with(&reply.line(tag));
+            }
         }
 
         if self.replies.len() >= CHUNK {
@@ -141,7 +140,7 @@ impl SocketChannels {
         }
     }
 
-    fn refuse_long_line(&mut self, tag: Tag) -> Problem {
+    fn reject_long_line(&mut self, tag: Tag) -> Problem {
         // The line may have been a `select`, and later deltas must not go to the previous state.
         if let Some(channel) = self.channels.get_mut(&tag.channel) {
             channel.selected = None;
@@ -173,17 +172,14 @@ impl SocketChannels {
         } = self;
         let channel = channels.get_mut(&tag.channel);
         let channel =
-            channel.ok_or_else(|| misuse("the channel is not open", "send `auth` first"))?;
+            channel.ok_or_else(|| bad_request("the channel is not open", "send `auth` first"))?;
+
         let reply = match verb {
             Verb::Watch { keys } => channel.watch(gateway, tag.channel, keys, output).await?,
             Verb::Unwatch { keys } => channel.unwatch(keys).await?,
             Verb::Post { path, body } if path.starts_with(SOURCES) => {
-                channel.submit(
-                    gateway,
-                    tag,
-                    channel.request(path, body.to_owned())?,
-                    output,
-                )?;
+                let request = channel.request(path, body.to_owned())?;
+                channel.submit(gateway, tag, request, output)?;
                 return Ok(None);
             }
             Verb::Post { path, body } if path.starts_with(STATES) || path.starts_with(PRESENCE) => {
@@ -202,7 +198,7 @@ impl SocketChannels {
             }
             Verb::Delta { delta } => channel.upload(gateway, delta).await?,
             _ => {
-                return Err(misuse(
+                return Err(bad_request(
                     "a socket has no such verb or path",
                     "see the manual's page on the WebSocket",
                 ));
@@ -218,7 +214,7 @@ impl SocketChannels {
         credential: &str,
     ) -> Result<SocketReply, Problem> {
         if self.channels.len() >= MAX_CHANNELS && !self.channels.contains_key(&number) {
-            return Err(misuse(
+            return Err(bad_request(
                 &format!("a socket may have {MAX_CHANNELS} channels"),
                 "close some tabs",
             ));
@@ -237,13 +233,14 @@ impl SocketChannels {
         let channel = self.channels.entry(number).or_default();
         match (&channel.grant, &clearance.grant, channel.live_watch()) {
             (Some(old), Some(new), Some(watch)) if old.claims().user == new.claims().user => {
-                // A watch that has ended meanwhile has told the client.
+                // A watch that has ended meanwhile has notified the client.
                 let _ = watch.send(WatchUpdate::Token(Arc::clone(new))).await;
             }
             _ if channel.headers == headers => {}
             // The watch belongs to another user.
             _ => channel.watch = None,
         }
+
         channel.headers = headers;
         channel.grant = clearance.grant;
         channel.max_body = clearance.max_body.unwrap_or(MAX_BODY).min(MAX_BODY);
@@ -280,6 +277,7 @@ impl SocketChannel {
             Some(watch) => watch.clone(),
             None => self.start_watch(gateway, number, output).await?,
         };
+
         let (done, outcome) = oneshot::channel();
         let _ = watch.send(WatchUpdate::Add(interest, done)).await;
         outcome
@@ -361,11 +359,14 @@ impl SocketChannel {
         version: &str,
         generation: &str,
     ) -> Result<SocketReply, Problem> {
-        let generation = Some(generation).filter(|name| !name.is_empty());
-        let mut request = self.request(
-            path,
-            json!({ "version": version, "generation": generation }).to_string(),
-        )?;
+        let generation = if generation.is_empty() {
+            None
+        } else {
+            Some(generation)
+        };
+        let body = json!({ "version": version, "generation": generation });
+        let mut request = self.request(path, body.to_string())?;
+
         if self.prepaid > 0 {
             self.prepaid -= 1;
             request.extensions_mut().insert(Prepaid);
@@ -386,9 +387,11 @@ impl SocketChannel {
             .as_ref()
             .filter(|(path, _)| path.starts_with(STATES));
         let (path, generation) =
-            selected.ok_or_else(|| misuse("no state is selected", "send `select` first"))?;
+            selected.ok_or_else(|| bad_request("no state is selected", "send `select` first"))?;
 
-        if let Some(watch) = self.live_watch().filter(|_| delta.len() <= MAX_ECHO) {
+        if delta.len() <= MAX_ECHO
+            && let Some(watch) = self.live_watch()
+        {
             let key = decode(&path[STATES.len()..]);
             // If the watch is busy, the writer only gets its own delta back.
             let _ = watch.try_send(WatchUpdate::Uploaded {
@@ -446,11 +449,11 @@ fn request(headers: &HeaderMap, path: &str, body: String) -> Result<Request, Pro
     *request.method_mut() = Method::POST;
     *request.uri_mut() = path
         .parse()
-        .map_err(|_| misuse("the path is not valid", "percent-encode the key"))?;
+        .map_err(|_| bad_request("the path is not valid", "percent-encode the key"))?;
     *request.headers_mut() = headers.clone();
     Ok(request)
 }
 
-fn misuse(detail: &str, cure: &str) -> Problem {
-    Problem::new(StatusCode::BAD_REQUEST, detail, cure)
+fn bad_request(detail: &str, hint: &str) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, detail, hint)
 }

@@ -3,7 +3,7 @@
 //! A request is `CHANNEL ID VERB ARGUMENTS`. `docs/server/websocket.md` describes the verbs.
 
 /// The part of an overlong line that is kept, in bytes. It has room for the channel and the id.
-const HEAD: usize = 32;
+const KEPT_PREFIX: usize = 32;
 
 /// The channel and the id of a request, which its reply repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl LineBuffer {
             self.text.push_str(ended.unwrap_or(piece));
         }
         if self.text.len() > limit {
-            self.text = self.text[..self.text.floor_char_boundary(HEAD)].to_owned();
+            self.text = self.text[..self.text.floor_char_boundary(KEPT_PREFIX)].to_owned();
             self.is_too_long = true;
         }
 

@@ -1,7 +1,7 @@
 //! `/v1/socket`: one WebSocket for all tabs of a browser.
 //!
 //! Each tab has a *channel* with a token and watched keys of its own. A request of a channel becomes an HTTP
-//! request and takes the same way through the server, so both transports have the same rights and limits.
+//! request and takes the same path through the server, so both transports have the same rights and limits.
 //!
 //! - `lines.rs`: the syntax. `channels.rs`: the requests. `worker.rs`: clients for work that may wait long.
 
@@ -44,15 +44,15 @@ const READ_BUFFER: usize = 2 << 10;
 /// The number of chunks that wait for the socket. Their bytes count as the client's response.
 const QUEUED_CHUNKS: usize = 4;
 
-/// An empty line, which tells the client that the connection works.
+/// An empty line, which shows the client that the connection works.
 const KEEPALIVE: Bytes = Bytes::from_static(b"\n");
 
 /// Answers a request for a WebSocket. Also returns the headers that apply to all requests on that socket.
 pub(super) fn handshake(request: &Request) -> Result<(Response<Body>, HeaderMap), Problem> {
     let response = create_response_with_body(request, Body::empty).map_err(|error| {
-        let cure =
+        let hint =
             "open a WebSocket; a proxy must forward the headers `Upgrade` and `Connection` with HTTP/1.1";
-        Problem::new(StatusCode::UPGRADE_REQUIRED, error.to_string(), cure)
+        Problem::new(StatusCode::UPGRADE_REQUIRED, error.to_string(), hint)
     })?;
 
     let kept = [AUTHORIZATION, HOST, ORIGIN].into_iter();

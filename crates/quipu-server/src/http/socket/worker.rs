@@ -1,4 +1,4 @@
-//! A further client of the server, for work that must not hold up the other requests of a socket.
+//! An additional client of the server, for work that must not hold up the other requests of a socket.
 
 use std::rc::Rc;
 
@@ -36,6 +36,7 @@ impl SocketWorker {
             }
             caller.session.close(&mut caller.server.borrow_mut());
         });
+
         Ok(Self {
             gateway: Gateway {
                 caller: handle,

@@ -1,4 +1,4 @@
-//! The errors of a source's latest batch with refused commands. A client that has lost the response gets them
+//! The errors of a source's latest batch with rejected commands. A client that has lost the response gets them
 //! with its retry.
 //!
 //! A client sends its next batch only after a response, so one batch is enough.
@@ -12,10 +12,10 @@ const MAX_ERROR: usize = 256;
 
 /// The errors by the numbers of their commands. They are stored as JSON.
 #[derive(Default, PartialEq, Eq)]
-pub(super) struct Refusals(BTreeMap<u64, String>);
+pub(super) struct Rejections(BTreeMap<u64, String>);
 
-impl Refusals {
-    /// Returns the key that holds the refusals, beside the key of their source.
+impl Rejections {
+    /// Returns the key that holds the rejections, beside the key of their source.
     pub(super) fn key_of(source: &[u8]) -> Vec<u8> {
         [source, b":refused"].concat()
     }
@@ -29,14 +29,12 @@ impl Refusals {
         )
     }
 
-    /// Reads the value of that key. A missing or damaged one has no refusals.
+    /// Reads the value of that key. A missing or corrupt one has no rejections.
     pub(super) fn decode(value: Reply) -> Self {
-        Self(
-            value
-                .text()
-                .and_then(|json| serde_json::from_slice(&json.0).ok())
-                .unwrap_or_default(),
-        )
+        let errors = value
+            .text()
+            .and_then(|json| serde_json::from_slice(&json.0).ok());
+        Self(errors.unwrap_or_default())
     }
 
     pub(super) fn take(&mut self, number: u64) -> Option<String> {
