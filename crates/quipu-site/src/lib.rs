@@ -53,6 +53,7 @@
 //! | `election/` | the elected home: its leader, and the routing of requests to it |
 //! | `maintenance/` | expiry, garbage collection, dialling, missing values |
 //! | `site/` | [`Site`], which owns these parts and orders their work |
+//! | [`forwarding`] | the state machine of one connection whose commands run at a home |
 //! | [`data_dir`] | reading, writing and repairing the data directory |
 
 mod bootstrap;
@@ -60,6 +61,7 @@ mod clock;
 mod consensus;
 pub mod data_dir;
 mod election;
+pub mod forwarding;
 mod home;
 mod maintenance;
 mod protocol;

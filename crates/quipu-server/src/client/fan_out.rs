@@ -99,7 +99,7 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
             session.run(server, Routed { range: chosen, ..call });
         }
         Routing::All
-            if session.is_touring()
+            if session.is_fanning_out()
                 || server.site(range)?.needs_home(Database::STORED, command, &args[1..])
                     && server.shards.iter().any(|shard| shard.site.may_forward())
                 || !session.transaction().is_running() && flushes_strong_keys(server, call) =>

@@ -1,10 +1,11 @@
 //! The execution of the commands in a client's input.
 
+use quipu_site::forwarding::Lookahead;
 use quipu_store::{Output, PREFETCHED, Script};
 use smallvec::SmallVec;
 
 use super::fan_out;
-use super::session::{Lookahead, Session};
+use super::session::Session;
 use super::transaction::borrowed;
 use super::wait_for::WaitFor;
 use crate::net::resp::{Request, parse, parse_array};
@@ -124,9 +125,9 @@ fn carry(
             Request::Partial(_) | Request::Invalid(_) => return Err(Stop::Drain),
         };
         match next {
-            Lookahead::Forwarded => return session.execute(server, args),
-            Lookahead::Carried => rest = &rest[length..],
-            Lookahead::Stays => return Err(Stop::Drain),
+            Lookahead::Carries => return session.execute(server, args),
+            Lookahead::Undecided => rest = &rest[length..],
+            Lookahead::Waits => return Err(Stop::Drain),
         }
     }
 }

@@ -3,17 +3,18 @@
 //! A session has no current shard. Each command is routed to a range, which is passed as an argument.
 //!
 //! - `dispatch.rs`: running a command. `script.rs`, `blocking.rs`, `forward.rs`: commands that reply later.
-//! - `dependencies.rs`: the changes that replies wait for. `forwarded.rs`: the commands that a home has.
+//! - `each_home.rs`: commands for the homes of all ranges. `dependencies.rs`: the changes that replies wait for.
 
 mod blocking;
 mod dependencies;
 mod dispatch;
+mod each_home;
 mod forward;
-mod forwarded;
 mod script;
 
 use std::rc::Rc;
 
+use quipu_site::forwarding::{Destination, Forwarder};
 use quipu_site::{Task, TopicKind, WalOffset};
 use quipu_store::{CommandSpec, Output, flag};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -30,9 +31,7 @@ use crate::registry::{Buffer, Client, ClientState, Outgoing, Push};
 use crate::server::{Server, ShardMoved, Shards};
 use crate::shard::{Global, Shard};
 use dependencies::Dependencies;
-pub(super) use forward::Lookahead;
-use forward::{Destination, Forwarding};
-use forwarded::Forwarded;
+use each_home::EachHome;
 
 /// The state of `CLIENT REPLY`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +44,7 @@ pub(super) enum ReplyMode {
     Off,
 }
 
-/// The use that a client has made of its connection.
+/// The purpose of a connection, inferred from its commands.
 ///
 /// `StackExchange.Redis` accepts only a Sentinel whose `INFO` says so, and only a master whose `INFO` does not. It calls
 /// `SENTINEL` on both connections, but `CLIENT` and `CONFIG` only on that to the master.
@@ -92,7 +91,7 @@ pub(crate) struct Session {
     dependencies: Dependencies,
     /// The messages to the client that are not replies.
     messages: UnboundedReceiver<Push>,
-    /// The reason for which the pipeline does not go on after the running command.
+    /// The reason for which the pipeline stops after the running command.
     stop: Option<Stop>,
     reply_mode: ReplyMode,
     /// True if the command wrote messages, which `CLIENT REPLY` does not switch off.
@@ -100,8 +99,9 @@ pub(crate) struct Session {
     /// The request for the element that the client waits for.
     request: Option<HomeRequest>,
     /// The other commands that wait for a home, and the replies behind them.
-    forwarded: Forwarded,
-    forwarding: Forwarding,
+    forwarder: Forwarder,
+    /// The progress of a command that has stopped on its way through the homes of all ranges.
+    each_home: Option<EachHome>,
     /// The home to which the running command goes. It stays until the next command is planned.
     destination: Option<Destination>,
     /// True after `READONLY`: reading commands run here, even if their keys have a home.
@@ -112,9 +112,10 @@ pub(crate) struct Session {
     is_replica: bool,
     pub(super) export_filter: ExportFilter,
     purpose: Purpose,
-    /// The last command, if it was one of the store, and its name as the client wrote it.
-    last: Option<&'static CommandSpec>,
-    spelling: Vec<u8>,
+    /// The last command, if it was one of the store. It saves the next lookup.
+    last_command: Option<&'static CommandSpec>,
+    /// Its name as the client wrote it.
+    last_name: Vec<u8>,
 }
 
 impl Session {
@@ -132,16 +133,16 @@ impl Session {
             reply_mode: ReplyMode::On,
             has_messages: false,
             request: None,
-            forwarded: Forwarded::default(),
-            forwarding: Forwarding::default(),
+            forwarder: Forwarder::default(),
+            each_home: None,
             destination: None,
             reads_here: false,
             gets_messages: true,
             is_replica: false,
             export_filter: ExportFilter::All,
             purpose: Purpose::Unknown,
-            last: None,
-            spelling: Vec::new(),
+            last_command: None,
+            last_name: Vec::new(),
         }
     }
 
@@ -157,6 +158,7 @@ impl Session {
         &self.client
     }
 
+    /// Returns the buffer for replies.
     pub(crate) const fn out(&mut self) -> &mut Writer {
         &mut self.out
     }
@@ -220,12 +222,12 @@ impl Session {
 
     pub(super) fn select(&mut self, database: usize) {
         self.database = database;
-        self.show_state();
+        self.report_state();
     }
 
     pub(super) fn set_protocol(&mut self, is_resp3: bool) {
         self.out.is_resp3 = is_resp3;
-        self.show_state();
+        self.report_state();
     }
 
     pub(super) const fn reads_here(&self) -> bool {
@@ -244,7 +246,7 @@ impl Session {
         }
     }
 
-    /// Notes a call of `PSYNC`, which only replicas make.
+    /// Records a call of `PSYNC`, which only replicas make.
     pub(super) const fn note_replica(&mut self) {
         self.is_replica = true;
     }
@@ -263,9 +265,10 @@ impl Session {
         self.stop = Some(Stop::Close);
     }
 
+    /// Begins to queue commands.
     pub(super) fn open_transaction(&mut self) {
         self.transaction.open();
-        self.show_state();
+        self.report_state();
     }
 
     /// Stops queueing, and returns the commands. Fails with the error reply if one could not be queued.
@@ -273,7 +276,7 @@ impl Session {
         self.transaction.take_queue()
     }
 
-    /// Notes that the queued commands run now.
+    /// Marks the transaction as running.
     pub(super) fn start_transaction(&mut self, shards: &mut Shards) {
         self.transaction.start(shards);
     }
@@ -281,7 +284,7 @@ impl Session {
     /// Drops the queued commands and the watched keys.
     pub(super) fn end_transaction(&mut self, shards: &mut Shards) {
         self.transaction.end(shards);
-        self.show_state();
+        self.report_state();
     }
 
     /// Watches a key of the selected database. Fails with the error reply.
@@ -293,13 +296,13 @@ impl Session {
             .name_of(key)
             .into_owned();
         self.transaction.watch(shard.range(), &mut shard.site, name);
-        self.show_state();
+        self.report_state();
         Ok(())
     }
 
     pub(super) fn unwatch(&mut self, shards: &mut Shards) {
         self.transaction.unwatch(shards);
-        self.show_state();
+        self.report_state();
     }
 
     /// Joins or leaves topics, and confirms each.
@@ -311,20 +314,21 @@ impl Session {
         self.subscriptions
             .change(server, call, self.transaction.is_running(), &mut self.out)?;
         self.has_messages = true;
-        self.show_state();
+        self.report_state();
         Ok(())
     }
 
     /// Joins a channel for a client over HTTP, without a confirmation. Fails with the error reply.
     pub(crate) fn subscribe(&mut self, server: &mut Server, channel: &[u8]) -> Result<(), String> {
-        if !server
+        let is_allowed = server
             .acl
             .users()
             .get(&self.client.user())
-            .is_some_and(|user| user.allows_channel(channel, false))
-        {
+            .is_some_and(|user| user.allows_channel(channel, false));
+        if !is_allowed {
             return Err("NOPERM this user has no permissions to access the channel".to_owned());
         }
+
         // As in a transaction, no home is asked, so nothing waits.
         let call = SubscriptionCall {
             kind: TopicKind::Channel,
@@ -334,7 +338,7 @@ impl Session {
         self.subscriptions
             .change(server, call, true, &mut Writer::default())
             .map_err(|error| error.to_string())?;
-        self.show_state();
+        self.report_state();
         Ok(())
     }
 
@@ -349,7 +353,7 @@ impl Session {
         let _ = self
             .subscriptions
             .change(server, call, true, &mut Writer::default());
-        self.show_state();
+        self.report_state();
     }
 
     /// Returns the shard of a range for a command. The client's replies then wait for its WAL.
@@ -360,7 +364,7 @@ impl Session {
         range: u16,
     ) -> Result<(&'a mut Shard, &'a mut Global), ShardMoved> {
         let (shard, global) = server.shard_mut(range)?;
-        if self.dependencies.note_use(range) {
+        if self.dependencies.record_use(range) {
             shard.set_time(global);
         }
         Ok((shard, global))
@@ -370,36 +374,40 @@ impl Session {
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     fn find(&mut self, args: &[&[u8]]) -> Option<&'static CommandSpec> {
-        if self.last.is_some() && self.spelling == args[0] {
-            return self.last;
+        if self.last_command.is_some() && self.last_name == args[0] {
+            return self.last_command;
         }
+
         let command = commands::find(args);
         self.client
             .set_command(command.map_or("NULL", |command| command.name));
-        self.purpose = command.map_or(self.purpose, |command| self.purpose.after(command));
+        if let Some(command) = command {
+            self.purpose = self.purpose.after(command);
+        }
+
         // A command with subcommands may have another one next time.
-        self.last = command.filter(|command| {
+        self.last_command = command.filter(|command| {
             command.is_store() && !command.has(flag::CONTAINER | flag::SUBCOMMAND)
         });
-        self.spelling.clear();
-        if self.last.is_some() {
-            self.spelling.extend_from_slice(args[0]);
+        self.last_name.clear();
+        if self.last_command.is_some() {
+            self.last_name.extend_from_slice(args[0]);
         }
         command
     }
 
-    /// Notes that the client waits for the shard's next frame, which will have its changes.
+    /// Records a write: the client's replies wait for the shard's next frame, which will have its changes.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(super) fn note_write(&mut self, shard: &mut Shard, global: &Global) {
         if let Some(following) = global.migration.following() {
             following.progress.note_write(self.client.is_own());
         }
-        self.dependencies.note_write(shard);
+        self.dependencies.record_write(shard);
         shard.backlog.note_write(&shard.site);
     }
 
-    /// Notes a write, and serves the clients that it unblocks. In a transaction they wait for its end.
+    /// Records a write, and serves the clients that it unblocks. In a transaction they wait for its end.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(super) fn finish_write(&mut self, shard: &mut Shard, global: &mut Global) {
@@ -417,11 +425,13 @@ impl Session {
             outgoing.take(&mut self.out.bytes);
             outgoing.hold();
         }
+
         self.dependencies.hold(
             &mut server.shards,
             &server.global.config,
             has_replies.then_some(outgoing),
         );
+
         if has_replies {
             outgoing.release();
             server
@@ -477,25 +487,28 @@ impl Session {
     /// Resets the session, and removes everything of it from the server except the client's entry.
     pub(crate) fn reset(&mut self, server: &mut Server) {
         self.transaction.end(&mut server.shards);
-        self.abandon(server);
+        self.abandon_blocking(server);
         self.abandon_forwarded(server);
-        self.reads_here = false;
         self.subscriptions.clear(server);
         server.monitors.remove(self.client.id);
+
         // The changes of a paused script stay, as after an error.
         if server.global.script.end(self.client.id).is_some() {
             server.shards.iter().for_each(Shard::request_commit);
         }
+
         server.set_tracking(&self.client, None);
         self.client.profile.name.take();
         self.client.profile.is_no_touch.set(false);
         self.client.buffers.set_protected(false);
+
         self.database = 0;
+        self.reads_here = false;
         self.reply_mode = ReplyMode::On;
         self.out.is_resp3 = false;
         self.client.profile.user.replace(DEFAULT.to_owned());
         self.is_authorized = server.acl.users().is_open();
-        self.show_state();
+        self.report_state();
     }
 
     /// Removes the client from the server, after its connection has ended.
@@ -505,7 +518,7 @@ impl Session {
     }
 
     /// Updates the state that `CLIENT LIST` shows.
-    fn show_state(&self) {
+    fn report_state(&self) {
         let [names, patterns, shard_channels] =
             TopicKind::ALL.map(|kind| self.subscriptions.count(kind));
         let state = ClientState {
@@ -517,6 +530,7 @@ impl Session {
             is_resp3: self.out.is_resp3,
             database: self.database,
         };
+
         self.client.set_state(state);
         self.client
             .buffers
@@ -537,6 +551,7 @@ impl Session {
         }
     }
 
+    /// Waits for the next message that is not a reply.
     pub(super) async fn next_message(&mut self) -> Option<Push> {
         self.messages.recv().await
     }
@@ -559,6 +574,7 @@ impl Session {
         }
     }
 
+    /// Writes a message that is not a reply.
     fn deliver(&mut self, message: &Push) {
         self.client.buffers.remove_message(message.size());
         match message {
@@ -568,11 +584,11 @@ impl Session {
                 is_redirected,
             } => {
                 let start = self.out.bytes.len();
-                self.deliver_stale(keys.as_deref(), *is_redirected);
-                if !self.forwarded.is_empty() {
+                self.deliver_invalidation(keys.as_deref(), *is_redirected);
+                if self.forwarder.has_pending() {
                     // The home may have read the key before this change. The client would keep a later reply.
-                    self.forwarded.defer(&mut self.out.bytes, start);
-                    self.forwarded.show_size(&self.client);
+                    self.forwarder.defer(&mut self.out.bytes, start);
+                    self.report_forwarded_bytes();
                 }
             }
             Push::NoRedirect(client) if self.out.is_resp3 => {
@@ -587,12 +603,14 @@ impl Session {
                 channel,
                 payload,
             } => {
-                let kind: &[u8] = if *is_sharded { b"smessage" } else { b"message" };
-                self.out.push(if pattern.is_some() { 4 } else { 3 });
-                self.out
-                    .bulk(if pattern.is_some() { b"pmessage" } else { kind });
                 if let Some(pattern) = pattern {
+                    self.out.push(4);
+                    self.out.bulk(b"pmessage");
                     self.out.bulk(pattern);
+                } else {
+                    self.out.push(3);
+                    self.out
+                        .bulk(if *is_sharded { b"smessage" } else { b"message" });
                 }
                 self.out.bulk(channel);
                 self.out.bulk(payload);
@@ -601,7 +619,7 @@ impl Session {
     }
 
     /// Writes an invalidation. RESP2 knows such messages only as published ones.
-    fn deliver_stale(&mut self, keys: Option<&[Vec<u8>]>, is_redirected: bool) {
+    fn deliver_invalidation(&mut self, keys: Option<&[Vec<u8>]>, is_redirected: bool) {
         if self.out.is_resp3 {
             self.out.push(2);
             self.out.bulk(b"invalidate");
@@ -612,6 +630,7 @@ impl Session {
         } else {
             return;
         }
+
         match keys {
             Some(keys) => {
                 self.out.array(keys.len());

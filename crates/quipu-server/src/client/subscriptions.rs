@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use quipu_crdt::NodeName;
+use quipu_site::forwarding::ForwardError;
 use quipu_site::{TopicHomes, TopicKind};
 use quipu_store::{CommandSpec, ELECTED, Output, flag};
 
 use super::commands::Result;
-use super::wait_for::unreachable_home;
 use crate::net::resp::Writer;
 use crate::pubsub::confirmations::SubscriptionChange;
 use crate::registry::Client;
@@ -246,7 +246,7 @@ fn homes_to_ask(
             .map(resolve)
             .filter(|home| call.joins && !is_reachable(home))
         {
-            return Err(unreachable_home(home.as_str()).into());
+            return Err(ForwardError::Unreachable(home.to_string()).into());
         }
         homes.extend(
             required

@@ -3,19 +3,13 @@
 use std::sync::Arc;
 
 use quipu_crdt::VersionVector;
+use quipu_site::forwarding::ForwardError;
 use quipu_site::{Outcome, Wal, WalOffset};
-use quipu_store::{ELECTED, Output, play};
+use quipu_store::{Output, play};
 
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
 use crate::shard::{Global, Shard};
-
-/// The error for a command whose outcome is unknown.
-pub(super) const UNKNOWN: &str = "TIMEOUT the home of this key does not answer: the command may have run, so check before you repeat it";
-
-/// The error for a command that no leader of an elected home has received.
-const NO_LEADER: &str = "LOADING the elected home has no leader that this site can reach: try again, or find the \
-    missing voters with `quipu members`";
 
 /// The time for which a blocked client waits for a fixed home after its timeout, in milliseconds.
 const LATE_ANSWER: u64 = 2000;
@@ -112,10 +106,12 @@ impl WaitFor {
             // The outcome stays with the shard, for the case that it exceeds the client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
                 // The pop can still be committed, so an empty reply could be wrong.
-                None if shard.site.awaits_elected_home(*number) => out.error(UNKNOWN),
+                None if shard.site.awaits_elected_home(*number) => {
+                    out.error(&ForwardError::Indeterminate.to_string());
+                }
                 None | Some(Ok([])) => out.null_array(),
                 Some(Ok(reply)) => play(reply, out),
-                Some(Err(error)) => out.error(&error),
+                Some(Err(error)) => out.error(&error.to_string()),
             },
         }
     }
@@ -143,20 +139,10 @@ fn sites_with(shard: &Shard, position: WalOffset) -> i64 {
 }
 
 /// Returns the recorded replies of a request, or the error for each of its commands.
-pub(super) fn reply_of(outcome: &Outcome) -> Result<&[u8], String> {
+fn reply_of(outcome: &Outcome) -> Result<&[u8], ForwardError> {
     match outcome {
         Outcome::Reply(reply) => Ok(reply),
-        Outcome::Refused(home) => Err(unreachable_home(home)),
-        Outcome::Unknown => Err(UNKNOWN.to_owned()),
+        Outcome::Refused(home) => Err(ForwardError::Unreachable(home.clone())),
+        Outcome::Unknown => Err(ForwardError::Indeterminate),
     }
-}
-
-/// Returns the error for a command whose home cannot be reached.
-pub(super) fn unreachable_home(home: &str) -> String {
-    if home == ELECTED {
-        return NO_LEADER.to_owned();
-    }
-    format!(
-        "LOADING {home} decides about this key and cannot be reached: try again, or move the home with `quipu home`"
-    )
 }

@@ -1,9 +1,9 @@
 //! Clients that wait: for an element with `BLPOP` and its relatives, or for another condition.
 
+use quipu_site::forwarding::to_owned_args;
 use quipu_site::{Place, SEVERAL, Task};
 use quipu_store::{Output, play};
 
-use super::forward::to_owned;
 use super::{HomeRequest, Session};
 use crate::client::commands::{self, Result};
 use crate::client::fan_out::Routed;
@@ -12,7 +12,6 @@ use crate::client::wait_for::WaitFor;
 use crate::clock::now;
 use crate::registry::Block;
 use crate::server::Server;
-use crate::shard::Shard;
 
 impl Session {
     /// Executes a command that can block, or lets the client wait until its home has an element for it.
@@ -23,23 +22,28 @@ impl Session {
             args,
         } = call;
         let millis = command.timeout(&args[1..])?;
-        if self.place(server.shard(range)?, command, args) == Place::Several {
+        let site = &server.shard(range)?.site;
+        if self.context(server, range).place(site, command, args) == Place::Several {
             return Err(SEVERAL.into());
         }
+
         let key = command
             .keys_in(&args[1..])
             .next()
-            .map_or(&[][..], |at| args[at + 1]);
+            .map_or(&[][..], |index| args[index + 1]);
         let task = Task {
-            commands: vec![to_owned(args)],
-            ..self.task(server, key.to_vec())
+            key: key.to_vec().into(),
+            commands: vec![to_owned_args(args)],
+            ..self.new_task(server)
         };
+
         let (shard, global) = server.shard_mut(range)?;
         if command.units(&args[1..]).is_none() {
-            command
-                .sources(&args[1..])
-                .for_each(|at| shard.requests.note_queue(self.database, args[at + 1]));
+            for index in command.sources(&args[1..]) {
+                shard.requests.note_queue(self.database, args[index + 1]);
+            }
         }
+
         let result = shard.site.wait(task.clone(), now());
         shard.publish_events(global);
         match result {
@@ -66,7 +70,7 @@ impl Session {
         Ok(())
     }
 
-    /// Replies after a wait in a range.
+    /// Writes the reply of a command whose wait in a range has ended.
     pub(in crate::client) fn answer(
         &mut self,
         server: &mut Server,
@@ -75,12 +79,8 @@ impl Session {
         block: Block,
     ) {
         let start = self.out.bytes.len();
-        let is_unblocked =
-            |shard: &&Shard| block == Block::Failed && !wait_for.has_reply(shard, &server.global);
-        if let Some(shard) = server
-            .shards
-            .get(range)
-            .filter(|shard| !is_unblocked(shard))
+        if let Some(shard) = server.shards.get(range)
+            && (block != Block::Failed || wait_for.has_reply(shard, &server.global))
         {
             wait_for.answer(shard, &mut self.out);
         } else {
@@ -93,12 +93,14 @@ impl Session {
                     .unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"),
             );
         }
+
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.note_error(error);
             if let Some(command) = commands::named(self.client.command().as_bytes()) {
                 server.command_stats.fail(command);
             }
         }
+
         self.end_request(server);
         self.end_late_reply();
     }
@@ -108,14 +110,16 @@ impl Session {
         let Some(HomeRequest { range, number, .. }) = self.request else {
             return;
         };
+
         if !self.out.is_full()
             && let Some(shard) = server.shards.get_mut(range)
             && shard.requests.remove(number).is_some()
         {
             self.request = None;
-            self.dependencies.note_result(shard);
+            self.dependencies.record_result(shard);
         }
-        self.abandon(server);
+        self.abandon_blocking(server);
+
         if let Ok((shard, global)) = server.shard_mut(range) {
             // The reply waits until the WAL has the result, and everything that the home knew.
             self.note_write(shard, global);
@@ -123,7 +127,7 @@ impl Session {
     }
 
     /// Gives up a request that is no longer awaited. Elements that the home took for it are put back.
-    pub(super) fn abandon(&mut self, server: &mut Server) {
+    pub(super) fn abandon_blocking(&mut self, server: &mut Server) {
         if let Some(HomeRequest {
             range,
             number,

@@ -15,7 +15,7 @@ pub(super) struct Dependencies {
     latest: Dependency,
     earlier: Vec<Dependency>,
     /// The range and the end of its WAL when the latest result of a home arrived.
-    decided: Option<(u16, WalOffset)>,
+    last_result: Option<(u16, WalOffset)>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -34,13 +34,13 @@ impl Dependencies {
                 ..Dependency::default()
             },
             earlier: Vec::new(),
-            decided: None,
+            last_result: None,
         }
     }
 
-    /// Notes that a command uses the shard of a range. Returns true if the previous one used another.
+    /// Records that a command uses the shard of a range. Returns true if the previous one used another.
     #[inline]
-    pub(super) fn note_use(&mut self, range: u16) -> bool {
+    pub(super) fn record_use(&mut self, range: u16) -> bool {
         let is_other = range != self.latest.range;
         if is_other {
             let next = Dependency {
@@ -52,15 +52,17 @@ impl Dependencies {
         is_other
     }
 
+    /// Records that the shard's next frame has changes of the client.
     #[inline]
-    pub(super) fn note_write(&mut self, shard: &Shard) {
-        self.note_use(shard.range());
+    pub(super) fn record_write(&mut self, shard: &Shard) {
+        self.record_use(shard.range());
         self.latest.written = shard.wal.end() + 1;
         self.latest.needs_commit = true;
     }
 
-    pub(super) fn note_result(&mut self, shard: &Shard) {
-        self.decided = Some((shard.range(), shard.wal.end()));
+    /// Records that the shard's WAL has the result of a request to a home.
+    pub(super) fn record_result(&mut self, shard: &Shard) {
+        self.last_result = Some((shard.range(), shard.wal.end()));
     }
 
     /// Requests the commits that the commands need, and lets each shard hold their replies until then.
@@ -70,27 +72,24 @@ impl Dependencies {
         config: &Config,
         replies: Option<&Rc<Outgoing>>,
     ) {
-        for Dependency {
-            range,
-            written,
-            needs_commit,
-        } in self.earlier.drain(..).chain([self.latest])
-        {
+        for dependency in self.earlier.drain(..).chain([self.latest]) {
             // A shard that has moved away has passed its changes on.
-            let Some(shard) = shards.get_mut(range) else {
+            let Some(shard) = shards.get_mut(dependency.range) else {
                 continue;
             };
-            if needs_commit {
+            if dependency.needs_commit {
                 shard.request_commit();
             }
+
             if let Some(replies) = replies {
-                let decided = self
-                    .decided
-                    .take_if(|(of, _)| *of == range)
+                let result_end = self
+                    .last_result
+                    .take_if(|(range, _)| *range == dependency.range)
                     .map_or(WalOffset::ZERO, |(_, end)| end);
-                shard.hold_replies(config, replies, written, decided);
+                shard.hold_replies(config, replies, dependency.written, result_end);
             }
         }
+
         self.latest.needs_commit = false;
     }
 

@@ -13,7 +13,7 @@ use crate::registry::Client;
 use crate::server::Server;
 
 impl Session {
-    /// Executes a command and writes its reply. Fails if the pipeline must not go on with the next one.
+    /// Executes a command and writes its reply. Fails if the pipeline must stop after it.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(in crate::client) fn execute(
@@ -27,6 +27,7 @@ impl Session {
         {
             return Err(Stop::Retry(server.shards.first().range()));
         }
+
         let start = self.out.bytes.len();
         let result = match args {
             [] => Ok(()),
@@ -36,6 +37,7 @@ impl Session {
         if let Err(error) = result {
             self.out.error(&error);
         }
+
         let yields = match self.stop.take() {
             None => false,
             Some(Stop::Yield) => true,
@@ -47,9 +49,10 @@ impl Session {
             self.subscriptions.defer_error(server, &mut self.out, start);
         }
         self.suppress_reply(start);
-        if !self.forwarded.is_empty() {
-            self.forwarded.defer(&mut self.out.bytes, start);
+        if self.forwarder.has_pending() {
+            self.forwarder.defer(&mut self.out.bytes, start);
         }
+
         if yields {
             return Err(Stop::Yield);
         }
@@ -62,14 +65,14 @@ impl Session {
         Err(Stop::Yield)
     }
 
-    /// Dispatches a command by its usual name, which transactions and homes know. The server's own clients use that.
+    /// Dispatches a command by its original name, which transactions and homes use. The server's own clients send that name.
     #[inline(never)]
     fn dispatch_renamed(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
-        let usual;
+        let original;
         let args = match server.acl.renames.of(args[0]) {
             Renaming::To(name) if !self.client.is_own() => {
-                usual = [&[name.as_bytes()], &args[1..]].concat();
-                &usual
+                original = [&[name.as_bytes()], &args[1..]].concat();
+                &original
             }
             Renaming::Removed if !self.client.is_own() => {
                 self.transaction.abort_at_exec();
@@ -87,8 +90,8 @@ impl Session {
     fn dispatch(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
         let range = fan_out::choose_range(server, self, args);
         let (shard, global) = self.use_shard(server, range)?;
-        global.counters.commands += 1;
         let Some(command) = self.find(args) else {
+            global.counters.commands += 1;
             self.transaction.abort_at_exec();
             refuse_unknown(args, &mut self.out);
             return Ok(());
@@ -98,13 +101,16 @@ impl Session {
             command,
             args,
         };
+
         let may_forward = shard.site.may_forward()
             && !shard
                 .site
                 .is_plainly_local(self.database, command, &args[1..]);
-        if (may_forward || self.needs_plan()) && !self.plan(server, call) {
+        if (may_forward || self.needs_plan()) && !self.plan(server, call)? {
             return Ok(());
         }
+        server.global.counters.commands += 1;
+
         match admit(server, self, call)? {
             Admission::Wait => self.stop = Some(Stop::Retry(range)),
             Admission::Throttle => self.stop = Some(Stop::Throttle),
@@ -118,7 +124,7 @@ impl Session {
                     Ok(()) => self.out.status("QUEUED"),
                     Err(error) => self.refuse(server, command, error),
                 }
-                self.show_state();
+                self.report_state();
             }
             Admission::Run if self.needs_barrier() => self.send_barrier(server, range)?,
             Admission::Run => self.route(server, call)?,
@@ -130,7 +136,8 @@ impl Session {
     #[cold]
     fn refuse(&mut self, server: &mut Server, command: &'static CommandSpec, error: &str) {
         server.command_stats.refuse(command);
-        self.forwarding.end_tour();
+        self.each_home = None;
+
         if command.has(flag::RUNS_QUEUE) {
             self.end_transaction(&mut server.shards);
             let error = error.strip_prefix("ERR ").unwrap_or(error);
@@ -168,6 +175,7 @@ impl Session {
         } else {
             self.perform(server, call);
         }
+
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.fail(command);
             if self.transaction.is_running() {
@@ -177,12 +185,14 @@ impl Session {
         }
     }
 
+    /// Passes a command to its home, or to its handler here.
     #[expect(
         clippy::inline_always,
         reason = "the call takes a twentieth of the time of a quick command"
     )]
     #[inline(always)]
     fn perform(&mut self, server: &mut Server, call: Routed<'_>) {
+        // The handlers of scripts and of `EXEC` forward these commands themselves.
         let result = if self.destination.is_some()
             && !call.command.is_script()
             && !call.command.has(flag::RUNS_QUEUE)
@@ -215,6 +225,7 @@ impl Session {
         } = call;
         let (shard, global) = server.shard_mut(range)?;
         let database = shard.site.store.database(self.database)?;
+
         // In a transaction, nothing waits.
         if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..])
         {
@@ -232,6 +243,7 @@ impl Session {
             .set_no_touch(self.client.profile.is_no_touch.get());
         shard.run(global, database, command, args, &mut self.out);
         shard.site.store.keys.set_no_touch(false);
+
         if command.writes {
             self.finish_write(shard, global);
         }
@@ -247,43 +259,50 @@ impl Session {
             args,
         } = call;
         let id = self.client.id;
-        let begin = is_timed.then(clock::instant);
+        let started = is_timed.then(clock::instant);
         if command.is_store()
             && let Ok((shard, global)) = server.shard_mut(range)
         {
             shard.track_reads(global, id, self.database, command, args);
         }
         self.perform(server, call);
+
         // Without the shard, the reply is an error.
         let Ok((shard, global)) = server.shard_mut(range) else {
             return;
         };
         shard.invalidate(global, Some(id));
-        if !(self.transaction.is_open()
+
+        // `CLIENT CACHING` applies to the next command, or to the whole of a transaction or script.
+        let keeps_caching_choice = self.transaction.is_open()
             || self.transaction.is_running()
             || global.script.is_paused()
-            || command.has(flag::KEEPS_CACHING))
-        {
+            || command.has(flag::KEEPS_CACHING);
+        if !keeps_caching_choice {
             global.tracking.set_choice(id, false);
         }
+
         let now = shard.site.store.now();
         // A script is shown before its commands.
         if !command.has(flag::UNMONITORED) && !command.is_script() {
             self.show_to_monitors(server, now, call);
         }
-        if let Some(took) = begin.map(|begin| begin.elapsed()) {
-            server.command_stats.time(command, took);
+
+        if let Some(started) = started {
+            let elapsed = started.elapsed();
+            server.command_stats.time(command, elapsed);
             let event = if command.is_quick() {
                 "fast-command"
             } else {
                 "command"
             };
-            server.global.latency.note(event, took, now);
+            server.global.latency.note(event, elapsed, now);
+
             let Client {
                 address, profile, ..
             } = &*self.client;
             server.slow.note(
-                took,
+                elapsed,
                 now,
                 address,
                 &profile.name.borrow(),

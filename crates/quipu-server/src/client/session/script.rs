@@ -24,11 +24,11 @@ use crate::shard::{Global, Shard};
 /// The time after which a pipeline of scripts lets other clients run.
 const MAX_TURN: Duration = Duration::from_millis(50);
 
-/// The time of a script from which the unread messages of other sites could be taken for silence.
-const LONG: Duration = Duration::from_secs(1);
+/// The duration of a script from which the unread messages of other sites could be mistaken for silence.
+const LONG_SCRIPT: Duration = Duration::from_secs(1);
 
 thread_local! {
-    /// The time that scripts have run since the latest such break.
+    /// The time that scripts have run since they last yielded to other clients.
     static TURN: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
@@ -59,6 +59,7 @@ impl ScriptClient<'_> {
         if !self.acl.is_on() {
             return None;
         }
+
         let now = self.store().now();
         match self.global.clients.get(self.id) {
             Some(client) => AclCheck::new(self.acl, self.global, now).deny(
@@ -71,7 +72,7 @@ impl ScriptClient<'_> {
         }
     }
 
-    fn show(&mut self, args: &[&[u8]]) {
+    fn show_to_monitors(&mut self, args: &[&[u8]]) {
         let now = self.store().now();
         self.monitors
             .show(now, self.database, "lua", args, args.len());
@@ -87,6 +88,7 @@ impl Caller for ScriptClient<'_> {
         if let Some(error) = self.denial(command, args) {
             return out.error(&error);
         }
+
         let Self {
             shard,
             global,
@@ -94,20 +96,16 @@ impl Caller for ScriptClient<'_> {
             database,
             ..
         } = self;
-        if global
-            .config
-            .range(shard.range())
-            .is_some_and(|range| !range.holds(command.keys_of(args)))
+        if let Some(range) = global.config.range(shard.range())
+            && !range.holds(command.keys_of(args))
         {
             return out.error(IN_SCRIPT);
         }
-        if let Some(error) = shard.refusal(
-            &global.config,
-            command.writes,
-            command.grows && !shard.site.store.scripts.allows_oom(),
-        ) {
+        let needs_memory = command.grows && !shard.site.store.scripts.allows_oom();
+        if let Some(error) = shard.refusal(&global.config, command.writes, needs_memory) {
             return out.error(&error);
         }
+
         shard.track_reads(global, *id, *database, command, args);
         let database = match shard.site.store.database(*database) {
             Ok(database) => database,
@@ -116,16 +114,17 @@ impl Caller for ScriptClient<'_> {
         if let Some(error) = shard.site.refuse_elsewhere(database, command, &args[1..]) {
             return out.error(&error);
         }
+
         shard.run(global, database, command, args, out);
         shard.spill(&global.config);
-        self.show(args);
+        self.show_to_monitors(args);
     }
 
     fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
         if let Some(error) = commands::find(args).and_then(|command| self.denial(command, args)) {
             return Err(error);
         }
-        self.show(args);
+        self.show_to_monitors(args);
         Ok(())
     }
 
@@ -152,14 +151,15 @@ impl Caller for ScriptClient<'_> {
         let Some(command) = commands::find(args) else {
             return false;
         };
-        let refusal = self
+        let denial = self
             .denial(command, args)
             .or_else(|| self.shard.site.refuse_message(args));
-        match (refusal, Publication::of_call(args)) {
+
+        match (denial, Publication::of_call(args)) {
             (Some(error), _) => out.error(&error),
             (None, Some(message)) => {
                 out.integer(self.shard.publish(self.global, message));
-                self.show(args);
+                self.show_to_monitors(args);
             }
             (None, None) if command.has(flag::PUBSUB) && command.has(flag::SUBCOMMAND) => {
                 self.shard.site.describe_subscribers(args, out);
@@ -192,19 +192,24 @@ impl Session {
             args,
         } = call;
         self.show_to_monitors(server, server.shard(range)?.site.store.now(), call);
+
         let (shard, global) = server.shard_mut(range)?;
         if global.config.ranges.is_some()
             && Script::refuses_cluster(&shard.site.store, command, args[1])
         {
             return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }
+
         if self.destination.is_some() {
             let needs_reads =
                 shard.track_script(global, self.client.id, self.database, command, args);
             self.forward(server, call)?;
-            self.forwarded.ask_for_reads(needs_reads);
+            if needs_reads {
+                self.forwarder.request_reads();
+            }
             return Ok(());
         }
+
         if !self.transaction.is_running() {
             // Memory is not measured while the script runs, and may have become free since the latest check.
             has_new_room(server, range);
@@ -224,6 +229,7 @@ impl Session {
         } else if ends_turn(script.time()) {
             self.stop = Some(Stop::Yield);
         }
+
         if script.has_written() {
             self.finish_write(caller.shard, caller.global);
         }
@@ -250,16 +256,18 @@ impl Session {
                 &mut self.out,
             );
         }
-        let time = server.global.script.end(self.client.id);
+
+        let elapsed = server.global.script.end(self.client.id);
         server.global.tracking.set_choice(self.client.id, false);
         if let Ok((shard, global)) = server.shard_mut(range) {
             if script.has_written() {
                 self.finish_write(shard, global);
             }
-            if time >= Some(LONG) {
+            if elapsed >= Some(LONG_SCRIPT) {
                 shard.excuse_silence(global);
             }
         }
+
         self.end_late_reply();
         true
     }

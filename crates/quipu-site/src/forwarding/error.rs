@@ -1,0 +1,58 @@
+//! The errors of commands that need a home.
+
+use std::fmt;
+
+use quipu_store::{ELECTED, ErrorReply};
+
+use crate::home::routing::SEVERAL;
+use crate::protocol::Task;
+
+/// The reason for which a command has no reply from its home. It is displayed as the client's error reply.
+///
+/// Only after [`ForwardError::Indeterminate`] may the command have run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ForwardError {
+    /// The home with this name cannot be reached.
+    Unreachable(String),
+    /// Too many bytes of requests are open at this site.
+    NoRoom,
+    /// The keys have different homes.
+    SeveralHomes,
+    /// A transaction has `SELECT`, which the home's release cannot run for another site.
+    SelectUnsupported,
+    /// The request was sent, but its result has not arrived.
+    Indeterminate,
+}
+
+impl fmt::Display for ForwardError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unreachable(home) if home == ELECTED => f.write_str(
+                "LOADING the elected home has no leader that this site can reach: try again, or find the \
+                 missing voters with `quipu members`",
+            ),
+            Self::Unreachable(home) => write!(
+                f,
+                "LOADING {home} decides about this key and cannot be reached: try again, or move the home \
+                 with `quipu home`"
+            ),
+            Self::NoRoom => f.write_str(Task::NO_ROOM),
+            Self::SeveralHomes => f.write_str(SEVERAL),
+            Self::SelectUnsupported => f.write_str(
+                "EXECABORT some sites run an older Quipu, whose home cannot run SELECT for this site",
+            ),
+            Self::Indeterminate => f.write_str(
+                "TIMEOUT the home of this key does not answer: the command may have run, so check before \
+                 you repeat it",
+            ),
+        }
+    }
+}
+
+impl std::error::Error for ForwardError {}
+
+impl From<ForwardError> for ErrorReply {
+    fn from(error: ForwardError) -> Self {
+        error.to_string().into()
+    }
+}

@@ -1,0 +1,254 @@
+//! The destination of a connection's command, regardless of the commands before it.
+
+use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT};
+use quipu_store::{CommandSpec, ELECTED, Mode, Routing, flag};
+
+use super::ForwardError;
+use crate::home::routing::Place;
+use crate::protocol::TopicKind;
+use crate::site::Site;
+
+/// Maximum size of the strings that a carried read may fetch from the home, in bytes.
+const MAX_CARRIED_REPLY: usize = 64 << 10;
+
+/// A command of a transaction, with its name and arguments.
+pub type QueuedCommand = (&'static CommandSpec, Vec<Vec<u8>>);
+
+/// The facts about a connection and its server on which the destination of a command depends.
+#[derive(Clone, Copy, Default)]
+pub struct Context<'a> {
+    /// The range of the site to which the command was routed.
+    pub range: u16,
+    /// True if the server holds other ranges too.
+    pub has_several_ranges: bool,
+    /// The selected database.
+    pub database: usize,
+    /// True after `READONLY`: reading commands run here, even if their keys have a home.
+    pub reads_here: bool,
+    /// The commands since `MULTI`, if a transaction is open.
+    pub queue: Option<&'a [QueuedCommand]>,
+    /// The stored names of the watched keys. Only `EXEC` needs them.
+    pub watched: &'a [&'a [u8]],
+    /// The leader of the elected home. Only Pub/Sub commands need it.
+    pub leader: Leader,
+}
+
+/// The state of the elected home's leader, as seen from this site.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Leader {
+    /// The leader is this site, or is linked to it.
+    Linked,
+    /// No leader is linked, but an election is likely to end soon.
+    Awaited,
+    /// No leader is linked or expected.
+    #[default]
+    Absent,
+}
+
+/// The destination of a command that cannot simply run here.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Destination {
+    /// The home of this key.
+    Home(Vec<u8>),
+    /// The home of the connection's pending batches.
+    Same,
+    /// This site, after a round trip to the home of this key.
+    Barrier(Vec<u8>),
+    /// None. The command fails with this error.
+    Nowhere(ForwardError),
+}
+
+impl Destination {
+    /// Returns the destination of commands with a place, or `None` if they run at this site.
+    #[inline]
+    pub fn of(place: Place, site: &Site) -> Option<Self> {
+        match place {
+            Place::Everywhere => None,
+            _ if site.is_here(&place) || !site.may_forward() => None,
+            Place::Home { key, .. } => Some(Self::Home(key)),
+            Place::Several => Some(Self::Nowhere(ForwardError::SeveralHomes)),
+        }
+    }
+}
+
+impl Context<'_> {
+    /// Returns the place of a command outside a transaction. `args` begins with its name.
+    #[inline]
+    pub fn place(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> Place {
+        if !command.is_store() {
+            return if uses_script_cache(command) {
+                site.place_of(b"", Mode::Strong)
+            } else if command.has(flag::PUBSUB) {
+                site.place_of_pubsub(args)
+            } else {
+                Place::Everywhere
+            };
+        }
+
+        // Without the database, the command fails here.
+        let Ok(database) = site.store.database(self.database) else {
+            return Place::Everywhere;
+        };
+        site.place(
+            database,
+            command,
+            &args[1..],
+            self.reads_here || site.only_reads(),
+        )
+    }
+
+    /// Returns the destination of a command, or `None` if it runs at this site.
+    pub(super) fn destination(
+        &self,
+        site: &Site,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> Option<Destination> {
+        let is_ordinary =
+            command.is_store() && command.blocking.is_none() && !self.has_several_ranges;
+        if is_ordinary {
+            return Destination::of(self.place(site, command, args), site);
+        }
+        if command.has(flag::RUNS_QUEUE) {
+            return Destination::of(self.place_of_transaction(site), site);
+        }
+
+        // A blocked client has a request of its own, and the homes of several ranges have no common reply.
+        if command.waits(&args[1..]) || self.has_several_ranges && command.routing != Routing::ByKey
+        {
+            return None;
+        }
+
+        // `WATCH` follows the changes at this site, which must first have those of the home.
+        if command.has(flag::WATCHES) {
+            let places = args[1..].iter().map(|key| site.place_of(key, Mode::Strong));
+            return match Destination::of(places.fold(Place::Everywhere, Place::and), site) {
+                Some(Destination::Home(key)) => Some(Destination::Barrier(key)),
+                destination => destination,
+            };
+        }
+
+        let place = match self.place(site, command, args) {
+            Place::Everywhere if command.has(flag::PUBSUB) => self.place_of_count(site, args),
+            place => place,
+        };
+        Destination::of(place, site)
+    }
+
+    /// Returns true if a command is local, and would have the same effect at a home.
+    pub(super) fn can_carry(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> bool {
+        if command.has(flag::RUNS_QUEUE) {
+            let queue = self.queue.unwrap_or_default();
+            return queue.iter().all(|(command, _)| command.is_portable())
+                && self.place_of_transaction(site) == Place::Everywhere;
+        }
+
+        command.is_portable()
+            && !command.waits(&args[1..])
+            && self.place(site, command, args) == Place::Everywhere
+            && expected_reply_size(site, self.database, command, args) <= MAX_CARRIED_REPLY
+    }
+
+    /// Returns true for a subscription that the elected home must confirm, while its voters elect a leader.
+    pub(super) fn awaits_leader(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> bool {
+        if self.leader != Leader::Awaited {
+            return false;
+        }
+        let kind = match command.name {
+            "subscribe" => TopicKind::Channel,
+            "psubscribe" => TopicKind::Pattern,
+            "ssubscribe" => TopicKind::ShardChannel,
+            _ => return false,
+        };
+
+        args[1..]
+            .iter()
+            .any(|name| site.homes_of_topic(kind, name).required == Some(ELECTED.into()))
+    }
+
+    /// Returns the common place of the queued commands and the watched keys.
+    fn place_of_transaction(&self, site: &Site) -> Place {
+        let queue = self.queue.unwrap_or_default();
+        let coordinated_keys = self.watched.iter().copied().chain(popped_keys(queue));
+        let mut place = coordinated_keys
+            .map(|name| site.place_of(name, Mode::Decisions))
+            .fold(Place::Everywhere, Place::and);
+
+        let mut cx = *self;
+        for (command, args) in queue {
+            let args = slices(args);
+            if SELECT.is_called_by(&args)
+                && let Ok(database) = String::from_utf8_lossy(args[1]).parse()
+                && site.store.database(database).is_ok()
+            {
+                cx.database = database;
+            }
+            if changes_functions(command, self.has_several_ranges) {
+                place = place.and(site.place_of(b"", Mode::Decisions));
+            }
+            place = place.and(cx.place(site, command, &args));
+        }
+        place
+    }
+
+    /// Returns the place of `PUBSUB NUMSUB` on an ordinary channel. A home without a link cannot count this site's
+    /// subscribers, so the site then answers itself.
+    fn place_of_count(&self, site: &Site, args: &[&[u8]]) -> Place {
+        let is_linked = |home: &str| match home {
+            ELECTED => self.leader == Leader::Linked,
+            fixed => site.is_reachable(fixed),
+        };
+
+        match site.place_of_count(args) {
+            Place::Home { site: home, .. } if !is_linked(&home) => Place::Everywhere,
+            place => place,
+        }
+    }
+}
+
+/// Estimates the size of the home's reply to `GET` or `MGET` from the strings at this site. Other commands count 0.
+pub(super) fn expected_reply_size(
+    site: &Site,
+    database: usize,
+    command: &CommandSpec,
+    args: &[&[u8]],
+) -> usize {
+    if !matches!(command.name, "get" | "mget") {
+        return 0;
+    }
+    let Ok(database) = site.store.database(database) else {
+        return 0;
+    };
+
+    args[1..]
+        .iter()
+        .map(|key| site.store.string_length(&database.name_of(key)))
+        .sum()
+}
+
+/// Returns true for a command that changes the functions at the home. Several ranges have no common home for it.
+pub(super) fn changes_functions(command: &CommandSpec, has_several_ranges: bool) -> bool {
+    command.writes && FUNCTION.subcommand_name(command).is_some() && !has_several_ranges
+}
+
+pub(super) fn uses_script_cache(command: &CommandSpec) -> bool {
+    matches!(
+        SCRIPT.subcommand_name(command),
+        Some("load" | "exists" | "flush")
+    )
+}
+
+pub(super) fn slices(args: &[Vec<u8>]) -> Vec<&[u8]> {
+    args.iter().map(Vec::as_slice).collect()
+}
+
+/// Returns the collections in which a transaction both reads and removes elements. That amounts to a pop.
+fn popped_keys(queue: &[QueuedCommand]) -> impl Iterator<Item = &[u8]> {
+    let keys_with = |flag| {
+        queue
+            .iter()
+            .filter(move |(command, _)| command.has(flag))
+            .map(|(_, args)| &args[1][..])
+    };
+    keys_with(flag::REMOVES).filter(move |key| keys_with(flag::SELECTS).any(|other| other == *key))
+}
