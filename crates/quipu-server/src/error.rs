@@ -1,6 +1,7 @@
 //! The errors that end a server.
 
 use std::collections::BTreeSet;
+use std::error::Error;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::{fmt, io};
@@ -26,9 +27,9 @@ pub enum StartError {
     /// Other machines can reach the address, and the password or the secret is missing.
     Open,
     /// The certificates cannot be used.
-    Tls(String),
+    Tls(Box<dyn Error + Send + Sync>),
     /// The file of users cannot be used.
-    Users(String),
+    Users(Box<dyn Error + Send + Sync>),
     /// Other machines can reach the address for HTTP, and the password is missing.
     OpenHttp,
     /// The setting with this name has an invalid value, for this reason.
@@ -71,7 +72,7 @@ impl fmt::Display for StartError {
             Self::Open => f.write_str(
                 "other machines can reach this address: set --requirepass (or --aclfile) and --secret",
             ),
-            Self::Tls(problem) | Self::Users(problem) => f.write_str(problem),
+            Self::Tls(error) | Self::Users(error) => write!(f, "{error}"),
             Self::OpenHttp => f.write_str(
                 "other machines can reach the address of --http: set --requirepass (or --aclfile)",
             ),
@@ -91,4 +92,4 @@ impl fmt::Display for StartError {
     }
 }
 
-impl std::error::Error for StartError {}
+impl Error for StartError {}

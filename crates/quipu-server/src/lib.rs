@@ -194,7 +194,7 @@ async fn run(
     config.check()?;
     let memory = config.allocated.map_or(0, |allocated| allocated());
     let certificates =
-        Certificates::load(&config.tls).map_err(|error| StartError::Tls(error.to_string()))?;
+        Certificates::load(&config.tls).map_err(|error| StartError::Tls(error.into()))?;
     let (listeners, port) = listen::listen(&config).await?;
     let (http_listeners, http) =
         http::listen(&config.http, certificates.acceptor().is_some()).await?;

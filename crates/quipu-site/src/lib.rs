@@ -81,7 +81,7 @@ pub use election::{ElectionStatus, Presence};
 pub use home::channels::{SWITCH_MASTER, TopicHomes};
 pub use home::executor::{Guard, HIDDEN_COMMAND};
 pub use home::readiness::HomeState;
-pub use home::routing::{Place, SEVERAL};
+pub use home::routing::{Place, SEVERAL, WrongHome};
 pub use home::script_reads::UndeclaredRead;
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
@@ -93,8 +93,8 @@ pub use replica::{CausalBuffer, Refusal};
 pub use replication::{Audience, Backlog, Peer, Syncs};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use site::{
-    CommandClient, DatabaseStats, EvictionResult, EvictionSettings, KeyspaceStats, LfuSettings,
-    MetadataVersion, Opened, ScriptHost, ScriptStats, Site, TrackingLimits, TrackingScope,
-    WatchedKey,
+    CommandClient, DatabaseStats, EvictionResult, EvictionSettings, ForgetError, HomeUnreachable,
+    KeyspaceStats, LfuSettings, MetadataVersion, Opened, ScriptHost, ScriptStats, Site,
+    TrackingLimits, TrackingScope, WatchedKey,
 };
 pub use wal::{Entry, MemoryWal, Wal};

@@ -19,7 +19,7 @@ pub(crate) enum UserError {
     RangeMoved,
     /// The site refuses all writes, with this error reply.
     #[error("{0}")]
-    WritesRefused(String),
+    WritesRefused(ErrorReply),
     /// The cluster still writes a format without users.
     #[error("some sites of the cluster run an older Quipu, which has no users")]
     OldFormat,
@@ -29,7 +29,7 @@ pub(crate) enum UserError {
 impl From<UserError> for ErrorReply {
     fn from(error: UserError) -> Self {
         match error {
-            UserError::WritesRefused(reply) => reply.into(),
+            UserError::WritesRefused(reply) => reply,
             UserError::RangeMoved => format!("CLUSTERDOWN {error}").into(),
             _ => format!("ERR {error}").into(),
         }

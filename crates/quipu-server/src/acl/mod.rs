@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quipu_site::{Guard, MetadataVersion, Site};
-use quipu_store::{CommandSpec, Gauges, flag};
+use quipu_store::{CommandSpec, ErrorReply, Gauges, flag};
 
 use crate::cluster::route::IN_SCRIPT;
 use crate::config::Config;
@@ -232,24 +232,28 @@ impl Users {
 }
 
 impl Guard for ScriptGuard {
-    fn refuse(&self, user: &str, args: &[&[u8]], is_blocking: bool) -> Option<String> {
-        let command = self.users.catalog.find(args)?;
+    fn check(&self, user: &str, args: &[&[u8]], is_blocking: bool) -> Result<(), ErrorReply> {
+        let Some(command) = self.users.catalog.find(args) else {
+            return Ok(());
+        };
 
         // The argument of a move is a prefix of keys in all ranges.
         if let Some(range) = self.range
             && !command.has(flag::MOVES_HOME)
             && !range.holds(command.keys_of(args))
         {
-            return Some(IN_SCRIPT.to_owned());
+            return Err(IN_SCRIPT.into());
         }
 
-        let (denial, name) = self.users.denial(user, command, args)?;
+        let Some((denial, name)) = self.users.denial(user, command, args) else {
+            return Ok(());
+        };
         let occasion = if is_blocking {
             Occasion::Sent
         } else {
             Occasion::Script
         };
-        Some(denial_error(occasion, denial, name))
+        Err(denial_error(occasion, denial, name).into())
     }
 
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {

@@ -5,14 +5,14 @@ use quipu_store::{CommandSpec, flag};
 use tokio::time::sleep;
 
 use super::commands::Result;
+use super::error::Rejection;
 use super::fan_out::Routed;
 use super::session::Session;
 use crate::acl::Occasion;
 use crate::pubsub::feed::Feed;
 use crate::server::eviction::has_new_room;
 use crate::server::{Server, ServerHandle};
-use crate::shard::execute::WITNESS;
-use crate::shard::{Global, Shard};
+use crate::shard::{Global, Shard, Unavailable};
 use crate::tasks::POLL_INTERVAL;
 
 /// The decision about a command.
@@ -23,7 +23,7 @@ pub(super) enum Admission {
     /// The command is tried again when the queues of published messages have room.
     Throttle,
     /// The reply is this error.
-    Refuse(String),
+    Refuse(Rejection),
 }
 
 /// Decides about a command. The order of the checks is that of Redis.
@@ -37,14 +37,16 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     } = call;
     if server.global.script.is_paused() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
         let busy = server.global.script.busy(server.tunables.script_timeout);
-        return Ok(busy.map_or(Admission::Wait, |busy| Admission::Refuse(busy.to_owned())));
+        return Ok(busy.map_or(Admission::Wait, |busy| {
+            Admission::Refuse(Rejection::Busy(busy))
+        }));
     }
     let shard = server.shard(range)?;
     let max = server.global.config.max_commands;
     if max > 0
         && let Err(error) = session.client().check_rate(max, shard.site.now())
     {
-        return Ok(Admission::Refuse(error.to_string()));
+        return Ok(Admission::Refuse(error.into()));
     }
     if let Err(error) = check(server, shard, session, call) {
         return Ok(if has_new_room(server, range) {
@@ -54,9 +56,9 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
         });
     }
     if !command.has(flag::NO_AUTH)
-        && let Some(error) = server.deny(session.client(), command, args, Occasion::Sent)
+        && let Err(error) = server.check_permission(session.client(), command, args, Occasion::Sent)
     {
-        return Ok(Admission::Refuse(error));
+        return Ok(Admission::Refuse(error.into()));
     }
     let shard = server.shard(range)?;
     let global = &server.global;
@@ -81,37 +83,37 @@ fn check(
     shard: &Shard,
     session: &Session,
     call: Routed<'_>,
-) -> Result<(), String> {
+) -> Result<(), Rejection> {
     let Routed { command, args, .. } = call;
-    command.check(&args[1..])?;
+    command
+        .check(&args[1..])
+        .map_err(|error| Rejection::InvalidCall(error.into()))?;
     session.check(command)?;
     if command.has_reserved_key(args) {
-        return Err("ERR this key is reserved for the server".to_owned());
+        return Err(Rejection::ReservedKey);
     }
+
     // The argument of a move is a prefix of keys in all ranges.
-    if server.ranges.is_some()
-        && !command.has(flag::MOVES_HOME)
-        && !shard.site.is_witness()
-        && let Some(error) = server.misplaced(session.client(), command.keys_of(args))
-    {
-        return Err(error);
+    if server.ranges.is_some() && !command.has(flag::MOVES_HOME) && !shard.site.is_witness() {
+        server.check_keys(session.client(), command.keys_of(args))?;
     }
+
     let config = &server.global.config;
     if !command.is_store() && config.is_witness() {
         return if is_for_witness(command) {
             Ok(())
         } else {
-            Err(WITNESS.to_owned())
+            Err(Unavailable::Witness.into())
         };
     }
+
+    // The check of the command is quick. Only if it fails are the arguments examined.
     if (command.is_store() || command.has(flag::NEEDS_DATA))
         && shard
-            .refusal(config, command.writes, command.grows)
-            .is_some()
+            .check_available(config, command.writes, command.grows)
+            .is_err()
     {
-        return shard
-            .refusal_of_call(config, command, args)
-            .map_or(Ok(()), Err);
+        shard.check_call(config, command, args)?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 //!
 //! 1. `listen.rs` accepts the connection, and `connection.rs` reads it.
 //! 2. `pipeline.rs` parses commands for `session.rs`, which has a `transaction.rs` and `subscriptions.rs`.
-//! 3. `admission.rs` refuses or delays it. `fan_out.rs` chooses its shards.
+//! 3. `admission.rs` refuses it (`error.rs`) or delays it. `fan_out.rs` chooses its shards.
 //! 4. `session/dispatch.rs` runs it: in the store, at the home, as a script, or as one of the `commands/`.
 //! 5. `connection.rs` hands the reply over, after what `wait_for.rs` describes. `export.rs` makes RDB files.
 //!
@@ -11,6 +11,7 @@
 mod admission;
 pub(crate) mod commands;
 pub(crate) mod connection;
+mod error;
 mod export;
 mod fan_out;
 pub(crate) mod in_memory;

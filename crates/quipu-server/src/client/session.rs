@@ -16,10 +16,11 @@ use std::rc::Rc;
 
 use quipu_site::forwarding::{Destination, Forwarder};
 use quipu_site::{Task, TopicKind, WalOffset};
-use quipu_store::{CommandSpec, Output, flag};
+use quipu_store::{CommandSpec, ErrorReply, Output, flag};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::commands;
+use super::error::{Rejection, TransactionError};
 use super::export::ExportFilter;
 use super::pipeline::{OUTPUT, Stop};
 use super::subscriptions::{SubscriptionCall, Subscriptions};
@@ -192,24 +193,21 @@ impl Session {
         self.dependencies.written(shard)
     }
 
-    /// Returns the error if the session's state does not allow a command.
+    /// Fails if the session's state does not allow a command.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(super) fn check(&self, command: &CommandSpec) -> Result<(), String> {
+    pub(super) fn check(&self, command: &CommandSpec) -> Result<(), Rejection> {
         if !self.gets_messages && command.has(flag::NO_REPLY) {
-            return Err(super::in_memory::NO_REPLY_OVER_HTTP.to_owned());
+            return Err(Rejection::NoReplyOverHttp);
         }
         if !self.is_authorized && !command.has(flag::NO_AUTH) {
-            return Err("NOAUTH Authentication required.".to_owned());
+            return Err(Rejection::NotAuthenticated);
         }
         if self.is_only_subscriber() && !command.has(flag::ALLOW_SUBSCRIBED) {
-            return Err(format!(
-                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
-                command.name
-            ));
+            return Err(Rejection::Subscribed(command.name));
         }
         if self.transaction.is_open() && command.has(flag::NO_MULTI) {
-            return Err("ERR Command not allowed inside a transaction".to_owned());
+            return Err(Rejection::InTransaction);
         }
         Ok(())
     }
@@ -271,8 +269,8 @@ impl Session {
         self.report_state();
     }
 
-    /// Stops queueing, and returns the commands. Fails with the error reply if one could not be queued.
-    pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, &'static str> {
+    /// Stops queueing, and returns the commands. Fails if one could not be queued.
+    pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, TransactionError> {
         self.transaction.take_queue()
     }
 
@@ -288,10 +286,9 @@ impl Session {
     }
 
     /// Watches a key of the selected database. Fails with the error reply.
-    pub(super) fn watch(&mut self, shard: &mut Shard, key: &[u8]) -> Result<(), &'static str> {
+    pub(super) fn watch(&mut self, shard: &mut Shard, key: &[u8]) -> Result<(), ErrorReply> {
         let name = shard
             .site
-            .store
             .database(self.database)?
             .name_of(key)
             .into_owned();
@@ -319,14 +316,18 @@ impl Session {
     }
 
     /// Joins a channel for a client over HTTP, without a confirmation. Fails with the error reply.
-    pub(crate) fn subscribe(&mut self, server: &mut Server, channel: &[u8]) -> Result<(), String> {
+    pub(crate) fn subscribe(
+        &mut self,
+        server: &mut Server,
+        channel: &[u8],
+    ) -> Result<(), ErrorReply> {
         let is_allowed = server
             .acl
             .users()
             .get(&self.client.user())
             .is_some_and(|user| user.allows_channel(channel, false));
         if !is_allowed {
-            return Err("NOPERM this user has no permissions to access the channel".to_owned());
+            return Err("NOPERM this user has no permissions to access the channel".into());
         }
 
         // As in a transaction, no home is asked, so nothing waits.
@@ -336,8 +337,7 @@ impl Session {
             names: &[channel],
         };
         self.subscriptions
-            .change(server, call, true, &mut Writer::default())
-            .map_err(|error| error.to_string())?;
+            .change(server, call, true, &mut Writer::default())?;
         self.report_state();
         Ok(())
     }

@@ -3,6 +3,7 @@
 use quipu_site::{Site, WatchedKey};
 use quipu_store::CommandSpec;
 
+use super::error::TransactionError;
 use crate::server::Shards;
 
 /// A client's transaction, and the keys that it watches.
@@ -43,11 +44,11 @@ impl Transaction {
         self.stage = TransactionStage::Queueing(Vec::new());
     }
 
-    /// Stops queueing, and returns the commands. Fails with the error reply if one could not be queued.
-    pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, &'static str> {
+    /// Stops queueing, and returns the commands. Fails if one could not be queued.
+    pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, TransactionError> {
         match std::mem::take(&mut self.stage) {
             TransactionStage::Queueing(queue) if !self.is_broken => Ok(queue),
-            _ => Err("EXECABORT Transaction discarded because of previous errors."),
+            _ => Err(TransactionError::Aborted),
         }
     }
 
@@ -92,16 +93,16 @@ impl Transaction {
         &mut self,
         command: &'static CommandSpec,
         args: &[&[u8]],
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), TransactionError> {
         let TransactionStage::Queueing(queue) = &mut self.stage else {
             return Ok(());
         };
         if !queue.is_empty() && command.begins_batch(&args[1..]) {
-            return Err("ERR QUIPU.FROM must be the first command of its transaction");
+            return Err(TransactionError::BatchNotFirst);
         }
         let bytes = self.queued_bytes + args.iter().map(|arg| OVERHEAD + arg.len()).sum::<usize>();
         if bytes > MAX_QUEUED {
-            return Err("ERR the commands of this transaction exceed 1 GB");
+            return Err(TransactionError::TooLarge);
         }
         self.queued_bytes = bytes;
         queue.push((command, args.iter().map(|arg| arg.to_vec()).collect()));

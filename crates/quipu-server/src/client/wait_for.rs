@@ -94,7 +94,7 @@ impl WaitFor {
                 out.integer(is_here.into());
                 out.integer(i64::try_from(elsewhere).unwrap_or(i64::MAX));
             }
-            Self::Saved(_) if let Some(error) = shard.saves.problem() => {
+            Self::Saved(_) if let Some(error) = shard.saves.error() => {
                 out.error(&format!("ERR cannot save: {error}"));
             }
             Self::Saved(_) => out.status("OK"),

@@ -2,6 +2,8 @@
 //!
 //! Each is displayed as an error reply: the first word is its code.
 
+use quipu_store::ErrorReply;
+
 use super::token::Right;
 
 /// The reason why a token is not accepted.
@@ -45,7 +47,7 @@ pub(super) enum AccessError {
     ReadOnlyToken,
     /// The user's ACL denies a subscription, with this error reply.
     #[error("{0}")]
-    SubscriptionDenied(String),
+    SubscriptionDenied(ErrorReply),
     #[error("ERR a source cannot send this command")]
     NotForSources,
     #[error("TOOLARGE the key would take about {size} bytes, and the limit is {limit}")]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::endpoint::{Answer, Endpoint, HttpCall, Json, Nothing};
 use super::problem::Problem;
 use crate::server::Server;
-use crate::status::readiness::unreadiness;
+use crate::status::readiness::check_ready;
 use crate::status::{home_problems, prometheus, shared_log_problem};
 
 /// The state of the server.
@@ -72,17 +72,17 @@ async fn health(call: HttpCall, _: Nothing) -> Result<Json<State>, Problem> {
 
 async fn ready(call: HttpCall, query: ReadyQuery) -> Result<Json<State>, Problem> {
     let check: fn(&mut Server) -> _ = match query.needs {
-        Some(ReadyNeed::Home) => |server| unreadiness(server, true),
-        None => |server| unreadiness(server, false),
+        Some(ReadyNeed::Home) => |server| check_ready(server, true).err(),
+        None => |server| check_ready(server, false).err(),
     };
     if let Some(error) = call.caller.ask(check).await {
-        return Err(Problem::of_reply(&error));
+        return Err(Problem::of_reply(&error.to_string()));
     }
 
     let warnings = call.caller.ask(|server| {
         home_problems(&server.shards)
             .into_iter()
-            .chain(shared_log_problem(server))
+            .chain(shared_log_problem(server).map(|error| error.to_string()))
             .collect()
     });
     Ok(Json(State {

@@ -77,7 +77,7 @@ pub(crate) fn open(
         notes: found,
     } = recover(config, &directory, fastrand::u64(..))?;
     notes.extend(found);
-    notes.extend(foreign_dump(&directory));
+    notes.extend(foreign_dump(&directory).map(|dump| dump.to_string()));
     let failed = |error| StartError::Data(directory.clone(), error);
     notes.extend(
         content
@@ -168,7 +168,7 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
     server.tick(opened.range);
     server
         .expect_users(opened.range)
-        .map_err(|error| StartError::Users(error.to_string()))
+        .map_err(|error| StartError::Users(error.into()))
 }
 
 fn settings(config: &Config, port: u16, site: &str) -> Settings {

@@ -7,14 +7,16 @@ use std::io::{self, Read};
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_rdb::Writer;
-use quipu_store::{FORMAT, Output, Replies, Reply, Script, Store, run_function_command};
+use quipu_store::{
+    ErrorReply, FORMAT, Output, Replies, Reply, Script, Store, run_function_command,
+};
 
 use crate::clock;
 
 /// Size of the chunks in which the result is read, in bytes.
 const CHUNK: usize = 128 << 10;
 
-type Emulation = fn(&mut Scratch, &[&[u8]], &mut Replies) -> Result<(), String>;
+type Emulation = fn(&mut Scratch, &[&[u8]], &mut Replies) -> Result<(), ErrorReply>;
 
 /// The server's commands that an import sends.
 const COMMANDS: [(&str, Emulation); 7] = [
@@ -72,7 +74,7 @@ impl Scratch {
         self.store.discard_frames();
     }
 
-    fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), String> {
+    fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), ErrorReply> {
         if let Some((_, run)) = COMMANDS
             .iter()
             .find(|(name, _)| args[0].eq_ignore_ascii_case(name.as_bytes()))
@@ -84,7 +86,7 @@ impl Scratch {
         Ok(())
     }
 
-    fn replay(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), String> {
+    fn replay(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), ErrorReply> {
         let [database, call @ ..] = args else {
             return Ok(());
         };
@@ -92,13 +94,14 @@ impl Scratch {
             return Ok(());
         }
         let database = self.store.database(number(database))?;
-        quipu_store::replay(&mut self.store, database, call)
+        Ok(quipu_store::replay(&mut self.store, database, call)?)
     }
 
-    fn script(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), String> {
+    fn script(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), ErrorReply> {
         match args {
             [name, text] if name.eq_ignore_ascii_case(b"load") => {
-                Script::load(&mut self.store, text).map(drop)
+                Script::load(&mut self.store, text)?;
+                Ok(())
             }
             _ => Ok(()),
         }

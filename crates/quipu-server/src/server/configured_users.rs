@@ -88,7 +88,7 @@ impl Server {
                 self.pending_users.remove(&range);
                 continue;
             };
-            let can_write = || shard.refusal(&self.global.config, true, false).is_none();
+            let can_write = || shard.accepts_writes(&self.global.config);
             // A restored directory would take a file that the cluster has long replaced for a changed one.
             let is_restored = shard.site.is_behind() && !self.pending_users[&range].is_new;
             if !shard.site.is_loading()

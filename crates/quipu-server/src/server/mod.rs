@@ -19,7 +19,6 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use quipu_site::{Site, TopicKind};
-use quipu_store::Store;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::{Notify, mpsc};
 
@@ -27,11 +26,13 @@ use crate::acl::{Acl, Catalog, DEFAULT};
 use crate::clock;
 use crate::cluster::Ranges;
 use crate::cluster::proxies::Proxies;
+use crate::cluster::route::RouteError;
 use crate::config::Tunables;
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::{Counters, HttpCounters};
 use crate::metrics::slow_log::SlowLog;
 use crate::migration::state::MAX_RELEASED;
+use crate::net::error::TlsError;
 use crate::net::pem::certificate_problem;
 use crate::net::tls::Certificates;
 use crate::pubsub::congestion::Pressure;
@@ -144,11 +145,6 @@ impl Server {
     }
 
     #[inline]
-    pub(crate) fn store_mut(&mut self, range: u16) -> Result<&mut Store, ShardMoved> {
-        Ok(&mut self.shard_mut(range)?.0.site.store)
-    }
-
-    #[inline]
     pub(crate) fn site(&self, range: u16) -> Result<&Site, ShardMoved> {
         Ok(&self.shard(range)?.site)
     }
@@ -223,7 +219,7 @@ impl Server {
         for shard in self.shards.iter_mut() {
             if is_replaying {
                 shard.site.begin_replay();
-            } else if shard.refusal(config, true, false).is_none() {
+            } else if shard.accepts_writes(config) {
                 shard.site.release_expiries(MAX_RELEASED);
             }
         }
@@ -235,7 +231,7 @@ impl Server {
         }
     }
 
-    /// Registers a client. Returns the error reply if there are too many.
+    /// Registers a client. Fails if there are too many.
     pub(crate) fn admit(
         &mut self,
         socket: &TcpStream,
@@ -245,13 +241,13 @@ impl Server {
         self.global.clients.admit(&self.global.config, client)
     }
 
-    /// Registers a further client of the same connection. Returns the error reply if there are too many.
+    /// Registers a further client of the same connection. Fails if there are too many.
     pub(crate) fn admit_beside(&mut self, first: &Client) -> Result<Rc<Client>, AdmitError> {
         let client = first.sibling(DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
 
-    /// Registers a client of the Unix socket at `path`. Returns the error reply if there are too many.
+    /// Registers a client of the Unix socket at `path`. Fails if there are too many.
     pub(crate) fn admit_local(&mut self, path: &str) -> Result<Rc<Client>, AdmitError> {
         let client = Client::over_unix_socket(path, DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
@@ -284,17 +280,16 @@ impl Server {
         }
     }
 
-    /// Returns the error for keys that do not belong together, or not to this server.
-    pub(crate) fn misplaced<'a>(
+    /// Fails unless all keys are in one slot of this server. Without sharding, any keys pass.
+    pub(crate) fn check_keys<'a>(
         &self,
         client: &Client,
         keys: impl IntoIterator<Item = &'a [u8]>,
-    ) -> Option<String> {
-        self.ranges
-            .as_ref()?
-            .check_keys(client, keys, |range| self.shards.holds(range))
-            .err()
-            .map(|error| error.to_string())
+    ) -> Result<(), RouteError> {
+        match &self.ranges {
+            Some(ranges) => ranges.check_keys(client, keys, |range| self.shards.holds(range)),
+            None => Ok(()),
+        }
     }
 
     /// Removes a shard that no task uses any more.
@@ -314,12 +309,11 @@ impl Server {
     }
 
     /// Reads the certificates again. If that fails, the former ones stay in use, and the reason is logged.
-    pub(crate) fn reload_certificates(&mut self) -> Result<(), &'static str> {
-        self.certificates = Certificates::load(&self.global.config.tls).map_err(|problem| {
+    pub(crate) fn reload_certificates(&mut self) -> Result<(), TlsError> {
+        self.certificates = Certificates::load(&self.global.config.tls).inspect_err(|error| {
             self.global.logger.warn(format!(
-                "TLS: {problem}; the previous certificate stays in use"
+                "TLS: {error}; the previous certificate stays in use"
             ));
-            "Unable to update TLS configuration. Check server logs."
         })?;
         Ok(())
     }

@@ -212,11 +212,7 @@ pub(crate) fn this_site(server: &Server) -> Member {
 }
 
 fn takes_writes(server: &Server) -> bool {
-    server
-        .shards
-        .first()
-        .refusal(&server.global.config, true, false)
-        .is_none()
+    server.shards.first().accepts_writes(&server.global.config)
 }
 
 #[cfg(test)]

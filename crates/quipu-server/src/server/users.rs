@@ -1,9 +1,7 @@
 //! The users of a server, which are kept in its stores, and the check of their permissions.
 
-use quipu_site::Site;
-use quipu_store::CommandSpec;
-
-use quipu_site::TopicKind;
+use quipu_site::{Site, TopicKind};
+use quipu_store::{CommandSpec, ErrorReply};
 
 use super::Server;
 use crate::acl::{Acl, Denial, Occasion, User, UserError, denial_error, store_user};
@@ -17,6 +15,26 @@ const FORMAT: u8 = 5;
 const AWAITS_MEMBERS: &str = "LOADING this site uses its own ACL file until it has caught up with all members: \
     change users at another site, or run ACL LOAD";
 
+/// The reason why a user may not run a command. It is displayed as the error reply.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PermissionError {
+    #[error("{}", denial_error(*.occasion, *.denial, .command))]
+    Denied {
+        occasion: Occasion,
+        denial: Denial,
+        command: &'static str,
+    },
+    /// `BY` and `GET` read keys that the call does not name.
+    #[error("ERR {0} option of SORT denied due to insufficient ACL permissions.")]
+    SortOption(&'static str),
+}
+
+impl From<PermissionError> for ErrorReply {
+    fn from(error: PermissionError) -> Self {
+        error.to_string().into()
+    }
+}
+
 /// The check of a client's permissions. It notes each denial in `ACL LOG`.
 pub(crate) struct AclCheck<'a> {
     acl: &'a mut Acl,
@@ -29,22 +47,23 @@ impl<'a> AclCheck<'a> {
         Self { acl, global, now }
     }
 
-    /// Returns the error if the client's user may not run a command.
+    /// Fails if the client's user may not run a command.
     #[cold]
-    pub(crate) fn deny(
+    pub(crate) fn check(
         &mut self,
         client: &Client,
         command: &CommandSpec,
         args: &[&[u8]],
         occasion: Occasion,
-    ) -> Option<String> {
+    ) -> Result<(), PermissionError> {
         let user = client.user();
         let Some((denial, name)) = self.acl.users().denial(&user, command, args) else {
-            let option = self.acl.users().denied_option(&user, command, args)?;
-            return Some(format!(
-                "ERR {option} option of SORT denied due to insufficient ACL permissions."
-            ));
+            return match self.acl.users().denied_option(&user, command, args) {
+                Some(option) => Err(PermissionError::SortOption(option)),
+                None => Ok(()),
+            };
         };
+
         let (reason, object) = match denial {
             Denial::Command => ("command", name.as_bytes()),
             Denial::Key(at) => ("key", args[at]),
@@ -56,7 +75,11 @@ impl<'a> AclCheck<'a> {
             _ => "multi",
         };
         self.note_denial(client, &user, [reason, context], object);
-        Some(denial_error(occasion, denial, name))
+        Err(PermissionError::Denied {
+            occasion,
+            denial,
+            command: name,
+        })
     }
 
     /// Notes that a user was not allowed to do something. `kind` is the reason and the context.
@@ -73,19 +96,19 @@ impl<'a> AclCheck<'a> {
 }
 
 impl Server {
-    /// Returns the error if the client's user may not run a command, and notes it in `ACL LOG`.
+    /// Fails if the client's user may not run a command, and records that in `ACL LOG`.
     #[inline]
-    pub(crate) fn deny(
+    pub(crate) fn check_permission(
         &mut self,
         client: &Client,
         command: &CommandSpec,
         args: &[&[u8]],
         occasion: Occasion,
-    ) -> Option<String> {
+    ) -> Result<(), PermissionError> {
         if self.acl.is_on() {
-            self.acl_check().deny(client, command, args, occasion)
+            self.acl_check().check(client, command, args, occasion)
         } else {
-            None
+            Ok(())
         }
     }
 
@@ -102,16 +125,15 @@ impl Server {
     ) -> Result<(), UserError> {
         let shard = self.shards.get_mut(range).ok_or(UserError::RangeMoved)?;
         shard
-            .refusal(&self.global.config, true, false)
-            .map(UserError::WritesRefused)
-            .map_or(Ok(()), Err)?;
+            .check_available(&self.global.config, true, false)
+            .map_err(|error| UserError::WritesRefused(error.into()))?;
         Self::check_format(&shard.site)?;
         if self
             .pending_users
             .get(&range)
             .is_some_and(|pending| pending.provisional(&shard.site).is_some())
         {
-            return Err(UserError::WritesRefused(AWAITS_MEMBERS.to_owned()));
+            return Err(UserError::WritesRefused(AWAITS_MEMBERS.into()));
         }
 
         for (name, user) in users {

@@ -345,8 +345,7 @@ impl Shard {
     }
 
     fn share_long_names(&mut self, config: &Config) {
-        let may_write =
-            !self.site.is_clock_unverified() && self.refusal(config, true, false).is_none();
+        let may_write = !self.site.is_clock_unverified() && self.accepts_writes(config);
         if let Some(name) = config.site.as_ref().filter(|_| may_write) {
             self.site.declare_long_name(name);
         }
@@ -356,7 +355,7 @@ impl Shard {
     fn log_disk_problems(&mut self) {
         let disk = self.wal.disk();
         let problem = if disk.has_problem() {
-            disk.problem()
+            disk.problem().map(|error| error.to_string())
         } else {
             None
         };

@@ -6,18 +6,11 @@ use quipu_crdt::NodeName;
 use quipu_site::{Refusal, Task, UndeclaredRead};
 use quipu_store::{CommandSpec, Database, ELECTED, Mode, Output, SCRIPT_READS};
 
-use super::Shard;
 use super::global::Global;
+use super::{Shard, Unavailable};
 use crate::clock::now;
 use crate::config::{Config, Fsync};
 use crate::logging::Level;
-
-/// The error for a command that needs memory beyond `maxmemory`.
-pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
-
-/// The error of a witness for all commands that are not about the server itself.
-pub(crate) const WITNESS: &str =
-    "ERR this server is a witness, which only votes and has no data: connect to a site";
 
 impl Shard {
     /// Runs a command of the store in a database, and publishes its keyspace events.
@@ -229,32 +222,42 @@ impl Shard {
         }
     }
 
-    /// Returns why commands on keys are refused now: all, those that write, or those that need memory.
+    /// Fails if the shard cannot run a command on keys now. `grows` is true if the command can need more memory.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(crate) fn refusal(&self, config: &Config, writes: bool, grows: bool) -> Option<String> {
+    pub(crate) fn check_available(
+        &self,
+        config: &Config,
+        writes: bool,
+        grows: bool,
+    ) -> Result<(), Unavailable> {
         let refusal = self.site.refusal(grows);
         let refuses_writes = || {
             self.wal.disk().has_problem() || self.lacks_shared_log(config) || self.site.only_reads()
         };
         if refusal.is_none() && !(writes && refuses_writes()) {
-            return None;
+            return Ok(());
         }
-        self.explain(config, refusal)
+        self.diagnose(config, refusal)
     }
 
-    /// Returns the reason for which one call is refused. It may do less than other calls of its command.
+    /// Returns true if the shard takes writes that need no further memory.
+    pub(crate) fn accepts_writes(&self, config: &Config) -> bool {
+        self.check_available(config, true, false).is_ok()
+    }
+
+    /// Fails if the shard cannot run one call now. It may do less than other calls of its command.
     #[cold]
-    pub(crate) fn refusal_of_call(
+    pub(crate) fn check_call(
         &self,
         config: &Config,
         command: &CommandSpec,
         args: &[&[u8]],
-    ) -> Option<String> {
+    ) -> Result<(), Unavailable> {
         // A script fails at its first write.
         let only_reads =
             command.only_reads(&args[1..]) || self.site.only_reads() && command.is_script();
-        self.refusal(
+        self.check_available(
             config,
             command.writes && !only_reads,
             command.grows && !only_reads,
@@ -265,26 +268,20 @@ impl Shard {
         config.fsync == Fsync::SharedLog && self.site.known_to_shared_log().is_none()
     }
 
+    /// Finds the cause for which a command is refused. Succeeds if the disk has just recovered.
     #[cold]
-    fn explain(&self, config: &Config, refusal: Option<Refusal>) -> Option<String> {
-        let text = match refusal {
-            _ if self.site.is_witness() => WITNESS,
-            Some(Refusal::Loading) if self.site.hello(0, Vec::new()).founding != 0 => {
-                "LOADING this site is waiting for a cluster, or for all sites in --peer to form one"
-            }
-            Some(Refusal::Loading) => "LOADING this site is receiving a snapshot from its cluster",
-            Some(Refusal::Full) => OUT_OF_MEMORY,
-            None if self.site.only_reads() => {
-                "READONLY You can't write against a read only replica."
-            }
-            None if self.lacks_shared_log(config) => {
-                "MISCONF the shared log cannot be reached: writes are refused until it can (fsync log)"
-            }
-            None => &format!(
-                "MISCONF the write-ahead log cannot be written ({}): writes are refused until it can",
-                self.wal.disk().problem()?
-            ),
-        };
-        Some(text.to_owned())
+    fn diagnose(&self, config: &Config, refusal: Option<Refusal>) -> Result<(), Unavailable> {
+        Err(match refusal {
+            _ if self.site.is_witness() => Unavailable::Witness,
+            Some(Refusal::Loading) if self.site.is_bootstrapping() => Unavailable::Bootstrapping,
+            Some(Refusal::Loading) => Unavailable::Loading,
+            Some(Refusal::Full) => Unavailable::OutOfMemory,
+            None if self.site.only_reads() => Unavailable::ReadOnly,
+            None if self.lacks_shared_log(config) => Unavailable::SharedLogUnreachable,
+            None => match self.wal.disk().problem() {
+                Some(error) => Unavailable::WalUnwritable(error),
+                None => return Ok(()),
+            },
+        })
     }
 }

@@ -3,7 +3,8 @@
 //! Most servers have one shard with all keys. Its methods receive the common state as [`Global`].
 //!
 //! - `commit.rs`: commits, effects, the release of replies, and ticks. `backlog.rs`: disk backpressure.
-//! - `execute.rs`: running commands. `script.rs`: the paused script. `requests.rs`: clients of homes.
+//! - `execute.rs`: running commands. `error.rs`: why they cannot run.
+//! - `script.rs`: the paused script. `requests.rs`: clients of homes.
 //! - `publish.rs`: published messages to and from other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
 //! - `election.rs`: the same for an elected home, and the changes of its leader. `lag.rs`: the sites that are ahead.
@@ -11,6 +12,7 @@
 mod backlog;
 mod commit;
 pub(crate) mod election;
+mod error;
 pub(crate) mod eviction;
 pub(crate) mod execute;
 pub(crate) mod global;
@@ -44,6 +46,7 @@ use crate::registry::HeldReplies;
 use crate::storage::wal::FileWal;
 use backlog::Backpressure;
 use election::ElectionWatch;
+pub(crate) use error::Unavailable;
 use eviction::Eviction;
 pub(crate) use global::Global;
 use home_health::HomeHealth;
@@ -295,7 +298,12 @@ impl Shard {
         let mut keys = self.wal.unwritten_keys();
         keys.remove(RESERVED);
         StartError::Unsaved {
-            problem: self.wal.disk().problem().unwrap_or_default(),
+            problem: self
+                .wal
+                .disk()
+                .problem()
+                .map(|error| error.to_string())
+                .unwrap_or_default(),
             keys,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::mpsc::Receiver;
 
@@ -25,9 +25,10 @@ pub(crate) struct Saves {
     begun: u64,
     ended: u64,
 
+    /// The time of the last successful save, in seconds since 1970.
     last: u64,
-
-    problem: Option<String>,
+    /// The error of the latest save, if it has failed.
+    error: Option<io::Error>,
     wake: Rc<Notify>,
 }
 
@@ -57,8 +58,9 @@ impl Saves {
         self.begun
     }
 
-    pub(crate) fn problem(&self) -> Option<&str> {
-        self.problem.as_deref()
+    /// Returns the error of the latest save, if it has failed.
+    pub(crate) const fn error(&self) -> Option<&io::Error> {
+        self.error.as_ref()
     }
 
     /// Returns the notification that a save was requested.
@@ -87,13 +89,13 @@ impl Saves {
         if result.is_ok() {
             self.last = clock::wall() / 1000;
         }
-        self.problem = result.err().map(|error| error.to_string());
+        self.error = result.err();
     }
 
     /// Opens the saved file. Returns it with its size.
     pub(crate) fn open(&self, directory: &Path) -> io::Result<(File, u64)> {
-        if let Some(problem) = self.problem() {
-            return Err(io::Error::other(problem));
+        if let Some(error) = self.error() {
+            return Err(io::Error::other(error.to_string()));
         }
         let file = File::open(directory.join(NAME))?;
         let size = file.metadata()?.len();
@@ -101,8 +103,16 @@ impl Saves {
     }
 }
 
-/// Describes a dump of Redis in a data directory. Its data may exist nowhere else, so no save replaces it.
-pub(crate) fn foreign_dump(directory: &Path) -> Option<String> {
+/// A dump of Redis in a data directory. Its data may exist nowhere else, so no save replaces it.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "`{0}` is a dump of Redis, which this server neither loads nor replaces: load it with `quipu import`, \
+    and move it away"
+)]
+pub(crate) struct ForeignDump(PathBuf);
+
+/// Returns the `dump.rdb` of a data directory, if Redis has written it.
+pub(crate) fn foreign_dump(directory: &Path) -> Option<ForeignDump> {
     let path = directory.join(NAME);
     let mut head = Vec::new();
     File::open(&path)
@@ -111,13 +121,7 @@ pub(crate) fn foreign_dump(directory: &Path) -> Option<String> {
         .read_to_end(&mut head)
         .ok()?;
 
-    quipu_rdb::is_from_redis(&head).then(|| {
-        format!(
-            "`{}` is a dump of Redis, which this server neither loads nor replaces: load it with `quipu import`, \
-             and move it away",
-            path.display()
-        )
-    })
+    quipu_rdb::is_from_redis(&head).then_some(ForeignDump(path))
 }
 
 /// Writes a file from its chunks. The old one stays until the new one is complete.
@@ -126,8 +130,8 @@ pub(crate) fn write_rdb(
     version: u16,
     chunks: &Receiver<(Vec<u8>, bool)>,
 ) -> io::Result<()> {
-    if let Some(problem) = foreign_dump(directory) {
-        return Err(io::Error::other(problem));
+    if let Some(dump) = foreign_dump(directory) {
+        return Err(io::Error::other(dump));
     }
 
     let unfinished = directory.join(format!("{NAME}-unfinished"));

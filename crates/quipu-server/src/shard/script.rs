@@ -6,16 +6,44 @@
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use quipu_store::{Gauges, Output, Script};
+use quipu_store::{ErrorReply, Gauges, Output, Script};
 
 use crate::clock;
 use crate::config::Config;
 
-/// The errors of commands that a script or a function has kept waiting. Clients know them from Redis.
-const BUSY: [&str; 2] = [
-    "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
-    "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
-];
+/// The error for a command that a script or a function has kept waiting. The texts are those of Redis.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum Busy {
+    #[error(
+        "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
+    )]
+    Script,
+    #[error(
+        "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE."
+    )]
+    Function,
+}
+
+/// The reason why `SCRIPT KILL` or `FUNCTION KILL` fails. The texts are those of Redis.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum KillError {
+    #[error("NOTBUSY No scripts in execution right now.")]
+    NotBusy,
+    /// The other one of the two commands is needed.
+    #[error(transparent)]
+    OtherKind(Busy),
+    #[error(
+        "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the \
+        script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command."
+    )]
+    HasWritten,
+}
+
+impl From<KillError> for ErrorReply {
+    fn from(error: KillError) -> Self {
+        error.to_string().into()
+    }
+}
 
 pub(crate) fn gauges(config: &Config) -> Gauges {
     static BEGIN: OnceLock<Instant> = OnceLock::new();
@@ -39,8 +67,12 @@ struct Running {
 }
 
 impl Running {
-    fn busy(&self) -> &'static str {
-        BUSY[usize::from(self.function.is_some())]
+    const fn busy(&self) -> Busy {
+        if self.function.is_some() {
+            Busy::Function
+        } else {
+            Busy::Script
+        }
     }
 }
 
@@ -83,7 +115,7 @@ impl PausedScript {
     }
 
     /// Returns the error for other commands, once the script has run for `timeout` milliseconds.
-    pub(crate) fn busy(&self, timeout: u64) -> Option<&'static str> {
+    pub(crate) fn busy(&self, timeout: u64) -> Option<Busy> {
         let running = self.0.as_ref()?;
         (running.since.elapsed() >= Duration::from_millis(timeout)).then(|| running.busy())
     }
@@ -111,14 +143,14 @@ impl PausedScript {
         true
     }
 
-    /// Ends the paused script or function at its next step. Fails with the error reply.
-    pub(crate) fn kill(&mut self, is_function: bool) -> Result<(), &'static str> {
+    /// Ends the paused script or function at its next step.
+    pub(crate) fn kill(&mut self, is_function: bool) -> Result<(), KillError> {
         match &mut self.0 {
-            None => Err("NOTBUSY No scripts in execution right now."),
-            Some(script) if script.function.is_some() != is_function => Err(script.busy()),
-            Some(script) if script.has_written => Err(
-                "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.",
-            ),
+            None => Err(KillError::NotBusy),
+            Some(script) if script.function.is_some() != is_function => {
+                Err(KillError::OtherKind(script.busy()))
+            }
+            Some(script) if script.has_written => Err(KillError::HasWritten),
             Some(script) => {
                 script.is_killed = true;
                 Ok(())

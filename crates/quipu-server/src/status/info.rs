@@ -324,7 +324,7 @@ fn persistence(server: &Server, info: &mut Info) {
         "aof_last_bgrewrite_status",
         status(snapshots.completed < snapshots.ended),
     );
-    info.add("rdb_last_bgsave_status", status(saves.problem().is_some()));
+    info.add("rdb_last_bgsave_status", status(saves.error().is_some()));
     info.add_zeros(&[
         "async_loading",
         "aof_rewrite_scheduled",
@@ -347,7 +347,10 @@ fn persistence(server: &Server, info: &mut Info) {
     ] {
         info.add(&format!("{name}_time_sec"), -1_i64);
     }
-    info.add("log_problem", problem.unwrap_or_default());
+    info.add(
+        "log_problem",
+        problem.map(|error| error.to_string()).unwrap_or_default(),
+    );
 }
 
 fn stats(
@@ -509,7 +512,7 @@ fn replication(server: &Server, info: &mut Info) {
         );
     }
     if let Some(problem) = problem {
-        info.add("shared_log_problem", problem);
+        info.add("shared_log_problem", problem.to_string());
     }
     peers(shards.first(), info);
 }

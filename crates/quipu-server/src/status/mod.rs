@@ -63,8 +63,16 @@ fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     ))
 }
 
-/// Returns the reason for which a shard does not follow its shared log.
-pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
+/// A shard does not follow its shared log.
+#[derive(Debug, thiserror::Error)]
+#[error("the shared log is down: {link_state}")]
+pub(crate) struct SharedLogDown {
+    /// The latest logged state of the link to the shared log, on one line.
+    link_state: String,
+}
+
+/// Returns the error if a shard does not follow its shared log.
+pub(crate) fn shared_log_problem(server: &Server) -> Option<SharedLogDown> {
     server.global.config.shared_log.as_ref()?;
     let shard = server
         .shards
@@ -75,10 +83,9 @@ pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
         .latest(SHARED_LOG)
         .filter(|state| *state != IN_SYNC)
         .unwrap_or("connecting");
-    Some(format!(
-        "the shared log is down: {}",
-        reason.replace(['\r', '\n'], " ")
-    ))
+    Some(SharedLogDown {
+        link_state: reason.replace(['\r', '\n'], " "),
+    })
 }
 
 /// Returns the time by which the host's clock is ahead, in milliseconds, if some shard ignores it.

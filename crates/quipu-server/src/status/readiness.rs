@@ -1,46 +1,73 @@
 //! Readiness: whether a load balancer should send clients to this server.
 
+use std::io;
+use std::sync::Arc;
+
+use quipu_crdt::NodeName;
 use quipu_site::HomeState;
 use quipu_store::{ELECTED, Mode};
 
-use super::shared_log_problem;
+use super::{SharedLogDown, shared_log_problem};
 use crate::server::Server;
-use crate::shard::Shard;
+use crate::shard::{Shard, Unavailable};
 
-/// Returns why the server is not ready, as an error reply. With `needs_home`, local commands are not enough.
-pub(crate) fn unreadiness(server: &Server, needs_home: bool) -> Option<String> {
+/// The reason why a server should get no clients. It is displayed as an error reply.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NotReady {
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+    #[error("MISCONF votes cannot be written: {0}")]
+    VotesUnwritable(Arc<io::Error>),
+    #[error("LOADING {0}")]
+    SharedLogDown(SharedLogDown),
+    #[error("LOADING this site is catching up with {0}, so its reads would be stale")]
+    BehindSite(NodeName),
+    #[error("LOADING this site is catching up with the shared log")]
+    BehindSharedLog,
+    #[error("LOADING the home is unavailable: `quipu members` shows the cause")]
+    NoHome,
+    #[error(
+        "LOADING all keys are strong, and their home is unavailable: `quipu members` shows the cause"
+    )]
+    NoHomeForAnyKey,
+}
+
+/// Fails if the server is not ready for clients. With `needs_home`, local commands are not enough.
+pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotReady> {
     let Server { shards, global, .. } = server;
     let first = shards.first();
+
     if first.site.is_witness() {
-        let problem = first.wal.disk().problem()?;
-        return Some(format!("MISCONF votes cannot be written: {problem}"));
+        return match first.wal.disk().problem() {
+            Some(error) => Err(NotReady::VotesUnwritable(error)),
+            None => Ok(()),
+        };
     }
     if first.site.only_reads() {
         // Without the shared log, its data can be of any age.
-        let staleness = shared_log_problem(server).map(|problem| format!("LOADING {problem}"));
-        return staleness.or_else(|| first.refusal(&global.config, false, false));
+        if let Some(error) = shared_log_problem(server) {
+            return Err(NotReady::SharedLogDown(error));
+        }
+        return Ok(first.check_available(&global.config, false, false)?);
     }
-    if let Some(refusal) = first.refusal(&global.config, true, false) {
-        return Some(refusal);
-    }
+    first.check_available(&global.config, true, false)?;
 
     // A range that is moving here has another holder meanwhile.
     let serving = || shards.iter().filter(|shard| !shard.site.is_loading());
     if let Some(name) = serving().find_map(|shard| shard.lag.site_ahead()) {
-        return Some(format!(
-            "LOADING this site is catching up with {name}, so its reads would be stale"
-        ));
+        return Err(NotReady::BehindSite(name));
     }
     if serving().any(|shard| shard.lag.is_starting() || is_behind_shared_log(shard)) {
-        return Some("LOADING this site is catching up with the shared log".to_owned());
+        return Err(NotReady::BehindSharedLog);
     }
+
     if needs_home && !serving().all(|shard| has_home(shard, b"")) {
-        return Some("LOADING the home is unavailable: `quipu members` shows the cause".to_owned());
+        return Err(NotReady::NoHome);
     }
-    (!serving().any(serves_some_key)).then(|| {
-        "LOADING all keys are strong, and their home is unavailable: `quipu members` shows the cause"
-            .to_owned()
-    })
+    if !serving().any(serves_some_key) {
+        return Err(NotReady::NoHomeForAnyKey);
+    }
+    Ok(())
 }
 
 /// The home is never behind in this sense, because some site must keep its clients.

@@ -121,7 +121,7 @@ struct DiskStatus {
     snapshots: SnapshotResults,
     /// Number of chunks of the snapshot that wait for the disk.
     queued_chunks: u64,
-    problem: Option<String>,
+    problem: Option<Arc<io::Error>>,
     /// Errors that are not logged yet, and the number of all errors.
     warnings: Vec<String>,
     errors: u64,
@@ -158,9 +158,9 @@ impl DiskState {
         lock(&self.status).segments = segments;
     }
 
-    fn set_problem(&self, problem: Option<String>) {
+    fn set_problem(&self, problem: Option<io::Error>) {
         self.has_problem.store(problem.is_some(), Ordering::Relaxed);
-        lock(&self.status).problem = problem;
+        lock(&self.status).problem = problem.map(Arc::new);
     }
 }
 
@@ -170,7 +170,7 @@ impl Disk {
         writer: WalWriter<Directory>,
         snapshot: Option<u64>,
         fsync: Fsync,
-        problem: Option<&io::Error>,
+        problem: Option<io::Error>,
     ) -> Self {
         let (jobs, inbox) = channel();
         let (compactor_jobs, compactor_inbox) = channel();
@@ -193,7 +193,8 @@ impl Disk {
             writer: Mutex::new(writer),
         });
         state.publish_segments();
-        state.set_problem(problem.map(ToString::to_string));
+        let has_failed = problem.is_some();
+        state.set_problem(problem);
         let worker = WalThread::new(Arc::clone(&state), fsync);
         spawn_thread(move || worker.run(&inbox));
         let disk = Self {
@@ -205,7 +206,7 @@ impl Disk {
         };
         let compactor = Compactor::new(directory, snapshot, &disk);
         spawn_thread(move || compactor.run(&compactor_inbox));
-        if problem.is_some() {
+        if has_failed {
             // The thread repeats what has failed.
             disk.send(DiskJob::Append(Rope::default(), false));
         }
@@ -366,7 +367,8 @@ impl Disk {
         self.state.has_problem.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn problem(&self) -> Option<String> {
+    /// Returns the error that keeps the WAL from being written, until a retry succeeds.
+    pub(crate) fn problem(&self) -> Option<Arc<io::Error>> {
         lock(&self.state.status).problem.clone()
     }
 }
@@ -542,7 +544,7 @@ impl WalThread {
     fn retry(&mut self, mut work: impl FnMut(&mut Self) -> io::Result<()>) {
         while let Err(error) = work(self) {
             lock(&self.state.status).errors += 1;
-            self.state.set_problem(Some(error.to_string()));
+            self.state.set_problem(Some(error));
             self.state
                 .progress
                 .send_modify(|progress| progress.is_stuck = true);

@@ -105,7 +105,7 @@ pub(crate) fn recover(
         || content.directory_number() == 0
         || data_dir::is_behind(&files).map_err(unusable(dir))?;
     let end = writer.end();
-    let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
+    let disk = Disk::start(writer, snapshot, config.fsync, problem);
     let wal = FileWal::new(files, WalOffset(end), disk);
     Ok(Recovered {
         content,

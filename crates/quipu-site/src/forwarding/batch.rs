@@ -268,7 +268,7 @@ impl Batches {
         let task = Arc::new(task);
         let number = if site.has_room_for(&task) {
             site.ask(Arc::clone(&task), now)
-                .map_err(ForwardError::Unreachable)
+                .map_err(|error| ForwardError::Unreachable(error.home))
         } else {
             Err(ForwardError::NoRoom)
         };

@@ -11,7 +11,7 @@
 use quipu_crdt::NodeName;
 use quipu_store::{MODES, Mode, Output, Store, fits};
 
-use super::routing::{self, Place};
+use super::routing::{self, Place, WrongHome};
 use crate::protocol::{Publication, TopicKind};
 use crate::replication::Audience;
 
@@ -131,14 +131,15 @@ pub(super) fn is_known(call: &[&[u8]]) -> bool {
     Publication::of_call(call).is_some() || Inquiry::parse(call).is_some()
 }
 
-/// Returns the error for a script or transaction that publishes on a strong channel away from its home.
-pub(crate) fn refusal(store: &Store, call: &[&[u8]]) -> Option<String> {
-    let Publication { kind, channel, .. } = Publication::of_call(call)?;
-    let home = homes_of(store, kind, channel).required?;
-    let home = routing::shown(home.as_str());
-    Some(format!(
-        "ERR {home} orders the messages of this channel: publish outside the script, or pass the channel as a key"
-    ))
+/// Fails if a script or transaction publishes on a strong channel away from its home.
+pub(crate) fn check_publication(store: &Store, call: &[&[u8]]) -> Result<(), WrongHome> {
+    let Some(Publication { kind, channel, .. }) = Publication::of_call(call) else {
+        return Ok(());
+    };
+    match homes_of(store, kind, channel).required {
+        Some(home) => Err(WrongHome::Channel(home.as_str().to_owned())),
+        None => Ok(()),
+    }
 }
 
 /// Writes the reply to a call of `PUBSUB`.

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use quipu_crdt::{NodeName, VersionVector, wire};
-use quipu_store::{Store, give_stock, own_stocks, stock_of};
+use quipu_store::{SaleError, Store, give_stock, own_stocks, stock_of};
 use serde_bytes::Bytes;
 
 use crate::protocol::{EXTENDED_MESSAGES, Message, SteadyTime, Task};
@@ -256,15 +256,14 @@ pub(crate) fn grant(
 }
 
 /// Returns the error for a buyer who has found too few units, if there is no other site that could be asked.
-pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Option<String> {
+pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Option<SaleError> {
     let units = task.units()?;
     if peers.reading(EXTENDED_MESSAGES).next().is_some() {
         return None;
     }
 
     let name = store.database(task.database).ok()?.name_of(&task.key);
-    let error = stock_of(store, &name).check_sale(units, |_| false).err()?;
-    Some(error.to_string())
+    stock_of(store, &name).check_sale(units, |_| false).err()
 }
 
 /// Transfers all units of the stocks at some cells to another site. Returns false if none can.

@@ -9,9 +9,9 @@ use quipu_store::host_commands::{
 };
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
-    BatchErrors, Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store,
-    announce_watched, draft, execute, parse_integer, play, return_elements, run_function_command,
-    split_replies,
+    BatchErrors, Caller, CommandSpec, ErrorReply, Gauges, Output, Recording, Replies, Reply,
+    Script, Store, announce_watched, draft, execute, parse_integer, play, return_elements,
+    run_function_command, split_replies,
 };
 
 use super::channels;
@@ -49,9 +49,12 @@ pub const HIDDEN_COMMAND: &str = "ERR Unknown Redis command called from script";
 
 /// The permissions of users, and the host's measures for scripts.
 pub trait Guard: Send + Sync + RefUnwindSafe {
-    /// Returns the error if a user may not run a command, which can be one of a script.
+    /// Checks that a user may run a command, which can be one of a script.
     /// `is_blocking` is true for the command of a client that waits for an element.
-    fn refuse(&self, user: &str, args: &[&[u8]], is_blocking: bool) -> Option<String>;
+    ///
+    /// # Errors
+    /// The reply for a command that is denied.
+    fn check(&self, user: &str, args: &[&[u8]], is_blocking: bool) -> Result<(), ErrorReply>;
 
     /// Returns true if a user may run a command, or `None` if it is unknown. The empty name may run all.
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool>;
@@ -396,8 +399,8 @@ impl TaskCaller<'_> {
         let TaskScope {
             store, peers, out, ..
         } = &mut self.scope;
-        if let Some(error) = channels::refusal(store, args) {
-            return reply.error(&error);
+        if let Err(error) = channels::check_publication(store, args) {
+            return reply.error(&error.to_string());
         }
         let Publication {
             kind,
@@ -444,8 +447,8 @@ impl Caller for TaskCaller<'_> {
             replica,
             ..
         } = &mut self.scope;
-        if let Some(error) = self.readiness.refusal(call, store, replica) {
-            return out.error(&error);
+        if let Err(error) = self.readiness.check_home(call, store, replica) {
+            return out.error(&error.to_string());
         }
 
         let mut run = |out: &mut dyn Output| match source {
@@ -462,14 +465,15 @@ impl Caller for TaskCaller<'_> {
 
     fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
         if self.is_in_script && self.guard.is_some_and(|guard| guard.hides(args[0])) {
-            return Err(HIDDEN_COMMAND.to_owned());
+            return Err(HIDDEN_COMMAND.into());
         }
 
         if let Some(guard) = self.guard
             && !self.task.user.is_empty()
-            && let Some(error) = guard.refuse(&self.task.user, args, self.task.waits().is_some())
         {
-            return Err(error);
+            guard
+                .check(&self.task.user, args, self.task.waits().is_some())
+                .map_err(|error| error.to_string())?;
         }
         Ok(())
     }

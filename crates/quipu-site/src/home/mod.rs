@@ -180,7 +180,7 @@ impl Homes {
                 return Ok(reply);
             }
             if decides && let Some(refusal) = escrow::refuse_at_once(&task, store, peers) {
-                return Ok(error(&refusal));
+                return Ok(error(&refusal.to_string()));
             }
         }
 

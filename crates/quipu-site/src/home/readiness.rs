@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Forced, SLEW_INTERVAL, Store};
 
-use super::routing::{self, CommandCall, Place, SEVERAL};
+use super::routing::{self, CommandCall, Place, WrongHome};
 use crate::protocol::{MAX_CLOCK_SKEW, Now, SteadyTime, WallTime};
 use crate::replica::{Replica, members};
 use crate::replication::{Heartbeat, Peer, Peers};
@@ -343,26 +343,21 @@ impl Readiness {
         }
     }
 
-    /// Returns the error for a command that a script or a transaction cannot run here.
-    pub(crate) fn refusal(
+    /// Fails if a script or a transaction cannot run a command here.
+    pub(crate) fn check_home(
         &self,
         call: CommandCall<'_>,
         store: &Store,
         replica: &Replica,
-    ) -> Option<String> {
+    ) -> Result<(), WrongHome> {
         if !self.may_forward(store, replica) {
-            return None;
+            return Ok(());
         }
 
         match routing::place(store, call, true) {
-            place if self.is_here(&place, store, replica) => None,
-            Place::Home { site, .. } => {
-                let site = routing::shown(&site);
-                Some(format!(
-                    "CROSSSLOT {site} decides about this key: pass it to the script in KEYS"
-                ))
-            }
-            _ => Some(SEVERAL.to_owned()),
+            place if self.is_here(&place, store, replica) => Ok(()),
+            Place::Home { site, .. } => Err(WrongHome::Key(site)),
+            _ => Err(WrongHome::Several),
         }
     }
 

@@ -1,9 +1,42 @@
 //! The place at which a command runs.
 
+use std::fmt;
+
 use quipu_store::{CommandSpec, Database, ELECTED, Mode, Store, flag, presets};
 
 use crate::protocol::Task;
 use crate::replica::Replica;
+
+/// The reason why a script cannot call a command at the site where it runs. It is displayed as the error reply.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WrongHome {
+    /// A key has the home with this name.
+    Key(String),
+    /// A strong channel has the home with this name.
+    Channel(String),
+    /// The keys have different homes.
+    Several,
+}
+
+impl fmt::Display for WrongHome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Key(home) => write!(
+                f,
+                "CROSSSLOT {} decides about this key: pass it to the script in KEYS",
+                shown(home)
+            ),
+            Self::Channel(home) => write!(
+                f,
+                "ERR {} orders the messages of this channel: publish outside the script, or pass the channel as a key",
+                shown(home)
+            ),
+            Self::Several => f.write_str(SEVERAL),
+        }
+    }
+}
+
+impl std::error::Error for WrongHome {}
 
 /// The place at which commands run.
 #[derive(Clone, Debug, PartialEq, Eq)]

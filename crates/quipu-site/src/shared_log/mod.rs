@@ -16,7 +16,9 @@
 //!
 //! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots,
 //! `parts.rs` splits contents, `loss.rs` handles removed messages, and `keepalive.rs` absent members.
+//! `error.rs` has the errors of loading a snapshot.
 
+mod error;
 mod keepalive;
 mod loss;
 mod parts;
@@ -40,17 +42,13 @@ use crate::replica::{Cx, members, version_up_to};
 use crate::replication::{FrameProgress, JOINS_WITHIN, Peers, Sender};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
+use error::LoadError;
 use keepalive::Keepalives;
 use loss::Loss;
 use parts::{Incoming, Orphan, OutgoingContent};
 use save::{Saver, Title};
 
 pub(crate) use keepalive::KEEPALIVES;
-
-const CORRUPT: &str = "a damaged snapshot";
-
-const DIVERGED: &str = "this site and the shared log's snapshot each lack changes of the other: \
-    keep this data directory, which has writes that the log lacks, and start the site with a new one";
 
 /// Delay before a site loads a snapshot whose changes it lacks, in ms. A later message may have them.
 const GAP: u64 = 2000;
@@ -628,8 +626,8 @@ impl SharedLog {
             Stage::Loading => self.load_part(part, snapshots, peers, cx),
             _ => Ok(()),
         };
-        if let Err(text) = result {
-            show(text, cx);
+        if let Err(error) = result {
+            show(error.to_string(), cx);
             self.end_session(cx.now.steady + GAP);
         }
     }
@@ -666,11 +664,11 @@ impl SharedLog {
     }
 
     /// Loads the whole snapshot if this site lacks changes that may be nowhere else, or else reads messages.
-    fn choose(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), String> {
+    fn choose(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), LoadError> {
         let title: Option<Title<'_>> = title
             .map(postcard::from_bytes)
             .transpose()
-            .map_err(|_| CORRUPT)?;
+            .map_err(|_| LoadError::Corrupt)?;
         let position = title.as_ref().map_or(0, |title| title.mark.position);
 
         if self.covered() > position {
@@ -684,8 +682,9 @@ impl SharedLog {
 
         if let Some(title) = title {
             self.check_cluster(title.cluster, cx.store)
-                .map_err(|reason| reason.text)?;
-            let version: VersionVector = wire::decode(title.version).map_err(|_| CORRUPT)?;
+                .map_err(LoadError::OtherCluster)?;
+            let version: VersionVector =
+                wire::decode(title.version).map_err(|_| LoadError::Corrupt)?;
             self.record_snapshot(position, version.clone(), false, cx.now);
             self.checksum = title.mark.checksum;
             if members::cluster(cx.store) == 0 || self.must_load {
@@ -713,24 +712,23 @@ impl SharedLog {
         snapshots: &mut Snapshots,
         peers: &mut Peers,
         cx: &mut Cx<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), LoadError> {
         let (incarnation, seed) = cx.new_incarnation();
-        match part.and_then(Message::decode).ok_or(CORRUPT)? {
+        match part.and_then(Message::decode).ok_or(LoadError::Corrupt)? {
             Message::SnapshotHead(head) => {
-                let store =
-                    Store::restore(incarnation, seed, head).map_err(|error| error.to_string())?;
+                let store = Store::restore(incarnation, seed, head).map_err(LoadError::Content)?;
                 self.loading = Some(Box::new(store));
             }
             Message::SnapshotChunk(chunk) => {
                 self.loading
                     .as_mut()
-                    .ok_or(CORRUPT)?
+                    .ok_or(LoadError::Corrupt)?
                     .add_chunk(chunk)
-                    .map_err(|error| error.to_string())?;
+                    .map_err(LoadError::Content)?;
             }
             Message::SnapshotEnd(version) => {
-                let target = wire::decode(version).map_err(|_| CORRUPT)?;
-                let store = self.loading.take().ok_or(CORRUPT)?;
+                let target = wire::decode(version).map_err(|_| LoadError::Corrupt)?;
+                let store = self.loading.take().ok_or(LoadError::Corrupt)?;
                 self.read = match &self.newest {
                     Some(newest) if !self.is_snapshot_ahead => Mark {
                         position: newest.position,
@@ -740,12 +738,12 @@ impl SharedLog {
                 };
                 self.incoming = Incoming::default();
                 if !snapshots.install(*store, target, peers, cx) {
-                    return Err(DIVERGED.to_owned());
+                    return Err(LoadError::Diverged);
                 }
                 self.begin_to_read(cx);
                 return Ok(());
             }
-            _ => return Err(CORRUPT.to_owned()),
+            _ => return Err(LoadError::Corrupt),
         }
         request(EngineRequest::LoadMore, cx);
         Ok(())

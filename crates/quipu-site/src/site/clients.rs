@@ -7,13 +7,13 @@ use std::sync::Arc;
 use quipu_crdt::NodeName;
 use quipu_store::{CommandSpec, Database, ELECTED, ErrorReply, HomeMap, Mode, Output, Term};
 
-use super::Site;
+use super::{HomeUnreachable, Site};
 use crate::election::ElectionStatus;
 use crate::home::channels::{self, TopicHomes};
 use crate::home::executor::{self, Guard, TaskScope};
 use crate::home::readiness::{HomeState, Sources};
 use crate::home::requests::Withdrawal;
-use crate::home::routing::{self, CommandCall, Place};
+use crate::home::routing::{self, CommandCall, Place, WrongHome};
 use crate::home::script_reads::{self, UndeclaredRead};
 use crate::home::{Homes, escrow, watch};
 use crate::protocol::{Effect, Now, Task, TopicKind};
@@ -137,14 +137,15 @@ impl Site {
         script_reads::undeclared_reads(task, result, &mut self.store)
     }
 
-    /// Returns the error for a script that publishes on a strong channel with another home.
-    pub fn refuse_message(&self, call: &[&[u8]]) -> Option<String> {
-        let refusal = channels::refusal(&self.store, call)?;
+    /// Checks that a script may publish a message at this site. Other calls pass.
+    ///
+    /// # Errors
+    /// [`WrongHome`] if the channel is strong, and has another home.
+    pub fn check_publication(&self, call: &[&[u8]]) -> Result<(), WrongHome> {
         if self.only_reads() {
-            None
-        } else {
-            Some(refusal)
+            return Ok(());
         }
+        channels::check_publication(&self.store, call)
     }
 
     /// Returns the other sites that must know a subscription before it is confirmed.
@@ -178,14 +179,17 @@ impl Site {
             .is_here(place, &self.store, &self.replica)
     }
 
-    /// Returns the error for a command of a script or a transaction whose keys have another home.
-    pub fn refuse_elsewhere(
+    /// Checks that a command of a script may run at this site.
+    ///
+    /// # Errors
+    /// [`WrongHome`] if its keys have another home.
+    pub fn check_home(
         &self,
         database: Database,
         command: &CommandSpec,
         arguments: &[&[u8]],
-    ) -> Option<String> {
-        self.homes.readiness.refusal(
+    ) -> Result<(), WrongHome> {
+        self.homes.readiness.check_home(
             CommandCall {
                 database,
                 command,
@@ -210,12 +214,14 @@ impl Site {
     /// tasks for one home run in the order of these calls.
     ///
     /// # Errors
-    /// The name of the home, if it cannot be reached. The commands do not run then.
-    pub fn ask(&mut self, task: impl Into<Arc<Task>>, now: Now) -> Result<u64, String> {
+    /// [`HomeUnreachable`] if there is no link to the home. The commands do not run then.
+    pub fn ask(&mut self, task: impl Into<Arc<Task>>, now: Now) -> Result<u64, HomeUnreachable> {
         let task = task.into();
         let home = routing::home_of(&task, &self.store, &self.replica).unwrap_or_default();
         if !self.is_reachable(home) {
-            return Err(home.to_owned());
+            return Err(HomeUnreachable {
+                home: home.to_owned(),
+            });
         }
 
         Ok(self

@@ -6,10 +6,11 @@
 //! - `commands.rs`, `transactions.rs`, `scripts.rs`: running commands at this site.
 //! - `clients.rs`: finding the home of a command, and sending it there.
 //! - `notifications.rs`: keyspace events and invalidations. `memory.rs`: eviction.
-//! - `metadata.rs`: users and libraries. `export.rs`: RDB files. `stats.rs`: statistics.
+//! - `metadata.rs`: users and libraries. `export.rs`: RDB files. `stats.rs`: statistics. `error.rs`: errors.
 
 mod clients;
 mod commands;
+mod error;
 mod export;
 mod links;
 mod memory;
@@ -39,6 +40,7 @@ use crate::shared_log::SharedLog;
 use crate::snapshot::Snapshots;
 use crate::wal::Wal;
 pub use commands::CommandClient;
+pub use error::{ForgetError, HomeUnreachable};
 pub use memory::{EvictionResult, EvictionSettings, LfuSettings};
 pub use metadata::MetadataVersion;
 pub use notifications::{TrackingLimits, TrackingScope};
@@ -51,8 +53,7 @@ pub use transactions::WatchedKey;
 /// The runtime [executes](Site::execute) the commands of clients, calls [`Site::commit`] after each batch of
 /// them, and [`Site::step`] with all other events. It carries out the effects in their order.
 pub struct Site {
-    /// The content.
-    pub store: Store,
+    pub(crate) store: Store,
     /// The fsyncs that clients wait for.
     pub syncs: Syncs,
     pub(crate) replica: Replica,
@@ -261,20 +262,18 @@ impl Site {
     /// Removes a member, so that the WAL is no longer kept for it. Returns false if it is not a member.
     ///
     /// # Errors
-    /// The reason for which the site cannot be removed.
-    pub fn forget(&mut self, name: &str) -> Result<bool, &'static str> {
+    /// [`ForgetError`] if this site cannot remove that member now.
+    pub fn forget(&mut self, name: &str) -> Result<bool, ForgetError> {
         // The list of members has long names in their short form.
         let name = NodeName::new(name);
         if self.only_reads() {
-            return Err("this site is read-only: ask another one");
+            return Err(ForgetError::ReadOnly);
         }
         if name == self.name() {
-            return Err("a site cannot forget itself: ask another one");
+            return Err(ForgetError::ThisSite);
         }
         if self.peers.is_linked(name) || self.election.links.get(name).is_some() {
-            return Err(
-                "the site to forget is linked: stop it first, and wait five seconds for its link to end",
-            );
+            return Err(ForgetError::Linked);
         }
 
         if members::set_witness(&mut self.store, name, None) {
@@ -325,6 +324,11 @@ impl Site {
         self.store.knows(version)
     }
 
+    /// Returns the keys of long strings whose value this site lacks, each with the site that has written it.
+    pub fn keys_with_missing_values(&mut self) -> Vec<(Vec<u8>, NodeName)> {
+        self.store.missing()
+    }
+
     /// Returns the store, for tests and checkers that examine a site's internals. A server never needs it.
     pub const fn inspect(&self) -> &Store {
         &self.store
@@ -349,6 +353,11 @@ impl Site {
     #[inline]
     pub fn is_loading(&self) -> bool {
         self.replica.is_loading()
+    }
+
+    /// Returns true while the site is new, and waits for other new sites to create a cluster with them.
+    pub fn is_bootstrapping(&self) -> bool {
+        self.hello(0, Vec::new()).founding != 0
     }
 
     /// Returns true if the site only reads the shared log. Its runtime must refuse all writes of clients.

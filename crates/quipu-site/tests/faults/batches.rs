@@ -18,7 +18,7 @@ impl World {
         ];
         let now = self.clocks(at);
         let site = self.site(at);
-        site.store.set_time(now.wall.0);
+        site.set_trusted_time(now.wall);
         let place = site.place_of(b"xp", Mode::Decisions);
         if site.is_here(&place) {
             let reply = self.call(at, &lines[0]);

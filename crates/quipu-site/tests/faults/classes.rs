@@ -587,7 +587,7 @@ impl World {
         match self
             .running()
             .into_iter()
-            .find(|site| self.site(*site).store.format() != FORMAT)
+            .find(|site| self.site(*site).format() != FORMAT)
         {
             Some(site) => Err(format!("s{site} keeps the older format")),
             None => Ok(()),
@@ -646,7 +646,7 @@ impl World {
         let name = self.places[site].name.clone();
         self.places[twin].name = name;
         self.start(twin);
-        let incarnation = self.site(twin).store.id();
+        let incarnation = self.site(twin).id();
         self.twins.insert(incarnation);
         (0..3).for_each(|_| self.use_site(twin));
         self.crash(twin);

@@ -157,7 +157,7 @@ impl World {
                 Change::Expire(u64::MAX),
             ),
             _ => {
-                let expiry = self.site(site).store.now() + 1000 * by.unsigned_abs();
+                let expiry = self.site(site).now() + 1000 * by.unsigned_abs();
                 (
                     format!("e{key}"),
                     format!("EXPIRE e{key} {by}"),
@@ -166,13 +166,13 @@ impl World {
             }
         };
         self.refresh(site, &name, &change);
-        let seen = self.site(site).store.version();
+        let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         // A removal or expiry that finds nothing changes nothing.
         let finds = reply != Reply::Integer(0);
         if finds && matches!(change, Change::Expire(_)) && self.class.event == Event::Clock {
-            let incarnation = self.site(site).store.id();
+            let incarnation = self.site(site).id();
             if let Some(removal) = self.history.early_removal(&name, &seen, incarnation) {
                 let problem = format!("s{site} extends {name} in spite of {removal:?}");
                 self.problem.get_or_insert(problem);
@@ -200,7 +200,7 @@ impl World {
             5 | 6 => (format!("SETBIT {key} {bit} 0"), Change::Remove(bit)),
             _ => (format!("DEL {key}"), Change::Clear(None)),
         };
-        let seen = self.site(site).store.version();
+        let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         let is_done = matches!(change, Change::Add(_)) || reply != Reply::Integer(0);
@@ -238,7 +238,7 @@ impl World {
             9 | 10 => (format!("ZREM {key} {part}"), Change::Clear(Some(part))),
             _ => (format!("DEL {key}"), Change::Clear(None)),
         };
-        let seen = self.site(site).store.version();
+        let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         // Sites of an earlier release have no sorted sets. A plain write of the same score replies with 0, and is one.
@@ -324,7 +324,7 @@ impl World {
         command: &str,
         change: Option<Change>,
     ) {
-        let seen = self.site(site).store.version();
+        let seen = self.site(site).inspect().version();
         let reply = self.call(site, command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         let after = self.list(site, &key);
@@ -372,7 +372,7 @@ impl World {
     fn patch(&mut self, site: usize) {
         let (key, number) = (format!("l{}", self.rng.u8(..2)), self.history.0.len());
         let shown = text(self.call(site, &format!("GET {key}"))).unwrap_or_default();
-        let store = &self.site(site).store;
+        let store = self.site(site).inspect();
         let (seen, merges) = (store.version(), quipu_store::merges_edits(store));
         let (author, now) = (store.id(), store.now());
         let time = self.history.time_of_edit(&key, &seen, author, now);
@@ -413,11 +413,11 @@ impl World {
     /// Removes all keys.
     fn flush(&mut self, site: usize) {
         let (seen, flushes) = (
-            self.site(site).store.version(),
-            self.site(site).store.flushes(),
+            self.site(site).inspect().version(),
+            self.site(site).inspect().flushes(),
         );
         let reply = self.call(site, "FLUSHALL");
-        let is_one_change = self.site(site).store.flushes() > flushes;
+        let is_one_change = self.site(site).inspect().flushes() > flushes;
         self.trace(|| format!("s{site}: FLUSHALL -> {reply:?}"));
         let keys: BTreeSet<String> = self.history.0.iter().map(|one| one.key.clone()).collect();
         for key in keys {
@@ -432,7 +432,7 @@ impl World {
 
     /// Records that a write to a key with an old expiry first removes what is there.
     fn refresh(&mut self, site: usize, key: &str, change: &Change) {
-        let store = &self.site(site).store;
+        let store = self.site(site).inspect();
         let (version, incarnation, now) = (store.version(), store.id(), store.now());
         if key.starts_with('e')
             && matches!(change, Change::Step(..) | Change::Write(..))
@@ -443,7 +443,7 @@ impl World {
     }
 
     pub(crate) fn note(&mut self, site: usize, key: String, change: Change, seen: VersionVector) {
-        let store = &self.site(site).store;
+        let store = self.site(site).inspect();
         let (incarnation, time) = (store.id(), store.now());
         self.history.0.push(Operation {
             key,
@@ -458,7 +458,7 @@ impl World {
 
     /// Records that an incarnation removes its expiries of keys whose content others have removed.
     pub(crate) fn note_left_expiries(&mut self, site: usize, version: &VersionVector) {
-        let incarnation = self.site(site).store.id();
+        let incarnation = self.site(site).id();
         for key in ["e0", "e1"] {
             if self.history.is_given_up(key, version, incarnation) {
                 self.note(site, key.to_owned(), Change::Clear(None), version.clone());
@@ -481,7 +481,7 @@ impl World {
     /// Commits what a site has changed without its clients, and records the removal of expired keys. A client of another
     /// member must not have prolonged one of them.
     pub(crate) fn commit_expired(&mut self, site: usize) {
-        let (version, incarnation) = (self.site(site).store.version(), self.site(site).store.id());
+        let (version, incarnation) = (self.site(site).inspect().version(), self.site(site).id());
         for frame in self.commit_frames(site) {
             for key in frame
                 .removed_keys()
@@ -493,7 +493,7 @@ impl World {
                 let clocks = self
                     .running()
                     .into_iter()
-                    .map(|other| self.site(other).store.now());
+                    .map(|other| self.site(other).now());
                 let hidden = clocks.min().unwrap_or(0);
                 let is_member = |one: &&Operation| {
                     !self.twins.contains(&one.incarnation)
@@ -519,7 +519,7 @@ impl World {
             return Err(problem);
         }
         for site in self.running() {
-            let version = self.site(site).store.version();
+            let version = self.site(site).inspect().version();
             let is_known = |incarnation, number: Option<u64>| {
                 number.is_some_and(|number| version.of(incarnation) >= number)
             };
@@ -561,7 +561,7 @@ impl World {
 
     /// Checks that a site shows what follows from the operations that it knows.
     pub(crate) fn check_content(&mut self, site: usize) -> Result<(), String> {
-        let (version, incarnation) = (self.site(site).store.version(), self.site(site).store.id());
+        let (version, incarnation) = (self.site(site).inspect().version(), self.site(site).id());
         // The other checks know the keys with expiries.
         let keys = self
             .history
@@ -583,8 +583,7 @@ impl World {
     ) -> Result<(), String> {
         if self
             .site(site)
-            .store
-            .missing()
+            .keys_with_missing_values()
             .iter()
             .any(|(missing, _)| missing == key.as_bytes())
         {
@@ -607,8 +606,8 @@ impl World {
             // A merge can bring back the removed part of a sum. Sites with the same version still agree.
             let mut same = self.open_sites();
             same.retain(|other| {
-                self.site(*other).store.version() == *version
-                    && self.site(*other).store.now() == self.site(site).store.now()
+                self.site(*other).inspect().version() == *version
+                    && self.site(*other).now() == self.site(site).now()
             });
             let shown: BTreeSet<String> = same
                 .into_iter()
@@ -621,7 +620,7 @@ impl World {
             };
         }
         let (content, expiry) = self.history.content(key, version, incarnation);
-        let is_hidden = expiry <= self.site(site).store.now();
+        let is_hidden = expiry <= self.site(site).now();
         let wanted = if is_hidden { "-".to_owned() } else { content };
         let shown = self.shown(site, key);
         // A removal that has not seen all of a site's part of a sketch removes nothing of it.

@@ -29,7 +29,7 @@ impl World {
         if self.class.event == Event::WrongClock {
             self.site(at).set_time(now);
         } else {
-            self.site(at).store.set_time(now.wall.0);
+            self.site(at).set_trusted_time(now.wall);
         }
     }
 
@@ -133,7 +133,7 @@ impl World {
             if self.site(at).is_clock_unverified() || self.site(at).is_loading() {
                 continue;
             }
-            let time = self.site(at).store.now();
+            let time = self.site(at).now();
             if time.abs_diff(self.now) > MAX_ERROR {
                 return Err(format!("s{at} uses the time {time} at {}", self.now));
             }

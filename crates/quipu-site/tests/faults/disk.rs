@@ -99,9 +99,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
             .find_map(Result::ok);
         found
             .content
-            .store
-            .directories
-            .set_own(numbers.expect("some attempt succeeds"));
+            .set_directory_numbers(numbers.expect("some attempt succeeds"));
         self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
         self.last_snapshot = found.content.last_snapshot.0;
         self.is_torn = found.is_torn;

@@ -24,7 +24,7 @@ impl World {
         for at in 0..self.places.len() {
             let half = SKEW.cast_signed() / 2;
             self.places[at].lead = self.rng.i64(-half..half);
-            assert_eq!(self.site(at).store.format(), FORMAT);
+            assert_eq!(self.site(at).format(), FORMAT);
             if !self.places[at].only_reads {
                 self.call(at, "INCR begin");
             }
@@ -48,7 +48,7 @@ impl World {
             .filter(|one| one.key == name)
             .filter_map(Operation::value);
         let value = used.max().map_or(0, |last| last + 1);
-        let (now, shown) = (self.site(site).store.now(), self.shown_values(site, key));
+        let (now, shown) = (self.site(site).now(), self.shown_values(site, key));
         let until = self.shown_expiry(site, key);
         let has_expiry = until.is_some();
         let (command, change) = match kind {
@@ -73,7 +73,7 @@ impl World {
             19 => (format!("DEL {name}"), Change::Clear(None)),
             _ => return,
         };
-        let seen = self.site(site).store.version();
+        let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site} at {now}: {command} -> {reply:?}, after {shown:?}"));
         let retained = until.filter(|_| change == Change::Value(value));
@@ -93,7 +93,7 @@ impl World {
         let Some(other) = self.rng.choice(others) else {
             return;
         };
-        let seen = self.site(other).store.version();
+        let seen = self.site(other).inspect().version();
         if self.call(other, &format!("DEL x{key}")) == Reply::Integer(1) {
             self.trace(|| format!("s{other}: DEL x{key}"));
             self.note(other, format!("x{key}"), Change::Clear(None), seen);
@@ -115,7 +115,7 @@ impl World {
             return Ok(());
         }
         let shown = self.shown_values(site, key);
-        let store = &self.site(site).store;
+        let store = self.site(site).inspect();
         let (version, incarnation) = (store.version(), store.id());
         let known = self
             .history
@@ -174,14 +174,10 @@ impl World {
         {
             return;
         }
-        let slowest = all
-            .iter()
-            .map(|at| self.site(*at).store.now())
-            .min()
-            .unwrap_or(0);
+        let slowest = all.iter().map(|at| self.site(*at).now()).min().unwrap_or(0);
         let versions: Vec<_> = all
             .iter()
-            .map(|at| (self.site(*at).store.version(), self.site(*at).store.id()))
+            .map(|at| (self.site(*at).inspect().version(), self.site(*at).id()))
             .collect();
         for key in 0..4 {
             let name = format!("x{key}");

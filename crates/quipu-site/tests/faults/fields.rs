@@ -18,7 +18,7 @@ impl World {
         } else {
             count.saturating_sub(self.rng.usize(1..3))
         };
-        let until = self.site(site).store.now() + [3_000, 9_000, 900_000][self.rng.usize(..3)];
+        let until = self.site(site).now() + [3_000, 9_000, 900_000][self.rng.usize(..3)];
         let expiry = |until| Change::Prolong(until, [field].into());
         let (command, changes) = match kind {
             0..2 => (
@@ -35,7 +35,7 @@ impl World {
             ),
             _ => (format!("HDEL xh {field}"), vec![Change::Clear(None)]),
         };
-        let seen = self.site(site).store.version();
+        let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         if reply == Reply::Integer(1) || reply == Reply::Array(vec![Reply::Integer(1)]) {
@@ -47,7 +47,7 @@ impl World {
 
     /// Checks that a site shows the fields and the expiries that follow from the operations that it knows.
     pub(crate) fn check_fields(&mut self, site: usize) -> Result<(), String> {
-        let store = &self.site(site).store;
+        let store = self.site(site).inspect();
         let (version, incarnation, now) = (store.version(), store.id(), store.now());
         for field in 0..self.count_fields() {
             let alive = self

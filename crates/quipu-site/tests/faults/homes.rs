@@ -241,7 +241,7 @@ impl World {
 
     /// A client that waits at a site closes its connection.
     fn leave(&mut self, site: usize) {
-        let incarnation = self.site(site).store.id();
+        let incarnation = self.site(site).id();
         let mut calls = self
             .handed
             .waiting
@@ -270,7 +270,7 @@ impl World {
             has_left: false,
         };
         let site = self.site(at);
-        site.store.set_time(now.wall.0);
+        site.set_trusted_time(now.wall);
         let place = match watched {
             Some(key) => site.place_of(key.as_bytes(), Mode::Decisions),
             None => site.place(Database::STORED, command, &args[1..], false),
@@ -323,7 +323,7 @@ impl World {
         let now = self.clocks(at);
         let site = self.site(at);
         if let Ok(number) = site.ask(task, now) {
-            let asked = (site.store.id(), number);
+            let asked = (site.id(), number);
             self.trace(|| format!("s{at} asks the home: {} ({number})", call.line));
             self.handed.waiting.insert(asked, call);
         }
@@ -345,7 +345,7 @@ impl World {
         match self.site(at).wait(task, now) {
             Ok(reply) => self.finish_call(at, &call, &replayed(&reply)),
             Err(number) => {
-                let incarnation = self.site(at).store.id();
+                let incarnation = self.site(at).id();
                 self.trace(|| format!("s{at} waits: {} ({number})", call.line));
                 self.handed.waiting.insert((incarnation, number), call);
             }
@@ -363,7 +363,7 @@ impl World {
             if let Some(at) = self
                 .running()
                 .into_iter()
-                .find(|at| self.site(*at).store.id() == incarnation)
+                .find(|at| self.site(*at).id() == incarnation)
             {
                 self.end_time(at, number);
             }
@@ -372,7 +372,7 @@ impl World {
 
     /// Ends the time of a client that waits for an element. If the home may have taken one for it, it waits for the answer.
     fn end_time(&mut self, at: usize, number: u64) {
-        let incarnation = self.site(at).store.id();
+        let incarnation = self.site(at).id();
         let is_late = self.site(at).end_waiting(number);
         self.trace(|| format!("s{at}: the time of {number} is over"));
         if !is_late {
@@ -384,7 +384,7 @@ impl World {
     }
 
     pub(crate) fn end_call(&mut self, at: usize, number: u64, outcome: &Outcome) {
-        let incarnation = self.site(at).store.id();
+        let incarnation = self.site(at).id();
         let Some(mut call) = self.handed.waiting.remove(&(incarnation, number)) else {
             return;
         };

@@ -34,7 +34,7 @@ impl World {
                 Change::Once(id, by),
             ),
         };
-        let seen = self.site(site).store.version();
+        let seen = self.site(site).inspect().version();
         let before = self.call(site, &format!("GET {key}"));
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
 use quipu_site::{Outcome, Task};
-use quipu_store::host_commands::run_script_command;
+
 use quipu_store::{Mode, Replies, Reply, play};
 use serde_bytes::ByteBuf;
 
@@ -184,7 +184,7 @@ impl World {
 
     fn script_command(&mut self, at: usize, args: &[&[u8]]) -> Reply {
         let mut replies = Replies::default();
-        run_script_command(&mut self.site(at).store, args, &mut replies);
+        self.site(at).run_script_command(args, &mut replies);
         replies.take().pop().expect("every command has a reply")
     }
 
@@ -213,7 +213,7 @@ impl World {
         if self.open_sites().len() < 3 {
             return;
         }
-        if !self.site(others[0]).store.homes.has_own() {
+        if !self.site(others[0]).home_map().has_own() {
             others.reverse();
         }
         for other in others {

@@ -12,7 +12,7 @@ impl World {
         let site = self
             .running()
             .into_iter()
-            .find(|at| self.site(*at).store.homes.has_own())
+            .find(|at| self.site(*at).home_map().has_own())
             .unwrap_or(any);
         if self.places[site].backup.is_none() {
             return self.restore(site);
@@ -25,8 +25,8 @@ impl World {
         (0..3).for_each(|_| self.use_home(site));
         (0..5).for_each(|_| self.pass(200));
         self.commit(site);
-        let version = self.site(site).store.version();
-        let is_kept = self.site(ahead).store.version().includes(&version);
+        let version = self.site(site).inspect().version();
+        let is_kept = self.site(ahead).inspect().version().includes(&version);
         self.cuts.clear();
         if is_kept {
             self.isolate(ahead);

@@ -295,7 +295,7 @@ impl World {
         };
         directory.last_before(
             site.known_to_shared_log().unwrap_or(WalOffset::ZERO).0,
-            site.store.id(),
+            site.id(),
         )
     }
 
@@ -307,7 +307,7 @@ impl World {
             self.running().into_iter().for_each(|at| self.round(at));
             while self.deliver() {}
         }
-        let version = self.site(0).store.version();
+        let version = self.site(0).inspect().version();
         (0..self.places.len()).for_each(|at| self.stop(at));
         let at = self.add_place(Directory::default());
         self.start(at);
@@ -315,11 +315,11 @@ impl World {
             self.now += 200;
             self.round(at);
             while self.deliver() {}
-            if !self.site(at).is_loading() && self.site(at).store.knows(&version) {
+            if !self.site(at).is_loading() && self.site(at).knows(&version) {
                 return self.check_content(at);
             }
         }
-        let found = self.site(at).store.version();
+        let found = self.site(at).inspect().version();
         Err(format!(
             "a new site finds {found:?} in the shared log instead of {version:?}"
         ))
@@ -347,15 +347,12 @@ impl World {
             .filter(|at| self.places[*at].only_reads)
             .collect();
         for reader in readers {
-            let (name, incarnation) = (
-                self.places[reader].name.clone(),
-                self.site(reader).store.id(),
-            );
+            let (name, incarnation) = (self.places[reader].name.clone(), self.site(reader).id());
             for at in self.running() {
                 let site = self.site(at);
                 let is_known =
                     site.peer(NodeName::new(&name)).is_some() || site.members().contains_key(&name);
-                if is_known || site.store.version().of(incarnation) > 0 {
+                if is_known || site.inspect().version().of(incarnation) > 0 {
                     return Err(format!("s{at} knows {name}, which only reads"));
                 }
             }

@@ -133,7 +133,7 @@ impl World {
         for at in self.running() {
             let sold = text(self.call(at, &format!("GET {RETRIED}:sold")));
             let sold: i64 = sold.map_or(0, |sold| sold.parse().expect("the key is a counter"));
-            let rest = stock_of(&self.site(at).store, RETRIED.as_bytes());
+            let rest = stock_of(self.site(at).inspect(), RETRIED.as_bytes());
 
             // A restored directory can lack additions.
             let (total, added) = (sold + rest.left() + rest.lost, self.escrow.retried_units);
@@ -317,7 +317,7 @@ impl World {
             let at = self.rng.usize(..self.places.len());
             // A buyer gets no answer if the site is filled meanwhile, and tries again.
             for _ in 0..3 {
-                let left = stock_of(&self.site(at).store, name.as_bytes()).left();
+                let left = stock_of(self.site(at).inspect(), name.as_bytes()).left();
                 if left > 0 {
                     self.link_all()?;
                     self.buy(at, key, left);
@@ -331,7 +331,7 @@ impl World {
                 sold,
                 unknown,
             } = counts;
-            let rest = stock_of(&self.site(at).store, name.as_bytes());
+            let rest = stock_of(self.site(at).inspect(), name.as_bytes());
             if rest.left() > 0 {
                 return Err(format!("{rest:?} of {name} cannot be sold at s{at}"));
             }

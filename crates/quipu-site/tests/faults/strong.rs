@@ -160,7 +160,7 @@ impl World {
         }
         let commands = vec![args.iter().map(|arg| ByteBuf::from(*arg)).collect()];
         let site = self.site(at);
-        let incarnation = site.store.id();
+        let incarnation = site.id();
         match site.ask(
             Task {
                 key: ByteBuf::from(key),
@@ -179,7 +179,7 @@ impl World {
 
     /// Ends the access of a request. Returns false if the request is no access.
     pub(crate) fn end_access(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
-        let incarnation = self.site(at).store.id();
+        let incarnation = self.site(at).id();
         let Some(index) = self.logs.open.remove(&(incarnation, number)) else {
             return false;
         };

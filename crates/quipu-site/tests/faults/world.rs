@@ -96,7 +96,7 @@ pub(crate) struct Place {
 impl Place {
     /// Returns the incarnation of the running site.
     pub(crate) fn incarnation(&self) -> ReplicaId {
-        self.site.as_ref().expect("the site runs").store.id()
+        self.site.as_ref().expect("the site runs").id()
     }
 }
 
@@ -284,8 +284,8 @@ impl World {
         self.trace(|| {
             format!(
                 "s{at} starts as {} with {:?}",
-                site.store.id(),
-                site.store.version()
+                site.id(),
+                site.inspect().version()
             )
         });
         self.places[at].site = Some(site);
@@ -302,7 +302,7 @@ impl World {
         let versions: Vec<VersionVector> = others
             .collect::<Vec<_>>()
             .into_iter()
-            .map(|other| self.site(other).store.version())
+            .map(|other| self.site(other).inspect().version())
             .collect();
         for one in &mut self.history.0 {
             one.is_safe &= versions.iter().any(|version| {
@@ -322,17 +322,17 @@ impl World {
             self.leave_shared_log(at);
         }
         if let Some(site) = self.places[at].site.take() {
-            self.drop_calls(site.store.id());
+            self.drop_calls(site.id());
             self.replace_connection(at);
             self.history
                 .0
-                .retain(|one| one.incarnation != site.store.id() || one.frame.is_some());
+                .retain(|one| one.incarnation != site.id() || one.frame.is_some());
         }
     }
 
     /// Appends the changes since the last commit to the WAL.
     pub(crate) fn commit(&mut self, at: usize) {
-        let (incarnation, version) = (self.site(at).store.id(), self.site(at).store.version());
+        let (incarnation, version) = (self.site(at).id(), self.site(at).inspect().version());
         let new = self.commit_frames(at);
         self.note_frames(at, new, incarnation, version);
         // What is in no frame has changed nothing.
@@ -380,7 +380,7 @@ impl World {
     }
 
     pub(crate) fn acknowledge(&mut self, at: usize) {
-        let incarnation = self.site(at).store.id();
+        let incarnation = self.site(at).id();
         let last = if self.class.event == Event::Diskless {
             self.last_in_shared_log(at)
         } else {
@@ -400,8 +400,8 @@ impl World {
         self.commit(at);
         let (now, incarnation, version) = (
             self.clocks(at),
-            self.site(at).store.id(),
-            self.site(at).store.version(),
+            self.site(at).id(),
+            self.site(at).inspect().version(),
         );
         let was_loading = self.site(at).is_loading();
         let Place {
@@ -413,7 +413,7 @@ impl World {
             .step(input, &mut directory.wal, now, &mut effects);
         let new = directory.since(from);
         self.note_frames(at, new, incarnation, version);
-        if self.site(at).store.id() != incarnation {
+        if self.site(at).id() != incarnation {
             self.end_incarnation(incarnation, &effects);
         }
         for effect in effects {
@@ -589,14 +589,16 @@ impl World {
             let running = self.running();
             let versions: Vec<VersionVector> = running
                 .iter()
-                .map(|at| self.site(*at).store.version())
+                .map(|at| self.site(*at).inspect().version())
                 .collect();
             let first = versions
                 .iter()
                 .fold(VersionVector::default(), Lattice::joined);
             let is_idle = running.iter().all(|at| {
                 let site = self.site(*at);
-                !site.is_loading() && !site.is_snapshotting() && site.store.missing().is_empty()
+                !site.is_loading()
+                    && !site.is_snapshotting()
+                    && site.keys_with_missing_values().is_empty()
             });
             if is_idle && versions.iter().all(|version| *version == first) {
                 return Ok(());
@@ -612,8 +614,8 @@ impl World {
                 .collect();
             Some(format!(
                 "\ns{at} ({}) loads: {loads}, WAL from {begin}, linked to {links:?}, has {:?}",
-                site.store.id(),
-                site.store.version()
+                site.id(),
+                site.inspect().version()
             ))
         };
         let states: String = (0..self.places.len()).filter_map(state).collect();
@@ -623,12 +625,8 @@ impl World {
     pub(crate) fn call(&mut self, at: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        quipu_store::execute(
-            &mut self.site(at).store,
-            quipu_store::Database::STORED,
-            &args,
-            &mut replies,
-        );
+        self.site(at)
+            .execute(quipu_store::Database::STORED, &args, &mut replies);
         replies.take().pop().expect("every command has a reply")
     }
 }

@@ -1,11 +1,24 @@
 //! `CONFIG`: reads and changes settings.
 
-use super::settings::{is_ignored_setting, read, setting_names, write};
+use super::settings::{SettingError, is_ignored_setting, read, setting_names, write};
 use super::{OK, Response, Result, text};
+use crate::acl::UserError;
 use crate::client::session::Session;
 use crate::error::StartError;
 use crate::metrics::counters::Counters;
 use crate::server::Server;
+
+/// The reason why `CONFIG SET` changes nothing. The texts are those of Redis.
+#[derive(Debug, thiserror::Error)]
+enum ConfigSetError {
+    /// There is no setting with this name, or it has no value.
+    #[error("ERR Unknown option or number of arguments for CONFIG SET - '{0}'")]
+    Unknown(String),
+    #[error("ERR CONFIG SET failed (possibly related to argument '{0}') - {1}")]
+    Failed(String, SettingError),
+    #[error("ERR CONFIG SET failed (possibly related to argument 'requirepass') - {0}")]
+    Password(UserError),
+}
 
 pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> Result {
     let is_wanted = |name: &&str| {
@@ -26,7 +39,7 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
         for (name, old) in before {
             let _ = write(server, &name, &old);
         }
-        return Err(error.into());
+        return Err(error.to_string().into());
     }
     for (name, old) in before {
         if is_ignored_setting(&name) && read(server, &name) != Some(old) {
@@ -45,36 +58,38 @@ fn change(
     server: &mut Server,
     args: &[&[u8]],
     before: &mut Vec<(String, String)>,
-) -> Result<(), String> {
-    let unknown =
-        |name: &str| format!("ERR Unknown option or number of arguments for CONFIG SET - '{name}'");
-    let failed = |name: &str, reason: &str| {
-        format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}")
-    };
+) -> Result<(), ConfigSetError> {
     let (pairs, []) = args.as_chunks::<2>() else {
-        return Err(unknown(&text(args[args.len() - 1])));
+        return Err(ConfigSetError::Unknown(text(args[args.len() - 1])));
     };
+
     for [name, value] in pairs {
         let name = text(name).to_ascii_lowercase();
-        let old = read(server, &name).ok_or_else(|| unknown(&name))?;
+        let Some(old) = read(server, &name) else {
+            return Err(ConfigSetError::Unknown(name));
+        };
         if before.iter().any(|(earlier, _)| *earlier == name) {
-            return Err(failed(&name, "duplicate parameter"));
+            return Err(ConfigSetError::Failed(name, SettingError::Duplicate));
         }
-        write(server, &name, &text(value)).map_err(|reason| failed(&name, reason))?;
+        if let Err(error) = write(server, &name, &text(value)) {
+            return Err(ConfigSetError::Failed(name, error));
+        }
         before.push((name, old));
     }
+
     // A certificate and its key can change only together.
-    let of_tls = before.iter().find(|(name, _)| name.starts_with("tls-"));
-    if let Some((name, _)) = of_tls {
-        server
-            .reload_certificates()
-            .map_err(|reason| failed(name, reason))?;
+    if let Some((name, _)) = before.iter().find(|(name, _)| name.starts_with("tls-"))
+        && server.reload_certificates().is_err()
+    {
+        return Err(ConfigSetError::Failed(
+            name.clone(),
+            SettingError::Certificates,
+        ));
     }
+
     // This comes last, because it cannot be undone.
     if before.iter().any(|(name, _)| name == "requirepass") {
-        server
-            .apply_password()
-            .map_err(|error| failed("requirepass", &error.to_string()))?;
+        server.apply_password().map_err(ConfigSetError::Password)?;
     }
     Ok(())
 }
@@ -85,7 +100,8 @@ pub(crate) fn set_all(
     settings: &[(String, String)],
 ) -> Result<(), StartError> {
     for (name, value) in settings {
-        write(server, name, value).map_err(|reason| StartError::Setting(name.clone(), reason))?;
+        write(server, name, value)
+            .map_err(|error| StartError::Setting(name.clone(), error.as_str()))?;
     }
     Ok(())
 }

@@ -153,9 +153,7 @@ pub(super) fn replicaof(
             Err("ERR this site follows another server: call REPLICAOF NO ONE first".into())
         };
     }
-    shard
-        .refusal(&server.global.config, true, true)
-        .map_or(Ok(()), Err)?;
+    shard.check_available(&server.global.config, true, true)?;
     if server
         .shards
         .iter()
@@ -194,7 +192,7 @@ pub(super) fn replicaof(
 }
 
 /// Describes the Redis at an address, with the current login and TLS settings.
-fn source(server: &Server, host: String, port: u16) -> Result<Source, String> {
+fn source(server: &Server, host: String, port: u16) -> Result<Source> {
     let setting = |name: &str| server.tunables.ignored.get(name).map_or("", String::as_str);
     let mut remote = Remote::new(Location::Tcp(format!("{host}:{port}")))
         .with_login(setting("masteruser"), setting("masterauth"));

@@ -66,9 +66,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     let mut has_more = false;
     for range in server.shards.ranges() {
         let (shard, global) = session.use_shard(server, range)?;
-        shard
-            .refusal(&global.config, true, false)
-            .map_or(Ok(()), Err)?;
+        shard.check_available(&global.config, true, false)?;
         has_more |= shard.site.release_expiries(MAX_RELEASED);
         session.note_write(shard, global);
     }
@@ -173,15 +171,14 @@ fn run_call(
     if server.acl.renames.hides(args[0]) && !session.client().is_own() {
         return Err("ERR `rename-command` hides this command, so it cannot be replayed".into());
     }
-    server
-        .deny(session.client(), command, &args, Occasion::Sent)
-        .map_or(Ok(()), Err)?;
+    server.check_permission(session.client(), command, &args, Occasion::Sent)?;
     has_new_room(server, range);
     let (shard, global) = server.shard_mut(range)?;
-    if shard.refusal(&global.config, true, command.grows).is_some() {
-        shard
-            .refusal_of_call(&global.config, command, &args)
-            .map_or(Ok(()), Err)?;
+    if shard
+        .check_available(&global.config, true, command.grows)
+        .is_err()
+    {
+        shard.check_call(&global.config, command, &args)?;
     }
     let result = shard.site.run_replayed(database, call);
     shard.publish_events(global);

@@ -54,8 +54,7 @@ pub(super) fn function(
     if let Some(command) = change {
         server
             .shard(range)?
-            .refusal(&server.global.config, true, command.grows)
-            .map_or(Ok(()), Err)?;
+            .check_available(&server.global.config, true, command.grows)?;
         if session.forward_without_keys(
             server,
             Routed {

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use quipu_site::{EvictionSettings, LfuSettings, Role, Site};
 use quipu_store::{DATABASES, parse_integer};
 
-use crate::cluster::HoldError;
-use crate::cluster::Ranges;
+use crate::cluster::{HoldError, Ranges};
 use crate::config::holding::listed;
 use crate::config::network::ParseTlsRuleError;
 use crate::config::size;
@@ -18,6 +17,69 @@ use crate::server::Server;
 use crate::shard::saves::NAME;
 use crate::slots::numbers;
 
+/// The reason why a setting cannot take a value.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("{}", self.as_str())]
+pub(super) enum SettingError {
+    NotInteger,
+    NotSize,
+    NotYesOrNo,
+    NotOneWord,
+    InvalidPolicy,
+    InvalidLevel,
+    InvalidPercentiles,
+    InvalidRanges,
+    InvalidEventClass,
+    InvalidSavePoints,
+    BulkTooSmall,
+    NotSharded,
+    TooFewFiles,
+    AlwaysProtected,
+    NeedsPassword,
+    Fixed,
+    Unknown,
+    Duplicate,
+    Certificates,
+    Limit(LimitError),
+    Hold(HoldError),
+    TlsRule(ParseTlsRuleError),
+}
+
+impl SettingError {
+    /// Returns the message. It is that of Redis, where Redis has the setting.
+    pub(super) const fn as_str(self) -> &'static str {
+        match self {
+            Self::NotInteger => "argument couldn't be parsed into an integer",
+            Self::NotSize => "argument must be a memory value",
+            Self::NotYesOrNo => "argument must be 'yes' or 'no'",
+            Self::NotOneWord => "argument must be one word of ASCII characters",
+            Self::InvalidPolicy => {
+                "argument must be one of the following: volatile-lru, volatile-lfu, volatile-random, volatile-ttl, \
+                allkeys-lru, allkeys-lfu, allkeys-random, noeviction"
+            }
+            Self::InvalidLevel => {
+                "argument must be one of the following: debug, verbose, notice, warning"
+            }
+            Self::InvalidPercentiles => "percentiles must be numbers between 0.0 and 100.0",
+            Self::InvalidRanges => "expected range numbers, such as 0-3 or 0,2,5",
+            Self::InvalidEventClass => "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
+            Self::InvalidSavePoints => "Invalid save parameters",
+            Self::BulkTooSmall => "argument must be at least 1mb",
+            Self::NotSharded => "the server was started without --ranges",
+            Self::TooFewFiles => "the system does not allow enough open files",
+            Self::AlwaysProtected => "other machines always need a password",
+            Self::NeedsPassword => "other machines can reach this server",
+            Self::Fixed => "this server cannot change it while it runs",
+            Self::Unknown => "there is no such setting",
+            Self::Duplicate => "duplicate parameter",
+            Self::Certificates => "Unable to update TLS configuration. Check server logs.",
+            Self::Limit(error) => error.as_str(),
+            Self::Hold(error) => error.as_str(),
+            Self::TlsRule(error) => error.as_str(),
+        }
+    }
+}
+
 /// A setting that has an effect here.
 struct Setting {
     name: &'static str,
@@ -27,7 +89,7 @@ struct Setting {
 }
 
 /// Sets a value, or returns the reason for which it cannot.
-type WriteSetting = fn(&mut Server, &str) -> Result<(), &'static str>;
+type WriteSetting = fn(&mut Server, &str) -> Result<(), SettingError>;
 
 const fn setting(name: &'static str, read: fn(&Server) -> String, write: WriteSetting) -> Setting {
     Setting {
@@ -69,9 +131,6 @@ macro_rules! tls_file {
     };
 }
 
-const POLICIES: &str = "argument must be one of the following: volatile-lru, volatile-lfu, volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction";
-const SWITCH: &str = "argument must be 'yes' or 'no'";
-
 #[rustfmt::skip]
 const SETTINGS: &[Setting] = &[
     fixed("acl-pubsub-default", |_| "resetchannels".to_owned()),
@@ -82,7 +141,7 @@ const SETTINGS: &[Setting] = &[
     fixed("bind", |server| spaced(&server.global.config.bind)),
     number!("busy-reply-threshold", 0, tunables.script_timeout),
     setting("client-output-buffer-limit", |server| server.global.clients.budget().limits(), |server, value| {
-        server.global.clients.budget().set_limits(value).map_err(LimitError::as_str)
+        server.global.clients.budget().set_limits(value).map_err(SettingError::Limit)
     }),
     fixed("databases", |_| DATABASES.to_string()),
     fixed("dbfilename", |_| NAME.to_owned()),
@@ -93,24 +152,24 @@ const SETTINGS: &[Setting] = &[
         number(value, 0).map(|millis| server.global.latency.set_threshold(millis))
     }),
     setting("latency-tracking", |server| yes_or_no(server.command_stats.durations.are_kept), |server, value| {
-        switch(value).map(|is_on| server.command_stats.durations.are_kept = is_on).ok_or(SWITCH)
+        switch(value).map(|is_on| server.command_stats.durations.are_kept = is_on).ok_or(SettingError::NotYesOrNo)
     }),
     setting("latency-tracking-info-percentiles", |server| spaced(&server.command_stats.durations.shown), |server, value| {
         let percent = |word: &str| word.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
         let percentiles: Option<Vec<f64>> = value.split_whitespace().map(percent).collect();
-        server.command_stats.durations.shown = percentiles.ok_or("percentiles must be numbers between 0.0 and 100.0")?;
+        server.command_stats.durations.shown = percentiles.ok_or(SettingError::InvalidPercentiles)?;
         Ok(())
     }),
     setting("hold", |server| listed(server.ranges.iter().flat_map(Ranges::wanted)), |server, value| {
-        let wanted = numbers(value).ok_or("expected range numbers, such as 0-3 or 0,2,5")?;
-        let ranges = server.ranges.as_mut().ok_or("the server was started without --ranges")?;
-        ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some()).map_err(HoldError::as_str)
+        let wanted = numbers(value).ok_or(SettingError::InvalidRanges)?;
+        let ranges = server.ranges.as_mut().ok_or(SettingError::NotSharded)?;
+        ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some()).map_err(SettingError::Hold)
     }),
     number!("http-client-rate", 0, tunables.http_client_rate),
     number!("http-client-streams", 0, tunables.http_client_streams),
     number!("http-key-rate", 0, tunables.http_key_rate),
     setting("http-max-key-size", |server| server.tunables.http_max_key_size.to_string(), |server, value| {
-        size(value).map(|bytes| server.tunables.http_max_key_size = bytes).ok_or("argument must be a memory value")
+        size(value).map(|bytes| server.tunables.http_max_key_size = bytes).ok_or(SettingError::NotSize)
     }),
     number!("http-timeout", 1, tunables.http_timeout),
     setting("lfu-decay-time", |server| site(server).lfu_settings().decay_minutes.to_string(), |server, value| {
@@ -124,14 +183,14 @@ const SETTINGS: &[Setting] = &[
         Ok(())
     }),
     setting("loglevel", |server| server.global.logger.level().to_string(), |server, value| {
-        let level = value.parse().map_err(|_| "argument must be one of the following: debug, verbose, notice, warning");
+        let level = value.parse().map_err(|_| SettingError::InvalidLevel);
         level.map(|level| server.global.logger.set_level(level))
     }),
     number!("lua-time-limit", 0, tunables.script_timeout),
     setting("maxclients", |server| server.global.config.max_clients.to_string(), |server, value| {
         let clients = number(value, 1)?;
         if reserve_files(clients) < clients {
-            return Err("the system does not allow enough open files");
+            return Err(SettingError::TooFewFiles);
         }
         server.global.config.max_clients = clients;
         Ok(())
@@ -139,15 +198,15 @@ const SETTINGS: &[Setting] = &[
     number!("maxclients-per-address", 0, global.config.max_clients_per_address),
     number!("maxcommands-per-second", 0, global.config.max_commands),
     setting("maxmemory", |server| server.global.config.max_memory.to_string(), |server, value| {
-        server.global.config.max_memory = size(value).ok_or("argument must be a memory value")?;
+        server.global.config.max_memory = size(value).ok_or(SettingError::NotSize)?;
         wake_eviction(server);
         Ok(())
     }),
     setting("maxmemory-clients", |server| server.global.clients.budget().max_total(), |server, value| {
-        server.global.clients.budget().set_max_total(value).map_err(LimitError::as_str)
+        server.global.clients.budget().set_max_total(value).map_err(SettingError::Limit)
     }),
     setting("maxmemory-policy", |server| site(server).eviction_settings().policy.to_string(), |server, value| {
-        let policy = value.parse().map_err(|_| POLICIES)?;
+        let policy = value.parse().map_err(|_| SettingError::InvalidPolicy)?;
         server.shards.sites_mut().for_each(|site| site.set_eviction_settings(EvictionSettings { policy, ..site.eviction_settings() }));
         wake_eviction(server);
         Ok(())
@@ -159,19 +218,19 @@ const SETTINGS: &[Setting] = &[
     }),
     setting("notify-keyspace-events", |server| server.global.broker.events().flags(), |server, value| {
         let is_valid = server.global.broker.events_mut().set(value);
-        is_valid.then(|| server.apply_event_filter()).ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+        is_valid.then(|| server.apply_event_filter()).ok_or(SettingError::InvalidEventClass)
     }),
     setting("notify-remote-writes", |server| yes_or_no(server.global.broker.events().has_remote_writes()), |server, value| {
-        server.global.broker.events_mut().set_remote_writes(switch(value).ok_or(SWITCH)?);
+        server.global.broker.events_mut().set_remote_writes(switch(value).ok_or(SettingError::NotYesOrNo)?);
         server.apply_event_filter();
         Ok(())
     }),
     fixed("port", |server| if server.global.config.has_only_tls() { 0 } else { server.startup.port }.to_string()),
     setting("protected-mode", |_| "yes".to_owned(), |_, value| {
-        (switch(value) == Some(true)).then_some(()).ok_or("other machines always need a password")
+        (switch(value) == Some(true)).then_some(()).ok_or(SettingError::AlwaysProtected)
     }),
     setting("proto-max-bulk-len", |server| server.tunables.max_bulk.to_string(), |server, value| {
-        let bytes = size(value).filter(|bytes| *bytes >= 1 << 20).ok_or("argument must be at least 1mb")?;
+        let bytes = size(value).filter(|bytes| *bytes >= 1 << 20).ok_or(SettingError::BulkTooSmall)?;
         server.tunables.max_bulk = usize::try_from(bytes).unwrap_or(usize::MAX).min(ARGUMENT);
         if bytes > ARGUMENT as u64 {
             server.global.logger.log(Level::Warning, "proto-max-bulk-len is lowered to its maximum, 512mb");
@@ -186,7 +245,7 @@ const SETTINGS: &[Setting] = &[
     }),
     setting("requirepass", |server| server.global.config.password.clone().unwrap_or_default(), |server, value| {
         if value.is_empty() && !server.global.config.is_local() {
-            return Err("other machines can reach this server");
+            return Err(SettingError::NeedsPassword);
         }
         server.global.config.password = Some(value.to_owned()).filter(|value| !value.is_empty());
         server.global.config.legacy.password = None;
@@ -196,10 +255,10 @@ const SETTINGS: &[Setting] = &[
     setting("sentinel-master-name", |server| server.tunables.master_name.clone(), |server, value| {
         // Clients split the message about a new master at spaces.
         let is_word = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic());
-        is_word.then(|| value.clone_into(&mut server.tunables.master_name)).ok_or("argument must be one word of ASCII characters")
+        is_word.then(|| value.clone_into(&mut server.tunables.master_name)).ok_or(SettingError::NotOneWord)
     }),
     setting("sentinel-replica-role", |server| yes_or_no(server.tunables.has_replica_role), |server, value| {
-        switch(value).map(|is_on| server.tunables.has_replica_role = is_on).ok_or("argument must be 'yes' or 'no'")
+        switch(value).map(|is_on| server.tunables.has_replica_role = is_on).ok_or(SettingError::NotYesOrNo)
     }),
     number!("slowlog-log-slower-than", -1, slow.settings.slower_than),
     number!("slowlog-max-len", 0, slow.settings.max_len),
@@ -211,7 +270,7 @@ const SETTINGS: &[Setting] = &[
     }),
     number!("timeout", 0, tunables.idle_timeout),
     setting("tls-auth-clients", |server| server.global.config.tls.auth_clients().name().to_owned(), |server, value| {
-        value.parse().map(|rule| server.global.config.tls.auth_clients = Some(rule)).map_err(ParseTlsRuleError::as_str)
+        value.parse().map(|rule| server.global.config.tls.auth_clients = Some(rule)).map_err(SettingError::TlsRule)
     }),
     tls_file!("tls-ca-cert-dir", ca_cert_dir),
     tls_file!("tls-ca-cert-file", ca_cert_file),
@@ -220,7 +279,7 @@ const SETTINGS: &[Setting] = &[
     tls_file!("tls-client-key-file", client_key_file),
     tls_file!("tls-key-file", key_file),
     setting("tls-cluster", |server| server.global.config.tls.cluster.name().to_owned(), |server, value| {
-        value.parse().map(|rule| server.global.config.tls.cluster = rule).map_err(ParseTlsRuleError::as_str)
+        value.parse().map(|rule| server.global.config.tls.cluster = rule).map_err(SettingError::TlsRule)
     }),
     fixed("tls-port", |server| server.global.config.tls.port.unwrap_or(0).to_string()),
     setting("tls-protocols", |server| server.global.config.tls.protocols.clone(), |server, value| {
@@ -228,7 +287,7 @@ const SETTINGS: &[Setting] = &[
         Ok(())
     }),
     setting("tls-replication", |server| yes_or_no(server.global.config.tls.replication), |server, value| {
-        switch(value).map(|is_on| server.global.config.tls.replication = is_on).ok_or(SWITCH)
+        switch(value).map(|is_on| server.global.config.tls.replication = is_on).ok_or(SettingError::NotYesOrNo)
     }),
     setting("tracking-table-max-keys", |server| server.global.tracking.max_keys().to_string(), |server, value| {
         number(value, 0).map(|keys| server.global.tracking.set_max_keys(keys))
@@ -313,30 +372,30 @@ pub(super) fn read(server: &Server, name: &str) -> Option<String> {
     )
 }
 
-pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), &'static str> {
+pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
     match SETTINGS.iter().find(|setting| setting.name == name) {
         Some(Setting {
             write: Some(write), ..
         }) => write(server, value),
         Some(Setting { read, .. }) if read(server).eq_ignore_ascii_case(value) => Ok(()),
-        Some(_) => Err("this server cannot change it while it runs"),
+        Some(_) => Err(SettingError::Fixed),
         None => write_ignored(server, name, value),
     }
 }
 
 /// Checks and stores the value of a setting without an effect.
-fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), &'static str> {
+fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
     let (_, default) = TUNING
         .iter()
         .find(|(known, _)| *known == name)
-        .ok_or("there is no such setting")?;
+        .ok_or(SettingError::Unknown)?;
     let is_number = |text: &str| size(text.strip_prefix('-').unwrap_or(text)).is_some();
     if switch(default).is_some() && switch(value).is_none() {
-        return Err(SWITCH);
+        return Err(SettingError::NotYesOrNo);
     } else if name == "save" && !is_save_points(value) {
-        return Err("Invalid save parameters");
+        return Err(SettingError::InvalidSavePoints);
     } else if is_number(default) && !is_number(value) {
-        return Err("argument couldn't be parsed into an integer");
+        return Err(SettingError::NotInteger);
     }
     server
         .tunables
@@ -387,9 +446,9 @@ fn shown(file: Option<&PathBuf>) -> String {
     file.map_or_else(String::new, |file| file.display().to_string())
 }
 
-fn number<T: TryFrom<i64>>(value: &str, least: i64) -> Result<T, &'static str> {
+fn number<T: TryFrom<i64>>(value: &str, least: i64) -> Result<T, SettingError> {
     let number = parse_integer(value.as_bytes()).filter(|number| *number >= least);
     number
         .and_then(|number| T::try_from(number).ok())
-        .ok_or("argument couldn't be parsed into an integer")
+        .ok_or(SettingError::NotInteger)
 }

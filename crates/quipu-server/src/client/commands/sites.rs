@@ -6,12 +6,14 @@ use quipu_store::{ELECTED, Output, flag};
 
 use super::{Response, Result, array, integer, is, text, timeout};
 use crate::acl::Occasion;
+use crate::client::error::Rejection;
 use crate::client::fan_out::{Routed, in_each_shard};
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
 use crate::config::network::SharedLog;
 use crate::net::resp::{hex, hex_byte};
 use crate::server::Server;
+use crate::shard::Unavailable;
 
 const CANNOT_MOVE: &str = "MISCONF the write-ahead log cannot be written, and the home cannot be moved safely: free disk space, or \
     stop this site and run `quipu home SITE --force` at another one";
@@ -28,9 +30,7 @@ pub(super) fn members(
 ) -> Result {
     let long_names = server.shards.long_names();
     let lists = in_each_shard(server, session, range, |shard, global| {
-        shard
-            .refusal(&global.config, false, false)
-            .map_or(Ok(()), Err)?;
+        shard.check_available(&global.config, false, false)?;
         let describe = |(name, address): (String, String)| {
             let state = match shard.site.peer(name.as_str().into()) {
                 _ if name == shard.site.name().as_str() => "this site",
@@ -62,9 +62,7 @@ pub(super) fn forget(
     args: &[&[u8]],
 ) -> Result {
     let counts = in_each_shard(server, session, range, |shard, global| {
-        shard
-            .refusal(&global.config, false, false)
-            .map_or(Ok(()), Err)?;
+        shard.check_available(&global.config, false, false)?;
         let name = NodeName::new(&text(args[0]));
         let is_voter =
             |status: ElectionStatus| status.voters.iter().any(|voter| voter.name == name);
@@ -181,7 +179,7 @@ fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
         .collect()
 }
 
-/// Runs a move of a home that only the WAL prevents, as `error` says. Returns false for any other command.
+/// Runs a move of a home that was rejected only because of the WAL. Returns false for any other command.
 ///
 /// The move is sent unlogged. After a crash, the directory's mark makes the site learn of it first.
 #[cold]
@@ -189,17 +187,21 @@ pub(crate) fn move_home_unlogged(
     server: &mut Server,
     session: &mut Session,
     call: Routed<'_>,
-    error: &str,
+    rejection: &Rejection,
 ) -> bool {
     let Routed { command, args, .. } = call;
     let is_move =
         command.has(flag::MOVES_HOME) && args.len() == 3 && !session.transaction().is_open();
+    let is_due_to_wal = matches!(
+        rejection,
+        Rejection::Unavailable(Unavailable::WalUnwritable(_))
+    );
     // An election begins only with a move that is on disk.
-    if !is_move || is(args[2], "auto") || !error.starts_with("MISCONF the write-ahead log") {
+    if !is_move || is(args[2], "auto") || !is_due_to_wal {
         return false;
     }
-    if let Some(denial) = server.deny(session.client(), command, args, Occasion::Sent) {
-        session.out().error(&denial);
+    if let Err(error) = server.check_permission(session.client(), command, args, Occasion::Sent) {
+        session.out().error(&error.to_string());
         return true;
     }
     let is_home = |site: &Site| site.home_of(args[1]) == Some(site.name().as_str());

@@ -10,7 +10,7 @@ use crate::client::transaction::{Queued, borrowed};
 use crate::cluster::route::CROSS_SLOT;
 use crate::config::Config;
 use crate::server::Server;
-use crate::shard::execute::OUT_OF_MEMORY;
+use crate::shard::Unavailable;
 
 /// The number of bytes by which a transaction may exceed `maxmemory`.
 const MAX_EXCESS: u64 = 128 << 20;
@@ -85,15 +85,13 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     // A read replica has refused all commands that write, except scripts, which may only read.
     let writes = of_store().any(|command| command.writes) && !shard.site.only_reads();
     let grows = of_store().any(|command| command.grows);
-    if let Some(error) = shard.refusal(&server.global.config, writes, grows) {
+    if let Err(error) = shard.check_available(&server.global.config, writes, grows) {
         return Err(format!("EXECABORT Transaction discarded because of: {error}").into());
     }
     let keys = queue
         .iter()
         .flat_map(|(command, args)| command.keys_of(&borrowed(args)));
-    server
-        .misplaced(session.client(), keys)
-        .map_or(Ok(()), Err)?;
+    server.check_keys(session.client(), keys)?;
     if session.transaction().watches_beside(shard.range()) {
         return Err(CROSS_SLOT.into());
     }
@@ -169,9 +167,11 @@ fn run_queue(
             let _ = session.watch(server.shard_mut(range)?.0, args[1]);
         }
         if command.may_grow() && ceiling.is_some_and(|ceiling| used(server) > ceiling) {
-            session.out().error(OUT_OF_MEMORY);
-        } else if let Some(error) = server.deny(session.client(), command, &args, Occasion::Exec) {
-            session.out().error(&error);
+            session.out().error(&Unavailable::OutOfMemory.to_string());
+        } else if let Err(error) =
+            server.check_permission(session.client(), command, &args, Occasion::Exec)
+        {
+            session.out().error(&error.to_string());
         } else {
             session.route(
                 server,
@@ -219,8 +219,8 @@ fn store_errors(
         return Ok(());
     };
     if server
-        .deny(session.client(), command, &args, Occasion::Exec)
-        .is_some()
+        .check_permission(session.client(), command, &args, Occasion::Exec)
+        .is_err()
     {
         return Ok(());
     }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
+use quipu_store::ErrorReply;
 use serde_bytes::ByteBuf;
 use tokio::time::sleep;
 
@@ -11,6 +12,7 @@ use super::input::{InputUnit, ParsedCall, divide};
 use super::link::{self, RangeServer, invalidate_later, server_of};
 use super::wire::ProxyRequest;
 use crate::acl::{Occasion, User};
+use crate::client::error::TransactionError;
 use crate::client::in_memory::{self, EncodedReplies};
 use crate::client::session::Session;
 use crate::cluster::proxies::{ProxyLink, ProxyOutcome};
@@ -23,10 +25,16 @@ use crate::slots::Range;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_RETRIES: usize = 40;
 
-const NOT_RUN: &str =
-    "CLUSTERDOWN the server that holds this key cannot be reached; the command has not run";
-const UNKNOWN: &str =
-    "TIMEOUT the server that holds this key has not answered; the command may have run";
+/// The reason why a unit has no replies from the server of its range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum ProxyError {
+    #[error(
+        "CLUSTERDOWN the server that holds this key cannot be reached; the command has not run"
+    )]
+    NotRun,
+    #[error("TIMEOUT the server that holds this key has not answered; the command may have run")]
+    Indeterminate,
+}
 
 /// Returns true for an error that is about the key's server, and may end by itself.
 ///
@@ -170,27 +178,27 @@ impl AnyRange<'_> {
     fn refusal(&self, unit: &InputUnit<'_>) -> Option<Vec<u8>> {
         let (server, client) = (&mut *self.server.borrow_mut(), self.session.client());
         let mut check = |ParsedCall { spec, args }: &ParsedCall<'_>| {
-            let Some(spec) = spec else {
-                return Some("ERR unknown command, or wrong number of arguments".to_owned());
-            };
+            let spec = spec.ok_or("ERR unknown command, or wrong number of arguments")?;
             let max = server.global.config.max_commands;
-            let excess = (max > 0)
-                .then(|| client.check_rate(max, server.now()).err())
-                .flatten()
-                .map(|error| error.to_string());
-            excess.or_else(|| server.deny(client, spec, args, Occasion::Sent))
+            if max > 0 {
+                client
+                    .check_rate(max, server.now())
+                    .map_err(|error| error.to_string())?;
+            }
+            server
+                .check_permission(client, spec, args, Occasion::Sent)
+                .map_err(ErrorReply::from)
         };
-        let errors: Vec<_> = unit.calls.iter().map(&mut check).collect();
+        let errors: Vec<_> = unit.calls.iter().map(|call| check(call).err()).collect();
         errors.iter().flatten().next()?;
 
-        let reply = |(call, error): (&ParsedCall<'_>, Option<String>)| match (call.name(), error) {
-            (_, Some(error)) => format!("-{error}\r\n"),
-            ("multi" | "discard", _) => "+OK\r\n".to_owned(),
-            ("exec", _) => {
-                "-EXECABORT Transaction discarded because of previous errors.\r\n".to_owned()
-            }
-            _ => "+QUEUED\r\n".to_owned(),
-        };
+        let reply =
+            |(call, error): (&ParsedCall<'_>, Option<ErrorReply>)| match (call.name(), error) {
+                (_, Some(error)) => format!("-{error}\r\n"),
+                ("multi" | "discard", _) => "+OK\r\n".to_owned(),
+                ("exec", _) => format!("-{}\r\n", TransactionError::Aborted),
+                _ => "+QUEUED\r\n".to_owned(),
+            };
         Some(
             unit.calls
                 .iter()
@@ -277,11 +285,11 @@ impl AnyRange<'_> {
                 && !unit.has_script()
                 && errors().any(|error| error.starts_with(b"MOVED "));
             let failure = match outcome {
-                ProxyOutcome::Replied { .. } => has_moved.then_some(NOT_RUN),
-                ProxyOutcome::NotRun => Some(NOT_RUN),
-                ProxyOutcome::Unknown => Some(UNKNOWN),
+                ProxyOutcome::Replied { .. } => has_moved.then_some(ProxyError::NotRun),
+                ProxyOutcome::NotRun => Some(ProxyError::NotRun),
+                ProxyOutcome::Unknown => Some(ProxyError::Indeterminate),
             };
-            if failure == Some(NOT_RUN) && may_retry && !is_last {
+            if failure == Some(ProxyError::NotRun) && may_retry && !is_last {
                 misplaced.push((index, unit));
                 continue;
             }

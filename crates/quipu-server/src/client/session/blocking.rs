@@ -86,12 +86,12 @@ impl Session {
         } else {
             // The key's range can have moved to another server.
             let key = self.request.as_ref().map(|request| &request.task.key[..]);
-            let moved = server.misplaced(&self.client, key);
-            self.out.error(
-                moved
-                    .as_deref()
-                    .unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"),
-            );
+            match server.check_keys(&self.client, key) {
+                Ok(()) => self
+                    .out
+                    .error("UNBLOCKED client unblocked via CLIENT UNBLOCK"),
+                Err(redirection) => self.out.error(&redirection.to_string()),
+            }
         }
 
         if let Some(error) = self.out.error_at(start) {

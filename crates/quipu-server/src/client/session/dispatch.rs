@@ -1,5 +1,6 @@
 //! The execution of one command.
 
+use quipu_site::CommandClient;
 use quipu_store::{CommandSpec, Output, flag, refuse_unknown};
 
 use super::Session;
@@ -116,13 +117,13 @@ impl Session {
             Admission::Throttle => self.stop = Some(Stop::Throttle),
             Admission::Refuse(error) => {
                 if !sites::move_home_unlogged(server, self, call, &error) {
-                    self.refuse(server, command, &error);
+                    self.refuse(server, command, &error.to_string());
                 }
             }
             Admission::Run if self.transaction.is_open() && !command.has(flag::NO_QUEUE) => {
                 match self.transaction.push(command, args) {
                     Ok(()) => self.out.status("QUEUED"),
-                    Err(error) => self.refuse(server, command, error),
+                    Err(error) => self.refuse(server, command, &error.to_string()),
                 }
                 self.report_state();
             }
@@ -224,7 +225,7 @@ impl Session {
             args,
         } = call;
         let (shard, global) = server.shard_mut(range)?;
-        let database = shard.site.store.database(self.database)?;
+        let database = shard.site.database(self.database)?;
 
         // In a transaction, nothing waits.
         if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..])
@@ -232,17 +233,14 @@ impl Session {
             return self.run_blocking(server, call);
         }
 
-        if !command.writes {
-            command.count_lookups(&mut shard.site.store, database, &args[1..]);
-        }
-        shard.site.store.races.set_client(self.client.id);
+        let client = CommandClient {
+            id: self.client.id,
+            is_no_touch: self.client.profile.is_no_touch.get(),
+        };
         shard
             .site
-            .store
-            .keys
-            .set_no_touch(self.client.profile.is_no_touch.get());
-        shard.run(global, database, command, args, &mut self.out);
-        shard.site.store.keys.set_no_touch(false);
+            .run_for(client, database, command, &args[1..], &mut self.out);
+        shard.publish_events(global);
 
         if command.writes {
             self.finish_write(shard, global);
@@ -282,7 +280,7 @@ impl Session {
             global.tracking.set_choice(id, false);
         }
 
-        let now = shard.site.store.now();
+        let now = shard.site.now();
         // A script is shown before its commands.
         if !command.has(flag::UNMONITORED) && !command.is_script() {
             self.show_to_monitors(server, now, call);

@@ -60,9 +60,7 @@ impl Session {
                 progress.next_range = range + 1;
                 cx.place(&shard.site, command, args)
             } else {
-                if let Some(error) = shard.refusal(&global.config, true, command.grows) {
-                    return Err(error.into());
-                }
+                shard.check_available(&global.config, true, command.grows)?;
                 progress.next_range = u16::MAX;
                 shard.site.place_of(b"", Mode::Decisions)
             };

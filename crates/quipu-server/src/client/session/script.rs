@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::{HIDDEN_COMMAND, Publication};
-use quipu_store::{Caller, CommandSpec, Gauges, Output, Script, Store, flag};
+use quipu_site::{HIDDEN_COMMAND, Publication, ScriptHost, Site};
+use quipu_store::{CommandSpec, ErrorReply, Gauges, Output, Script, flag};
 
 use super::Session;
 use crate::acl::{Acl, Occasion};
@@ -45,47 +45,48 @@ struct ScriptClient<'a> {
 impl ScriptClient<'_> {
     /// Runs a script for some milliseconds. Returns true if it has ended.
     fn step(&mut self, script: &mut Script, out: &mut dyn Output) -> bool {
-        let is_done = script.run(self, out);
+        let is_done = self.resume(script, out);
         self.shard.invalidate(self.global, Some(self.id));
         self.shard.sync_scripts(&self.global.config);
         is_done
     }
 
-    /// Returns the error if a command is renamed, or the client's user may not run it.
-    fn denial(&mut self, command: &CommandSpec, args: &[&[u8]]) -> Option<String> {
+    /// Fails if a command is renamed, or the client's user may not run it.
+    fn check_permission(
+        &mut self,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<(), ErrorReply> {
         if self.acl.renames.hides(args[0]) {
-            return Some(HIDDEN_COMMAND.to_owned());
+            return Err(HIDDEN_COMMAND.into());
         }
         if !self.acl.is_on() {
-            return None;
+            return Ok(());
         }
 
-        let now = self.store().now();
-        match self.global.clients.get(self.id) {
-            Some(client) => AclCheck::new(self.acl, self.global, now).deny(
-                client,
-                command,
-                args,
-                Occasion::Script,
-            ),
-            None => Some("ERR the client of this script was disconnected".to_owned()),
-        }
+        let client = self
+            .global
+            .clients
+            .get(self.id)
+            .ok_or("ERR the client of this script was disconnected")?;
+        let mut acl = AclCheck::new(self.acl, self.global, self.shard.site.now());
+        Ok(acl.check(client, command, args, Occasion::Script)?)
     }
 
     fn show_to_monitors(&mut self, args: &[&[u8]]) {
-        let now = self.store().now();
+        let now = self.shard.site.now();
         self.monitors
             .show(now, self.database, "lua", args, args.len());
     }
 }
 
-impl Caller for ScriptClient<'_> {
-    fn store(&mut self) -> &mut Store {
-        &mut self.shard.site.store
+impl ScriptHost for ScriptClient<'_> {
+    fn site(&mut self) -> &mut Site {
+        &mut self.shard.site
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
-        if let Some(error) = self.denial(command, args) {
+        if let Err(error) = self.check_permission(command, args) {
             return out.error(&error);
         }
 
@@ -101,18 +102,18 @@ impl Caller for ScriptClient<'_> {
         {
             return out.error(IN_SCRIPT);
         }
-        let needs_memory = command.grows && !shard.site.store.scripts.allows_oom();
-        if let Some(error) = shard.refusal(&global.config, command.writes, needs_memory) {
-            return out.error(&error);
+        let needs_memory = command.grows && !shard.site.script_allows_oom();
+        if let Err(error) = shard.check_available(&global.config, command.writes, needs_memory) {
+            return out.error(&error.to_string());
         }
 
         shard.track_reads(global, *id, *database, command, args);
-        let database = match shard.site.store.database(*database) {
+        let database = match shard.site.database(*database) {
             Ok(database) => database,
-            Err(error) => return out.error(error),
+            Err(error) => return out.error(&error),
         };
-        if let Some(error) = shard.site.refuse_elsewhere(database, command, &args[1..]) {
-            return out.error(&error);
+        if let Err(error) = shard.site.check_home(database, command, &args[1..]) {
+            return out.error(&error.to_string());
         }
 
         shard.run(global, database, command, args, out);
@@ -120,9 +121,9 @@ impl Caller for ScriptClient<'_> {
         self.show_to_monitors(args);
     }
 
-    fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
-        if let Some(error) = commands::find(args).and_then(|command| self.denial(command, args)) {
-            return Err(error);
+    fn admit(&mut self, args: &[&[u8]]) -> Result<(), ErrorReply> {
+        if let Some(command) = commands::find(args) {
+            self.check_permission(command, args)?;
         }
         self.show_to_monitors(args);
         Ok(())
@@ -143,28 +144,26 @@ impl Caller for ScriptClient<'_> {
         self.shard.site.refusal(true).is_some()
     }
 
-    fn gauges(&self) -> Option<Gauges> {
-        Some(gauges(&self.global.config))
+    fn gauges(&self) -> Gauges {
+        gauges(&self.global.config)
     }
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
         let Some(command) = commands::find(args) else {
             return false;
         };
-        let denial = self
-            .denial(command, args)
-            .or_else(|| self.shard.site.refuse_message(args));
 
-        match (denial, Publication::of_call(args)) {
-            (Some(error), _) => out.error(&error),
-            (None, Some(message)) => {
-                out.integer(self.shard.publish(self.global, message));
-                self.show_to_monitors(args);
-            }
-            (None, None) if command.has(flag::PUBSUB) && command.has(flag::SUBCOMMAND) => {
-                self.shard.site.describe_subscribers(args, out);
-            }
-            (None, None) => out.error("ERR This Redis command is not allowed from script"),
+        if let Err(error) = self.check_permission(command, args) {
+            out.error(&error);
+        } else if let Err(error) = self.shard.site.check_publication(args) {
+            out.error(&error.to_string());
+        } else if let Some(message) = Publication::of_call(args) {
+            out.integer(self.shard.publish(self.global, message));
+            self.show_to_monitors(args);
+        } else if command.has(flag::PUBSUB) && command.has(flag::SUBCOMMAND) {
+            self.shard.site.describe_subscribers(args, out);
+        } else {
+            out.error("ERR This Redis command is not allowed from script");
         }
         true
     }
@@ -191,12 +190,10 @@ impl Session {
             command,
             args,
         } = call;
-        self.show_to_monitors(server, server.shard(range)?.site.store.now(), call);
+        self.show_to_monitors(server, server.site(range)?.now(), call);
 
         let (shard, global) = server.shard_mut(range)?;
-        if global.config.ranges.is_some()
-            && Script::refuses_cluster(&shard.site.store, command, args[1])
-        {
+        if global.config.ranges.is_some() && shard.site.script_refuses_cluster(command, args[1]) {
             return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }
 
@@ -214,10 +211,10 @@ impl Session {
             // Memory is not measured while the script runs, and may have become free since the latest check.
             has_new_room(server, range);
         }
-        let mut script = Script::begin(server.store_mut(range)?, command, &args[1..])?;
+        let mut script = server.site_mut(range)?.begin_script(command, &args[1..])?;
         let mut caller = self.caller(server, range)?;
         if self.transaction.is_running() {
-            script.run_at_once(&mut caller, &mut self.out);
+            caller.run_to_end(&mut script, &mut self.out);
         } else if !caller.step(&mut script, &mut self.out) {
             if !script.has_written() {
                 // The replies of other clients need not wait for the script.

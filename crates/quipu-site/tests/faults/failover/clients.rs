@@ -336,7 +336,7 @@ impl Cluster {
     fn push(&mut self, at: usize) {
         let command = self.draw(&["RPUSH queue", "RPUSH queue", "LPUSH queue", "SADD set"]);
         let line = format!("{command} {}", self.clients.jobs.next_name());
-        let store = &self.site(at).store;
+        let store = self.site(at).inspect();
         let change = (store.id(), store.version().of(store.id()) + 1);
         self.clients.jobs.note_added(Some(change));
         self.write(at, &line);
@@ -356,7 +356,7 @@ impl Cluster {
     }
 
     pub(super) fn use_flushed(&mut self, at: usize, kind: Kind) {
-        let incarnation = self.site(at).store.id();
+        let incarnation = self.site(at).id();
         let number = self.clients.flushes.invoke(kind, incarnation);
         let line = match kind {
             Kind::Flush if self.profile.flushed == 0 => "FLUSHALL".to_owned(),
@@ -542,7 +542,7 @@ impl Cluster {
             .collect();
         let request = Request {
             purpose,
-            incarnation: site.store.id(),
+            incarnation: site.id(),
             since: self.now,
             sources,
         };

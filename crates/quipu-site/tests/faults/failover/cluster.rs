@@ -241,7 +241,7 @@ impl Cluster {
         (machine.process, machine.has_power, machine.started) =
             (machine.process + 1, true, self.now);
         (machine.checked, machine.trimmed) = (machine.directory.wal.end(), WalOffset::ZERO);
-        let (id, lead) = (site.store.id(), machine.lead);
+        let (id, lead) = (site.id(), machine.lead);
         machine.site = Some(site);
         self.trace(|| format!("s{at} starts as {id}, with a clock {lead} ms ahead"));
         self.tick(at);
@@ -337,9 +337,9 @@ impl Cluster {
     pub(super) fn call_in(&mut self, at: usize, database: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        let store = &mut self.site(at).store;
-        let database = store.database(database).expect("the format has databases");
-        quipu_store::execute(store, database, &args, &mut replies);
+        let site = self.site(at);
+        let database = site.database(database).expect("the format has databases");
+        site.execute(database, &args, &mut replies);
         replies.take().pop().expect("every command has a reply")
     }
 
@@ -497,7 +497,7 @@ impl Cluster {
             self.carry_out(at, effect);
         }
         self.check_leadership(at);
-        let id = self.site(at).store.id();
+        let id = self.site(at).id();
         if self.machines[at]
             .incarnation
             .replace(id)

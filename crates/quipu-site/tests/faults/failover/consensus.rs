@@ -76,8 +76,8 @@ impl Consensus {
             return Ok(None);
         };
         // A witness has no chain in its store.
-        let chain = site.store.homes.chain().map(|chain| chain.id);
-        if let Some((voted_in, ballot)) = self.votes.get(&site.store.directories.own())
+        let chain = site.home_map().chain().map(|chain| chain.id);
+        if let Some((voted_in, ballot)) = self.votes.get(&site.inspect().directories.own())
             && chain.is_none_or(|chain| chain == *voted_in)
             && term < ballot.term
         {

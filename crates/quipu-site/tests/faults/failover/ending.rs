@@ -1,7 +1,7 @@
 //! The beginning and the end of a run. Both wait until the cluster is at rest.
 
 use quipu_site::{Role, Site};
-use quipu_store::{Reply, digest};
+use quipu_store::Reply;
 
 use super::clients::{QUEUES, SCRIPTED, Work};
 use super::cluster::{Action, Cluster, TICK};
@@ -44,7 +44,7 @@ pub(super) fn found(cluster: &mut Cluster) -> Result<(), String> {
     cluster.commit(0);
     reach(cluster, all_serve)?;
     reach(cluster, |cluster| {
-        let is_elected = cluster.site(0).store.homes.chain().is_some();
+        let is_elected = cluster.site(0).home_map().chain().is_some();
         if !is_elected && !cluster.elects {
             cluster.operate(0, "QUIPU.HOME * AUTO");
         }
@@ -157,7 +157,7 @@ fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
 /// Checks that all sites follow one leader, and that it has found a full list of voters that exist.
 fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
     all_serve(cluster)?;
-    let Some(chain) = cluster.site(0).store.homes.chain().cloned() else {
+    let Some(chain) = cluster.site(0).home_map().chain().cloned() else {
         return Ok(());
     };
     let leader = cluster
@@ -181,7 +181,7 @@ fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
     let exist = chain.voters.iter().all(|voter| {
         cluster.find(voter.name).is_some_and(|at| {
             cluster.machines[at].role != Role::NonVoter
-                && cluster.site(at).store.directories.own() == voter.directory
+                && cluster.site(at).inspect().directories.own() == voter.directory
         })
     });
     let is_full = chain.voters.len() == if candidates >= 5 { 5 } else { 3 };
@@ -192,9 +192,9 @@ fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
 
 fn are_equal(cluster: &mut Cluster) -> Result<(), String> {
     all_serve(cluster)?;
-    let first = cluster.site(0).store.version();
+    let first = cluster.site(0).inspect().version();
     members(cluster).into_iter().try_for_each(|at| {
-        let version = cluster.site(at).store.version();
+        let version = cluster.site(at).inspect().version();
         ensure(version == first, || {
             format!("s0 stays at {first:?}, and s{at} at {version:?}")
         })
@@ -210,7 +210,7 @@ fn serves_blocked(cluster: &mut Cluster) -> Result<(), String> {
         .try_for_each(|(at, number, keys)| {
             let is_neglected = keys
                 .iter()
-                .any(|key| cluster.site(at).store.has(key.as_bytes()));
+                .any(|key| cluster.site(at).inspect().has(key.as_bytes()));
             ensure(!is_neglected, || {
                 format!("nobody serves request {number} of s{at} from {keys:?}")
             })
@@ -229,13 +229,13 @@ fn are_idle(cluster: &mut Cluster) -> Result<(), String> {
         let left = [
             (site.undrained_requests().count(), "open requests"),
             (site.waiting_clients(), "blocked clients"),
-            (site.store.watches.count_watched(), "watched keys"),
+            (site.inspect().watches.count_watched(), "watched keys"),
             (
                 site.election().map_or(0, |status| status.draft.0),
                 "keys in its draft",
             ),
             (
-                site.store.keys.expired(0, site.store.now()).len(),
+                site.inspect().keys.expired(0, site.now()).len(),
                 "expired keys",
             ),
         ];
@@ -264,7 +264,7 @@ fn flush_survivors(cluster: &mut Cluster, at: usize) -> Vec<usize> {
 fn check_content(cluster: &mut Cluster) -> Result<(), String> {
     for at in members(cluster) {
         for key in KEYS.into_iter().chain(CACHES) {
-            let digests = [0, at].map(|at| digest(&mut cluster.site(at).store, key.as_bytes()));
+            let digests = [0, at].map(|at| cluster.site(at).digest(key.as_bytes()));
             ensure(digests[0] == digests[1], || {
                 format!("{key} differs between s0 and s{at}")
             })?;
@@ -273,7 +273,7 @@ fn check_content(cluster: &mut Cluster) -> Result<(), String> {
     let left = Reply::Array(QUEUES.map(|line| cluster.call(0, line)).into());
     let alive: Vec<_> = members(cluster)
         .into_iter()
-        .map(|at| cluster.site(at).store.id())
+        .map(|at| cluster.site(at).id())
         .collect();
     for at in members(cluster) {
         let left = flush_survivors(cluster, at);
@@ -283,7 +283,7 @@ fn check_content(cluster: &mut Cluster) -> Result<(), String> {
         cluster.clients.flushes.check(&left, &alive)?;
     }
 
-    let version = cluster.site(0).store.version();
+    let version = cluster.site(0).inspect().version();
     cluster.clients.jobs.check(&left, &version, &alive)?;
     let [scripted, list, string, numbers] =
         [SCRIPTED, LIST, STRING, "numbers"].map(|key| values(cluster.call(0, &read_command(key))));

@@ -1,6 +1,6 @@
 //! Full memory: a site evicts keys that decisions use, or refuses the commands that need more.
 
-use quipu_site::Input;
+use quipu_site::{EvictionResult, EvictionSettings, Input};
 use quipu_store::{EvictionOrder, Policy};
 
 use super::cluster::{Cluster, Duty};
@@ -20,13 +20,14 @@ impl Cluster {
         }
         self.set_time(at);
         self.site(at).release_copies();
-        self.site(at)
-            .store
-            .set_policy(Policy::Expiring(EvictionOrder::Random), 5);
+        self.site(at).set_eviction_settings(EvictionSettings {
+            policy: Policy::Expiring(EvictionOrder::Random),
+            samples: 5,
+        });
 
         for _ in 0..self.rng.u8(..3) {
             let holder = text(self.call(at, "GET lock")).and_then(|client| client.parse().ok());
-            let Some(name) = self.site(at).store.evict() else {
+            let EvictionResult::Evicted(name) = self.site(at).evict() else {
                 break;
             };
             self.trace(|| format!("s{at} evicts {}", name.escape_ascii()));

@@ -149,7 +149,7 @@ impl Cluster {
             .extend(site.election().map(|status| status.voters));
         self.nemesis
             .directories
-            .insert(at, site.store.directories.own());
+            .insert(at, site.inspect().directories.own());
         self.nemesis.stops.remove(&at);
         self.machines[at].has_power = !loses_power;
         self.end_process(at);
@@ -290,7 +290,7 @@ impl Cluster {
         // While the other site is away, a witness lets decisions rest on one disk.
         let may_have_only_copy =
             self.machines[at].role != Role::Witness && self.profile.roles.contains(&Role::Witness);
-        let number = self.site(at).store.directories.own();
+        let number = self.site(at).inspect().directories.own();
         if restores && !self.nemesis.backups.contains_key(&at) {
             return self.strike(Fault::Backup, at);
         }
@@ -341,7 +341,7 @@ impl Cluster {
             self.nemesis.dormant.clear();
         }
         let proposed = sites().filter_map(|site| Some(site.election()?.voters));
-        let committed = sites().filter_map(|site| Some(site.store.homes.chain()?.voters.clone()));
+        let committed = sites().filter_map(|site| Some(site.home_map().chain()?.voters.clone()));
         let is_left = |voter: &&Voter| {
             voter.directory != number && !self.nemesis.lost.contains(&voter.directory)
         };
@@ -360,8 +360,7 @@ impl Cluster {
         let site = format!("s{}", self.rng.usize(..self.machines.len()));
         let is_elected = self
             .site(at)
-            .store
-            .homes
+            .home_map()
             .home_of(b"")
             .is_some_and(|(_, home)| home.site == ELECTED);
         let arguments = match fault {

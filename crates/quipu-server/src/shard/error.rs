@@ -1,0 +1,35 @@
+//! The reasons why a shard does not run commands.
+
+use std::io;
+use std::sync::Arc;
+
+use quipu_store::ErrorReply;
+
+/// The state that keeps a shard from running a command on keys. It is displayed as the error reply.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unavailable {
+    #[error("ERR this server is a witness, which only votes and has no data: connect to a site")]
+    Witness,
+    #[error("LOADING this site is waiting for a cluster, or for all sites in --peer to form one")]
+    Bootstrapping,
+    #[error("LOADING this site is receiving a snapshot from its cluster")]
+    Loading,
+    /// Only commands that need more memory fail.
+    #[error("OOM command not allowed when used memory > 'maxmemory'.")]
+    OutOfMemory,
+    /// Only writes fail, here and in the variants below.
+    #[error("READONLY You can't write against a read only replica.")]
+    ReadOnly,
+    #[error(
+        "MISCONF the shared log cannot be reached: writes are refused until it can (fsync log)"
+    )]
+    SharedLogUnreachable,
+    #[error("MISCONF the write-ahead log cannot be written ({0}): writes are refused until it can")]
+    WalUnwritable(Arc<io::Error>),
+}
+
+impl From<Unavailable> for ErrorReply {
+    fn from(error: Unavailable) -> Self {
+        error.to_string().into()
+    }
+}

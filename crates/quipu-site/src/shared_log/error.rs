@@ -1,0 +1,34 @@
+//! The errors of loading a snapshot from the shared log.
+
+use std::fmt;
+
+use quipu_store::FrameError;
+
+use crate::protocol::Reason;
+
+/// The reason why a site does not take the shared log's snapshot. It is shown to the operator.
+#[derive(Debug)]
+pub(super) enum LoadError {
+    /// A part is missing, out of order, or not a valid message.
+    Corrupt,
+    /// The store cannot read the content of a part.
+    Content(FrameError),
+    /// The snapshot belongs to another cluster.
+    OtherCluster(Reason),
+    /// The site and the snapshot each lack changes of the other.
+    Diverged,
+}
+
+impl fmt::Display for LoadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Corrupt => f.write_str("a damaged snapshot"),
+            Self::Content(error) => error.fmt(f),
+            Self::OtherCluster(reason) => f.write_str(&reason.text),
+            Self::Diverged => f.write_str(
+                "this site and the shared log's snapshot each lack changes of the other: keep this data \
+                directory, which has writes that the log lacks, and start the site with a new one",
+            ),
+        }
+    }
+}

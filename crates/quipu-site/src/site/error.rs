@@ -1,0 +1,43 @@
+//! The errors of the operations that a host calls.
+
+use std::fmt;
+
+/// The reason why a site cannot [forget](super::Site::forget) a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ForgetError {
+    /// This site is a read replica.
+    ReadOnly,
+    /// The member is this site.
+    ThisSite,
+    /// The member has a link to this site.
+    Linked,
+}
+
+impl fmt::Display for ForgetError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::ReadOnly => "this site is read-only: ask another one",
+            Self::ThisSite => "a site cannot forget itself: ask another one",
+            Self::Linked => {
+                "the site to forget is linked: stop it first, and wait five seconds for its link to end"
+            }
+        })
+    }
+}
+
+impl std::error::Error for ForgetError {}
+
+/// A request was not [sent](super::Site::ask), because its home cannot be reached.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HomeUnreachable {
+    /// The name of the home.
+    pub home: String,
+}
+
+impl fmt::Display for HomeUnreachable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the home {} cannot be reached", self.home)
+    }
+}
+
+impl std::error::Error for HomeUnreachable {}
