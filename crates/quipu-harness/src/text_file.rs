@@ -1,62 +1,78 @@
-//! Text files as people save and attach them: UTF-8 with or without a byte order mark, UTF-16, any line ends, packed, or
-//! inside a Markdown fence.
+//! Reads text files as people save and attach them: UTF-8 with or without a byte order mark, UTF-16, any line
+//! endings, compressed, or inside a Markdown fence.
 
-use std::fmt;
+use std::error::Error;
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use crate::packed::{Content, unpack};
+use crate::packed::{Content, UnpackError, unpack};
 
 /// A file that cannot be used for a task.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {task} {}: {error}", path.display())]
 pub struct FileError {
-    pub(crate) task: &'static str,
-    pub(crate) path: PathBuf,
-    pub(crate) problem: String,
+    task: &'static str,
+    path: PathBuf,
+    error: Box<dyn Error + Send + Sync>,
 }
 
-impl fmt::Display for FileError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "cannot {} {}: {}",
-            self.task,
-            self.path.display(),
-            self.problem
-        )
+impl FileError {
+    /// Adds the file and the task, a verb such as `replay`, to an error.
+    pub(crate) fn new(
+        task: &'static str,
+        path: &Path,
+        error: impl Error + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            task,
+            path: path.to_path_buf(),
+            error: Box::new(error),
+        }
     }
 }
 
-impl std::error::Error for FileError {}
+/// An error of [`read`]. Its message does not name the file.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    /// The file cannot be read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The file cannot be unpacked.
+    #[error(transparent)]
+    Unpack(#[from] UnpackError),
+    /// The file is an archive with this many files instead of one.
+    #[error("it holds {0} files: unpack it, and name one")]
+    NotOneFile(usize),
+    /// The compressed file ends early.
+    #[error("the packed file is damaged: its end is missing")]
+    Truncated,
+    /// The content is not text.
+    #[error(transparent)]
+    NotText(#[from] NotText),
+}
 
 /// An error for bytes that are not text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NoText {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line} is not text: save the file as UTF-8")]
+pub struct NotText {
     /// The line with the first invalid byte, from 1.
     pub line: usize,
 }
-
-impl fmt::Display for NoText {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {} is not text: save the file as UTF-8", self.line)
-    }
-}
-
-impl std::error::Error for NoText {}
 
 /// Returns the text of a file without its byte order mark. Lines that end with a carriage return alone get line feeds.
 ///
 /// UTF-16 is recognized by its mark, or by a zero byte beside the first character.
 ///
 /// # Errors
-/// [`NoText`] if the bytes are neither UTF-8 nor UTF-16.
-pub fn decode(bytes: Vec<u8>) -> Result<String, NoText> {
+/// [`NotText`] if the bytes are neither UTF-8 nor UTF-16.
+pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
     let text = match as_utf16(&bytes) {
         Some((text, unit)) => utf16(text, unit),
         None => utf8(bytes),
     }?;
+
     Ok(if text.contains('\n') {
         text
     } else {
@@ -78,46 +94,41 @@ pub(crate) fn remove_cut_character(bytes: &mut Vec<u8>) {
             _ => bytes.len(),
         },
     };
+
     bytes.truncate(length);
 }
 
 /// Reads a text file that the user has named. `-` is stdin.
 ///
 /// # Errors
-/// The problem, for a message that names the file.
-pub fn read(path: &Path) -> Result<String, String> {
-    let file = match unpack(read_bytes(path).map_err(|error| error.to_string())?) {
-        Ok(Content::File(file)) => file,
-        Ok(Content::Archive(mut archive)) => match archive.names() {
+/// If the file cannot be read or unpacked, or is not text.
+pub fn read(path: &Path) -> Result<String, ReadError> {
+    let file = match unpack(read_bytes(path)?)? {
+        Content::File(file) => file,
+        Content::Archive(mut archive) => match archive.names() {
             [name] => {
                 let name = name.clone();
-                let file = archive.read(&name).expect("the archive has listed it");
-                file.map_err(|error| error.to_string())?
+                archive.read(&name).expect("the archive has listed it")?
             }
-            names => {
-                return Err(format!(
-                    "it holds {} files: unpack it, and name one",
-                    names.len()
-                ));
-            }
+            names => return Err(ReadError::NotOneFile(names.len())),
         },
-        Err(error) => return Err(error.to_string()),
     };
     if file.is_cut_off {
-        return Err("the packed file is damaged: its end is missing".into());
+        return Err(ReadError::Truncated);
     }
-    decode(file.bytes)
-        .map(without_fence)
-        .map_err(|error| error.to_string())
+
+    Ok(without_fence(decode(file.bytes)?))
 }
 
 /// Reads the bytes of a file that the user has named. `-` is stdin.
 pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     // Stdin can be read only once, but a command may need a file several times.
     static STDIN: OnceLock<Result<Vec<u8>, io::ErrorKind>> = OnceLock::new();
+
     if path != Path::new("-") {
         return fs::read(path);
     }
+
     let read = || {
         let mut bytes = Vec::new();
         io::stdin()
@@ -129,12 +140,13 @@ pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     STDIN.get_or_init(read).clone().map_err(io::Error::from)
 }
 
-/// Empties all lines but those of the only fenced block in a Markdown text. The numbers of the lines stay.
+/// Blanks all lines outside the only fenced block of a Markdown text, which preserves line numbers.
 pub(crate) fn without_fence(text: String) -> String {
     const FENCES: [&str; 2] = ["```", "~~~"];
     if !FENCES.iter().any(|fence| text.contains(fence)) {
         return text;
     }
+
     let is_fence = |line: &str| {
         FENCES
             .iter()
@@ -144,11 +156,16 @@ pub(crate) fn without_fence(text: String) -> String {
         .zip(text.lines())
         .filter(|(_, line)| is_fence(line))
         .map(|(number, _)| number);
-    // The second fence may be missing.
-    let (begin, end) = (fences.next(), fences.next().unwrap_or(usize::MAX));
-    let Some(begin) = begin.filter(|_| fences.next().is_none()) else {
+
+    // The closing fence may be missing.
+    let Some(begin) = fences.next() else {
         return text;
     };
+    let end = fences.next().unwrap_or(usize::MAX);
+    if fences.next().is_some() {
+        return text;
+    }
+
     let keep = |(number, line): (usize, &'_ str)| match line.ends_with('\n') {
         _ if begin < number && number < end => line.to_owned(),
         true => "\n".into(),
@@ -157,11 +174,11 @@ pub(crate) fn without_fence(text: String) -> String {
     text.split_inclusive('\n').enumerate().map(keep).collect()
 }
 
-/// Makes a unit of UTF-16 from its bytes, in one of both orders.
-type MakeUnit = fn([u8; 2]) -> u16;
+/// Converts two bytes to a UTF-16 code unit, in either byte order.
+type DecodeUnit = fn([u8; 2]) -> u16;
 
-/// The text without its byte order mark, and its order of bytes. `None` if it is not UTF-16.
-fn as_utf16(bytes: &[u8]) -> Option<(&[u8], MakeUnit)> {
+/// Returns the bytes after the byte order mark, and their byte order. `None` if they are not UTF-16.
+fn as_utf16(bytes: &[u8]) -> Option<(&[u8], DecodeUnit)> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => Some((rest, u16::from_le_bytes)),
         [0xfe, 0xff, rest @ ..] => Some((rest, u16::from_be_bytes)),
@@ -171,25 +188,27 @@ fn as_utf16(bytes: &[u8]) -> Option<(&[u8], MakeUnit)> {
     }
 }
 
-fn utf8(bytes: Vec<u8>) -> Result<String, NoText> {
+fn utf8(bytes: Vec<u8>) -> Result<String, NotText> {
     let mut text = String::from_utf8(bytes).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        NoText {
+        NotText {
             line: valid.split(|byte| *byte == b'\n').count(),
         }
     })?;
+
     if text.starts_with('\u{feff}') {
         text.drain(..'\u{feff}'.len_utf8());
     }
     Ok(text)
 }
 
-fn utf16(bytes: &[u8], unit: MakeUnit) -> Result<String, NoText> {
+fn utf16(bytes: &[u8], unit: DecodeUnit) -> Result<String, NotText> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let mut text = String::with_capacity(pairs.len());
-    let invalid = |text: &str| NoText {
+    let invalid = |text: &str| NotText {
         line: 1 + text.matches('\n').count(),
     };
+
     for character in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
         text.push(character.map_err(|_| invalid(&text))?);
     }
@@ -205,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_the_same_in_every_form() {
+    fn text_is_the_same_in_every_encoding() {
         const TEXT: &str = "n0\r\nñ 😀\n";
         let units: Vec<u16> = TEXT.encode_utf16().collect();
         let little: Vec<u8> = units.iter().flat_map(|unit| unit.to_le_bytes()).collect();
@@ -226,14 +245,14 @@ mod tests {
 
     #[test]
     fn other_bytes_are_refused_with_their_line() {
-        assert_eq!(decode(b"one\ntwo \xff".to_vec()), Err(NoText { line: 2 }));
+        assert_eq!(decode(b"one\ntwo \xff".to_vec()), Err(NotText { line: 2 }));
         assert_eq!(
             decode(b"\xff\xfea\0\n\0b".to_vec()),
-            Err(NoText { line: 2 })
+            Err(NotText { line: 2 })
         );
         assert_eq!(
             decode(b"\xff\xfe\0\xd8a\0".to_vec()),
-            Err(NoText { line: 1 })
+            Err(NotText { line: 1 })
         );
     }
 }

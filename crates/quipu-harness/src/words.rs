@@ -18,10 +18,10 @@ pub fn are(count: usize) -> &'static str {
     if count == 1 { "is" } else { "are" }
 }
 
-/// Shortens text to `chars_max` characters, and escapes control characters, which would garble a terminal.
-pub fn printable(text: &str, chars_max: usize) -> String {
-    let mut printable: String = text.chars().take(chars_max).flat_map(visible).collect();
-    if text.chars().nth(chars_max).is_some() {
+/// Shortens text to `max_chars` characters, and escapes control characters, which would garble a terminal.
+pub fn printable(text: &str, max_chars: usize) -> String {
+    let mut printable: String = text.chars().take(max_chars).flat_map(visible).collect();
+    if text.chars().nth(max_chars).is_some() {
         printable.push_str("...");
     }
     printable
@@ -39,8 +39,8 @@ mod tests {
 
     #[test]
     fn only_one_is_singular() {
-        let told = [0, 1, 2, 11].map(|count| counted(count, "echo")).join(", ");
-        assert_eq!(told, "0 echoes, 1 echo, 2 echoes, 11 echoes");
+        let phrases = [0, 1, 2, 11].map(|count| counted(count, "echo")).join(", ");
+        assert_eq!(phrases, "0 echoes, 1 echo, 2 echoes, 11 echoes");
         assert_eq!(counted(21_u64, "more run"), "21 more runs");
         assert_eq!([1, 2].map(are), ["is", "are"]);
     }

@@ -10,12 +10,13 @@ pub struct Zipf {
 }
 
 impl Zipf {
-    /// The distribution over `keys` keys. The k-th has a weight of k to the power of minus `exponent`; 0 is even.
+    /// The distribution over `keys` keys. The k-th has a weight of k to the power of minus `exponent`; 0 is uniform.
     pub fn new(keys: u64, exponent: f64) -> Self {
         let weights: Vec<f64> = (1..=keys.max(1))
             .map(|rank| libm::pow(rank as f64, -exponent))
             .collect();
         let total: f64 = weights.iter().sum();
+
         let mut sum = 0.0;
         let add = |weight: &f64| {
             sum += weight / total;
@@ -26,9 +27,10 @@ impl Zipf {
         }
     }
 
-    /// The exponent at which the hottest of `keys` keys has this share.
+    /// Finds, by bisection, the exponent at which the hottest of `keys` keys has this share.
     pub fn exponent(keys: u64, share: f64) -> f64 {
-        let (mut low, mut high) = (0.0, 12.0);
+        let mut low = 0.0;
+        let mut high = 12.0;
         for _ in 0..50 {
             let middle = f64::midpoint(low, high);
             if Self::new(keys, middle).probabilities()[0] < share {

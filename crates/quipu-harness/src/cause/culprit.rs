@@ -3,7 +3,7 @@
 use quipu_sim::Endpoint;
 
 use crate::check::{CauseKind, Checked, Validity};
-use crate::history::{LastWords, Operation, Options, Run};
+use crate::history::{Operation, Options, Run, StderrTail};
 
 /// The index of the first operation whose reply, or lack of one, fails a check.
 pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Option<usize> {
@@ -27,14 +27,14 @@ pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Op
 
 /// The log to show for a run that is not valid: that of the node at fault, even if it is empty. If the run points to no
 /// node, it is the first log. `None` if no node wrote anything.
-pub(crate) fn log(options: &Options, run: &Run, checked: &Checked) -> Option<LastWords> {
+pub(crate) fn log(options: &Options, run: &Run, checked: &Checked) -> Option<StderrTail> {
     let first = run
-        .last_words
+        .stderr_tails
         .first()
         .filter(|_| checked.verdict != Validity::Valid)?;
     let node = node(options, run, checked).unwrap_or_else(|| first.node.clone());
-    let written = run.last_words.iter().find(|words| words.node == node);
-    Some(written.cloned().unwrap_or(LastWords {
+    let written = run.stderr_tails.iter().find(|words| words.node == node);
+    Some(written.cloned().unwrap_or(StderrTail {
         node,
         lines: Vec::new(),
     }))

@@ -17,8 +17,21 @@ pub struct Sentence {
     pub at: Option<Time>,
     /// A description of the event.
     pub text: String,
+    /// The kind of the event.
+    pub kind: SentenceKind,
     /// The ids of the messages that it describes: none, one, or a request and its answer.
     pub messages: Vec<u64>,
+}
+
+/// The kind of event that a [`Sentence`] describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SentenceKind {
+    /// A request of a client to a node, or of a node to a service.
+    Request,
+    /// A reply of a node to a client, or of a service to a node.
+    Reply,
+    /// Anything else: a message between nodes, a fault, or the verdict.
+    Other,
 }
 
 impl Sentence {
@@ -26,6 +39,7 @@ impl Sentence {
         Self {
             at,
             text,
+            kind: SentenceKind::Other,
             messages: Vec::new(),
         }
     }
@@ -33,17 +47,19 @@ impl Sentence {
 
 /// Describes a run whose trace was recorded.
 pub fn tell(run: &Run, checked: &Checked) -> Vec<Sentence> {
-    let mut told = sentences(run.trace.iter().filter(|event| !is_init(event)));
+    let mut sentences = sentences(run.trace.iter().filter(|event| !is_init(event)));
     let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));
-    told.extend(run.faults.iter().map(fault));
-    told.sort_by_key(|sentence| sentence.at);
+    sentences.extend(run.faults.iter().map(fault));
+    sentences.sort_by_key(|sentence| sentence.at);
+
     let essential = essential(run, checked);
     let is_idle = |sentence: &Sentence| {
         // Faults and crashes have no message.
         sentence.messages.iter().any(|id| *id != 0)
             && !sentence.messages.iter().any(|id| essential.contains(id))
     };
-    let mut story = fold(told, is_idle);
+
+    let mut story = fold(sentences, is_idle);
     story.extend(
         verdict(run, checked)
             .into_iter()
@@ -60,6 +76,7 @@ fn essential(run: &Run, checked: &Checked) -> BTreeSet<u64> {
         .iter()
         .filter_map(|cause| cause.message)
         .collect();
+
     let mut last_answers: BTreeMap<Endpoint, u64> = BTreeMap::new();
     for event in run
         .trace
@@ -89,43 +106,53 @@ fn is_init(event: &TraceEvent) -> bool {
 
 /// Describes a part of a trace, one sentence for each event that adds information.
 pub(crate) fn sentences<'a>(trace: impl Iterator<Item = &'a TraceEvent>) -> Vec<Sentence> {
-    let mut told: Vec<Sentence> = Vec::new();
+    let mut sentences: Vec<Sentence> = Vec::new();
     let mut observed: Option<&Observation> = None;
     for event in trace {
         match &event.kind {
             TraceKind::Observed(observation) => observed = Some(observation),
             TraceKind::Sent if matches!(event.from, Endpoint::Service(_)) => {
-                tell_answer(&mut told, event, observed.take());
+                push_answer(&mut sentences, event, observed.take());
             }
-            _ => told.extend(sentence(event).map(|text| Sentence {
+            _ => sentences.extend(sentence(event).map(|(kind, text)| Sentence {
                 at: Some(event.at),
                 text,
+                kind,
                 messages: vec![event.id],
             })),
         }
     }
-    told
+    sentences
 }
 
 /// Adds a service's answer to the sentence about its request. Services answer at once.
-fn tell_answer(told: &mut Vec<Sentence>, event: &TraceEvent, observed: Option<&Observation>) {
+fn push_answer(sentences: &mut Vec<Sentence>, event: &TraceEvent, observed: Option<&Observation>) {
     // Only seq-kv can answer from an old state.
-    let observed = observed.filter(|_| event.from == Endpoint::Service(Service::SeqKv));
+    let observed = if event.from == Endpoint::Service(Service::SeqKv) {
+        observed
+    } else {
+        None
+    };
     let state = observed.map(|seen| match seen.request {
         KvRequest::Read { .. } if seen.picked < seen.newest && seen.held == seen.latest => {
             ", which is up to date".into()
         }
-        _ => place(seen.picked, seen.newest, &seen.missed),
+        _ => describe_state(seen.picked, seen.newest, &seen.missed),
     });
     let answer = format!("{}{}", event.label, state.unwrap_or_default());
-    match told.last_mut().filter(|asked| asked.at == Some(event.at)) {
+
+    match sentences
+        .last_mut()
+        .filter(|asked| asked.at == Some(event.at))
+    {
         Some(asked) => {
             asked.text = format!("{}; the answer is {answer}", asked.text);
             asked.messages.push(event.id);
         }
-        None => told.push(Sentence {
+        None => sentences.push(Sentence {
             at: Some(event.at),
             text: format!("{} answers {}: {answer}", event.from, event.to),
+            kind: SentenceKind::Reply,
             messages: vec![event.id],
         }),
     }
@@ -146,37 +173,43 @@ pub fn lines(story: &[Sentence]) -> Vec<String> {
 }
 
 /// Describes one event of the trace; none if it repeats what another event says.
-fn sentence(event: &TraceEvent) -> Option<String> {
+fn sentence(event: &TraceEvent) -> Option<(SentenceKind, String)> {
+    use SentenceKind::{Other, Reply, Request};
+
     let TraceEvent {
         from, to, label, ..
     } = event;
-    match (&event.kind, from, to) {
-        (TraceKind::Sent, Endpoint::Client(_), _) => Some(format!("{from} asks {to}: {label}")),
-        (TraceKind::Received, Endpoint::Node(_), Endpoint::Client(_)) => {
-            Some(format!("{from} answers {to}: {label}"))
+    Some(match (&event.kind, from, to) {
+        (TraceKind::Sent, Endpoint::Client(_), _)
+        | (TraceKind::Received, Endpoint::Node(_), Endpoint::Service(_)) => {
+            (Request, format!("{from} asks {to}: {label}"))
         }
-        (TraceKind::Received, Endpoint::Node(_), Endpoint::Service(_)) => {
-            Some(format!("{from} asks {to}: {label}"))
+        (TraceKind::Received, Endpoint::Node(_), Endpoint::Client(_)) => {
+            (Reply, format!("{from} answers {to}: {label}"))
         }
         (TraceKind::Received, Endpoint::Node(_), Endpoint::Node(_)) => {
-            Some(format!("{from} sends {to}: {label}"))
+            (Other, format!("{from} sends {to}: {label}"))
         }
-        (TraceKind::Lost(cause), _, _) => Some(format!(
-            "a message from {from} to {to} is lost ({}): {label}",
-            why(*cause)
-        )),
-        (TraceKind::Duplicated, _, _) => Some(format!(
-            "a message from {from} to {to} is duplicated: {label}"
-        )),
-        (TraceKind::Crashed, _, _) => Some(format!("{from} crashes")),
-        (TraceKind::Restarted, _, _) => Some(format!("{from} restarts")),
-        (TraceKind::Paused, _, _) => Some(format!("{from} is paused")),
-        (TraceKind::Resumed, _, _) => Some(format!("{from} resumes")),
-        _ => None,
-    }
+        (TraceKind::Lost(cause), _, _) => {
+            let cause = loss_reason(*cause);
+            (
+                Other,
+                format!("a message from {from} to {to} is lost ({cause}): {label}"),
+            )
+        }
+        (TraceKind::Duplicated, _, _) => (
+            Other,
+            format!("a message from {from} to {to} is duplicated: {label}"),
+        ),
+        (TraceKind::Crashed, _, _) => (Other, format!("{from} crashes")),
+        (TraceKind::Restarted, _, _) => (Other, format!("{from} restarts")),
+        (TraceKind::Paused, _, _) => (Other, format!("{from} is paused")),
+        (TraceKind::Resumed, _, _) => (Other, format!("{from} resumes")),
+        _ => return None,
+    })
 }
 
-const fn why(cause: LossCause) -> &'static str {
+const fn loss_reason(cause: LossCause) -> &'static str {
     match cause {
         LossCause::Partition => "partition",
         LossCause::Loss => "loss",
@@ -186,10 +219,11 @@ const fn why(cause: LossCause) -> &'static str {
 }
 
 /// Describes the state of seq-kv that an answer came from, and the changes that it lacked.
-pub(crate) fn place(picked: u64, newest: u64, missed: &[StoreChange]) -> String {
+pub(crate) fn describe_state(picked: u64, newest: u64, missed: &[StoreChange]) -> String {
     if picked >= newest {
         return format!(" from the newest state ({newest})");
     }
+
     let lacking = missed.iter().map(|change| {
         let before = change
             .from
@@ -226,6 +260,7 @@ fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
         .filter_map(|finding| finding.sentence.clone())
         .map(|text| format!("Result: {text}."))
         .collect();
+
     for check in checked.reads.iter().filter(|check| check.violations > 0) {
         lines.extend(
             check
@@ -235,6 +270,7 @@ fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
                 .map(|example| format!("Result ({}): {}.", check.name, example.text)),
         );
     }
+
     if lines.is_empty() {
         let count = run.history.iter().filter(|op| Operation::is_ok(op)).count();
         lines.push(match count {

@@ -1,4 +1,6 @@
-//! Judges the final reads of a replicated type, each by itself and against each other.
+//! Checks the final reads of a replicated type, each by itself and against each other.
+
+use std::collections::BTreeSet;
 
 use serde_json::{Value as Json, json};
 
@@ -18,12 +20,15 @@ pub(crate) struct Problem {
 /// Replicas that have received the same changes must show the same.
 const DIFFERENT: &str = "final reads differ";
 
-/// Judges every final read by itself, compares them with each other, and adds the problems of the whole history.
+/// The start of the sentence about a wrong final read. The node's name follows.
+pub const FINAL_READ_PREFIX: &str = "the final read at ";
+
+/// Checks every final read by itself, compares them with each other, and adds the anomalies of the whole history.
 pub(crate) fn finding<T: PartialEq>(
     history: &[Operation],
     shown: impl Fn(&Operation) -> Option<T>,
     to_json: impl Fn(&T) -> Json,
-    judge: impl Fn(&T) -> Vec<Problem>,
+    check_read: impl Fn(&T) -> Vec<Problem>,
     of_all: Vec<Problem>,
 ) -> Finding {
     let finals: Vec<(&Operation, T)> = history
@@ -31,11 +36,12 @@ pub(crate) fn finding<T: PartialEq>(
         .filter(|op| op.is_final)
         .filter_map(|op| shown(op).map(|shown| (op, shown)))
         .collect();
-    let mut problems = Vec::new();
+
+    let mut anomalies = Vec::new();
     let mut errors = Vec::new();
     let mut wrong_finals = Vec::new();
     for (op, shown) in &finals {
-        let found = judge(shown);
+        let found = check_read(shown);
         if !found.is_empty() {
             wrong_finals.push(op.process);
             errors.push(json!({
@@ -44,12 +50,13 @@ pub(crate) fn finding<T: PartialEq>(
                 "value": to_json(shown),
             }));
         }
-        problems.extend(found.into_iter().map(|problem| Problem {
-            text: format!("the final read at n{} {}", op.node, problem.text),
-            ..problem
+        anomalies.extend(found.into_iter().map(|anomaly| Problem {
+            text: format!("{FINAL_READ_PREFIX}n{} {}", op.node, anomaly.text),
+            ..anomaly
         }));
     }
-    problems.extend(of_all);
+    anomalies.extend(of_all);
+
     if let Some([(one, _), (other, _)]) = finals
         .array_windows()
         .find(|[(_, one), (_, other)]| one != other)
@@ -58,29 +65,26 @@ pub(crate) fn finding<T: PartialEq>(
             "the final reads at n{} and n{} differ",
             one.node, other.node
         );
-        problems.push(Problem {
+        anomalies.push(Problem {
             kind: DIFFERENT,
             text,
         });
     }
-    let sentence = problems.first().map(|first| match problems.len() {
+
+    let sentence = anomalies.first().map(|first| match anomalies.len() {
         1 => first.text.clone(),
         count => format!("{}; {}", first.text, counted(count - 1, "more problem")),
     });
     let details = json!({
         "final-reads": finals.iter().map(|(_, shown)| to_json(shown)).collect::<Vec<_>>(),
         "errors": errors,
-        "problem-count": problems.len(),
-        "problems": problems.iter().take(10).map(|problem| &problem.text).collect::<Vec<_>>(),
+        "problem-count": anomalies.len(),
+        "problems": anomalies.iter().take(10).map(|anomaly| &anomaly.text).collect::<Vec<_>>(),
     });
-    let mut kinds: Vec<_> = problems.iter().map(|problem| problem.kind).collect();
-    let mut seen = Vec::new();
-    kinds.retain(|kind| {
-        !seen.contains(kind) && {
-            seen.push(*kind);
-            true
-        }
-    });
+
+    let mut kinds: Vec<_> = anomalies.iter().map(|anomaly| anomaly.kind).collect();
+    let mut seen = BTreeSet::new();
+    kinds.retain(|kind| seen.insert(*kind));
     let validity = match (kinds.is_empty(), finals.is_empty()) {
         (false, _) => Validity::Invalid,
         (true, true) => Validity::Unknown,

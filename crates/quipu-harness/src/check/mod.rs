@@ -1,4 +1,4 @@
-//! The parts of a verdict: findings, checks of reads, and what several workloads need to judge a history.
+//! The parts of a verdict: findings, checks of reads, and what several workloads need to check a history.
 
 mod acceptable;
 mod cause;
@@ -17,6 +17,7 @@ use serde_json::{Map, Value as Json, json};
 
 pub use acceptable::AcceptableSums;
 pub use cause::{Cause, CauseKind};
+pub use finals::FINAL_READ_PREFIX;
 pub use goal::Goal;
 pub(crate) use proof::words;
 pub use proof::{Link, Proof};
@@ -138,19 +139,19 @@ impl Finding {
         }
     }
 
-    /// Returns the finding, but unknown instead of valid if there is a doubt.
-    pub(crate) fn unless(self, doubt: Option<String>) -> Self {
-        match doubt.filter(|_| self.validity == Validity::Valid) {
-            Some(doubt) => Self {
+    /// Downgrades a valid finding to unknown if there is a reason why the check is inconclusive.
+    pub(crate) fn unless(self, inconclusive: Option<String>) -> Self {
+        match inconclusive {
+            Some(reason) if self.validity == Validity::Valid => Self {
                 validity: Validity::Unknown,
-                sentence: Some(doubt),
+                sentence: Some(reason),
                 ..self
             },
-            None => self,
+            _ => self,
         }
     }
 
-    /// The finding in the form used in the results.
+    /// The finding as it appears in the results.
     pub fn to_json(&self) -> Json {
         let mut details = self.details.clone();
         details.insert("valid?".into(), self.validity.to_json());
@@ -184,16 +185,17 @@ impl Checked {
     pub fn reservation(&self) -> Option<String> {
         let failed = self.reads.iter().filter(|check| check.violations > 0);
         let names: Vec<_> = failed.map(|check| check.name).collect();
-        (self.verdict == Validity::Valid && !names.is_empty()).then(|| {
-            format!(
-                "These checks failed, but count only with --strict: {}.",
-                names.join(", ")
-            )
-        })
+        if self.verdict != Validity::Valid || names.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "These checks failed, but count only with --strict: {}.",
+            names.join(", ")
+        ))
     }
 
     /// The reason for an unknown verdict.
-    pub fn doubt(&self) -> &str {
+    pub fn unknown_reason(&self) -> &str {
         let mut unknown = self
             .findings
             .iter()

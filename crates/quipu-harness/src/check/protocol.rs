@@ -17,7 +17,7 @@ impl Checked {
         self.heed_flood(mistakes);
         let unheard: Vec<_> = mistakes
             .iter()
-            .filter(|mistake| mistake.kind.deafens())
+            .filter(|mistake| mistake.kind.makes_maelstrom_ignore_node())
             .collect();
         let is_late = |mistake: &&Mistake| mistake.kind == MistakeKind::LateReply;
         let Some(first) = unheard

@@ -1,4 +1,4 @@
-//! The bodies of messages, kept until the run has been judged and written.
+//! The bodies of messages, kept until the run has been checked and written.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 
 /// Maximum total size of the bodies. Later ones are dropped. A message without a body is never used as evidence.
-const BYTES_MAX: usize = 256 << 20;
+const MAX_BYTES: usize = 256 << 20;
 
 /// JSON bodies by message number. Clones share the text.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +25,7 @@ impl Bodies {
     /// Keeps a body, unless the size limit is reached. `is_evidence` is true for a message between child processes: the
     /// search for causes reads its text.
     pub fn keep(&mut self, message: u64, body: &Arc<str>, is_evidence: bool) {
-        if self.bytes + body.len() <= BYTES_MAX {
+        if self.bytes + body.len() <= MAX_BYTES {
             self.bytes += body.len();
             self.by_message.insert(
                 message,
@@ -59,15 +59,18 @@ impl Bodies {
         if !body.contains(&digits) {
             return Some(false);
         }
+
         let parsed: Json = serde_json::from_str(body).ok()?;
         let Json::Object(fields) = parsed else {
             return Some(false);
         };
-        let said = fields
+
+        let payload = fields
             .iter()
             .filter(|(key, _)| !matches!(key.as_str(), "msg_id" | "in_reply_to"));
         Some(
-            said.into_iter()
+            payload
+                .into_iter()
                 .any(|(key, value)| *key == digits || contains(value, element, &digits)),
         )
     }
@@ -88,10 +91,11 @@ impl Bodies {
             .and_then(Json::as_str)
             .unwrap_or_default()
             .to_owned();
-        let said = fields
+
+        let payload = fields
             .into_iter()
             .filter(|(key, _)| !matches!(key.as_str(), "msg_id" | "in_reply_to"));
-        let integers = said.filter_map(|(key, value)| Some((key, i128::from(value.as_i64()?))));
+        let integers = payload.filter_map(|(key, value)| Some((key, i128::from(value.as_i64()?))));
         Some((kind, integers.collect()))
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{LatencyDistribution, Named, NemesisKind, Options, Workload, named};
+use super::{LatencyDistribution, Named, NemesisKind, Options, UnknownName, Workload, named};
 
 /// A challenge of Gossip Glomers. It is stored under its number, such as `3d`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +124,7 @@ impl Challenge {
             availability: Some(1.0),
             ..options
         };
+
         match self {
             Self::Echo => vec![Options {
                 time_limit: 10,
@@ -199,9 +200,9 @@ fn with_dirty_reads(options: Options) -> Options {
 }
 
 impl TryFrom<String> for Challenge {
-    type Error = String;
+    type Error = UnknownName;
 
-    fn try_from(number: String) -> Result<Self, String> {
+    fn try_from(number: String) -> Result<Self, UnknownName> {
         number.parse()
     }
 }

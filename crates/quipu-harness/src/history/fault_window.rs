@@ -26,12 +26,14 @@ pub fn windows(faults: &[(Time, Fault)], ended: Time) -> Vec<FaultWindow> {
     let mut windows: Vec<FaultWindow> = Vec::new();
     for (at, fault) in faults {
         let (kind, starts) = kind_of(fault);
+        // An event of a kind ends the open window of that kind.
         for open in windows
             .iter_mut()
             .filter(|window| window.kind == kind && window.to == u64::MAX)
         {
             open.to = at.as_nanos();
         }
+
         if starts {
             windows.push(FaultWindow {
                 kind,
@@ -41,6 +43,7 @@ pub fn windows(faults: &[(Time, Fault)], ended: Time) -> Vec<FaultWindow> {
             });
         }
     }
+
     for open in windows.iter_mut().filter(|window| window.to == u64::MAX) {
         open.to = ended.as_nanos();
     }
@@ -53,10 +56,10 @@ pub(crate) fn effective_windows(faults: &[(Time, Fault)], ended: Time) -> Vec<Fa
         .iter()
         .map(|(_, fault)| fault)
         .filter(|fault| kind_of(fault).1);
-    let is_void = |fault: &Fault| matches!(fault, Fault::Partition(partition) if partition.cuts().next().is_none());
+    let cuts_no_link = |fault: &Fault| matches!(fault, Fault::Partition(partition) if partition.cuts().next().is_none());
     starts
         .zip(windows(faults, ended))
-        .filter(|(fault, _)| !is_void(fault))
+        .filter(|(fault, _)| !cuts_no_link(fault))
         .map(|(_, window)| window)
         .collect()
 }
@@ -84,7 +87,8 @@ pub fn occurred(run: &Run) -> Vec<Occurred> {
             .find(|faults| faults.kind == window.kind)
         {
             Some(faults) => {
-                (faults.count, faults.duration) = (faults.count + 1, faults.duration + duration);
+                faults.count += 1;
+                faults.duration += duration;
             }
             None => occurred.push(Occurred {
                 kind: window.kind,

@@ -69,11 +69,9 @@ impl MistakeKind {
             Self::Flood => "sends messages without end, so those beyond the limit were dropped",
         }
     }
-}
 
-impl MistakeKind {
     /// True if Maelstrom ignores the node after this mistake.
-    pub const fn deafens(self) -> bool {
+    pub const fn makes_maelstrom_ignore_node(self) -> bool {
         matches!(
             self,
             Self::Garbage
@@ -85,7 +83,7 @@ impl MistakeKind {
     }
 
     /// True if an example is a sentence without its subject, which is the node.
-    const fn is_told_by_example(self) -> bool {
+    const fn example_is_predicate(self) -> bool {
         matches!(self, Self::UnmatchedReply | Self::Silent)
     }
 }
@@ -98,7 +96,7 @@ impl fmt::Display for Mistake {
             String::new()
         };
         match self.examples.first() {
-            Some(example) if self.kind.is_told_by_example() => {
+            Some(example) if self.kind.example_is_predicate() => {
                 write!(f, "{} {example}{times}", self.node)
             }
             Some(example) => write!(f, "{} {}{times}: {example}", self.node, self.kind.words()),
@@ -109,14 +107,14 @@ impl fmt::Display for Mistake {
 
 /// The last lines that a node wrote on stderr.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LastWords {
+pub struct StderrTail {
     /// The node's name.
     pub node: String,
     /// The lines.
     pub lines: Vec<String>,
 }
 
-impl fmt::Display for LastWords {
+impl fmt::Display for StderrTail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "last lines on stderr of {}:", self.node)?;
         self.lines

@@ -3,6 +3,7 @@
 mod action;
 mod bodies;
 mod challenge;
+mod error;
 pub mod fault_window;
 mod mistake;
 mod operation;
@@ -15,17 +16,19 @@ mod workload;
 pub use action::Action;
 pub use bodies::Bodies;
 pub use challenge::{Challenge, ExtraRun};
-pub use mistake::{LastWords, Mistake, MistakeKind};
+pub use error::{ReplyError, SetupError, SetupErrorKind};
+pub use mistake::{Mistake, MistakeKind, StderrTail};
 pub(crate) use operation::INTERRUPTED;
 pub use operation::{
     Answer, CLIENT_TIMEOUT, HistoryEvent, NEMESIS, Operation, Outcome, events, write_history,
 };
 pub(crate) use options::named;
 pub use options::{
-    Concurrency, Delivery, LatencyDistribution, Named, NemesisKind, OptionError, Options, SeqKv,
+    Concurrency, Delivery, LatencyDistribution, Named, NemesisKind, OptionError, OptionErrorKind,
+    Options, ParseConcurrencyError, SeqKv, UnknownName,
 };
-pub use run::{Phase, Plan, Progress, Run, Script, ScriptedOperation, SetupError, TimedFault};
+pub use run::{Phase, Plan, Progress, Run, Script, ScriptedOperation, TimedFault};
 pub(crate) use run::{first_client, per_operation};
-pub use scripted_fault::ScriptedFault;
+pub use scripted_fault::{ParseFaultError, ScriptedFault};
 pub use topology::Topology;
 pub use workload::{ConsistencyModels, Workload};

@@ -59,7 +59,7 @@ pub struct Operation {
 pub enum Answer {
     /// No answer.
     Missing,
-    /// An answer that does not have the documented form. Like Maelstrom, the checks take it for none.
+    /// A reply that does not have the documented format. Like Maelstrom, the checks treat it as missing.
     Malformed,
     /// A definite error: the operation did not happen, and never will.
     Refusal(ErrorKind),
@@ -168,6 +168,7 @@ pub fn write_history(
         index += 1;
         writeln!(out, "{}", body_text(line))
     };
+
     for event in events(history) {
         while let Some((at, fault)) = faults.next_if(|(at, _)| *at <= event.at) {
             put(fault_line(*at, fault))?;
@@ -177,10 +178,11 @@ pub fn write_history(
     faults.try_for_each(|(at, fault)| put(fault_line(*at, fault)))
 }
 
-/// An event of an operation.
+/// The JSON line for an event of an operation.
 fn line(operation: &Operation, event: HistoryEvent) -> Body {
     let mut line = Body::new();
     let mut put = |key: &str, value: Value| drop(line.insert(key.into(), value));
+
     put("time", event.at.as_nanos().into());
     put("type", "invoke".into());
     put("process", u64::from(operation.process).into());
@@ -190,6 +192,7 @@ fn line(operation: &Operation, event: HistoryEvent) -> Body {
     if operation.is_final {
         put("final", Value::Bool(true));
     }
+
     if event.is_completion {
         put("type", operation.outcome.name().into());
         match &operation.outcome {
@@ -215,6 +218,7 @@ fn fault_line(at: Time, fault: &Fault) -> Body {
         }
         name => (name, Value::Null),
     };
+
     let fields = [
         ("time", at.as_nanos().into()),
         ("type", "info".into()),
@@ -244,6 +248,7 @@ impl fmt::Display for Outcome {
             Self::Ok(reply) => reply,
             Self::Fail(error) | Self::Info(error) => return f.write_str(error),
         };
+
         match reply {
             Reply::Elements(items) | Reply::Messages(items) => {
                 f.write_str(&counted(items.len(), "element"))
@@ -254,11 +259,11 @@ impl fmt::Display for Outcome {
             Reply::Text(text) | Reply::Deleted(text) => write!(f, "{text:?}"),
             Reply::Lines(lines) if lines.is_empty() => f.write_str("nothing"),
             Reply::Lines(lines) => {
-                let words: Vec<_> = lines
+                let items: Vec<_> = lines
                     .iter()
                     .map(|(product, quantity)| format!("{quantity} {product}"))
                     .collect();
-                f.write_str(&words.join(", "))
+                f.write_str(&items.join(", "))
             }
             Reply::Transacted(results) => f.write_str(&MicroOperation::describe(results, true)),
             Reply::Inserted { after, before } => {
@@ -318,6 +323,7 @@ pub fn events(history: &[Operation]) -> Vec<HistoryEvent> {
             [invoke, complete]
         })
         .collect();
+
     events.sort_by_key(|event| {
         let instant = history[event.operation].invoked == history[event.operation].completed;
         // An operation that takes no time still begins before it ends.

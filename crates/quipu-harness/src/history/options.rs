@@ -1,13 +1,14 @@
 //! The options of a test: Maelstrom's under their own names, and additional ones.
 
-use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 use quipu_node::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::{Challenge, ConsistencyModels, ExtraRun, TimedFault, Topology, Workload};
+use super::{
+    Challenge, ConsistencyModels, ExtraRun, ScriptedFault, TimedFault, Topology, Workload,
+};
 
 /// The parameters of a test. [`Options::validate`] reports options that cannot work before anything runs.
 ///
@@ -70,7 +71,7 @@ pub struct Options {
     pub strict: bool,
     /// Mean time to handle a message, in milliseconds. Used in virtual time only.
     pub hop: f64,
-    /// Many counters: the exponent of Zipf's law for the choice among them; 0 is even.
+    /// Many counters: the exponent of Zipf's law for the choice among them; 0 is uniform.
     pub skew: f64,
     /// Many counters: the share of reads.
     pub read_share: f64,
@@ -140,35 +141,43 @@ impl Default for Options {
 }
 
 /// An invalid option or combination of options.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("--{option}: {kind}")]
 pub struct OptionError {
     /// The option's name on the command line.
     pub option: &'static str,
-    /// The problem and the valid values.
-    pub problem: String,
+    /// The reason.
+    pub kind: OptionErrorKind,
 }
 
-impl fmt::Display for OptionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "--{}: {}", self.option, self.problem)
-    }
+/// The reason for an [`OptionError`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OptionErrorKind {
+    /// The value violates this requirement.
+    #[error("{0}")]
+    Requirement(&'static str),
+    /// A scripted fault is scheduled after the end of the load.
+    #[error("`{0}` comes after the load: raise --time-limit")]
+    FaultAfterLoad(ScriptedFault),
+    /// A scripted fault names a node that does not exist.
+    #[error("there is no n{0}: raise --node-count")]
+    NoSuchNode(u16),
 }
-
-impl std::error::Error for OptionError {}
 
 impl Options {
     /// Checks each option and their combinations.
     pub fn validate(&self) -> Result<(), OptionError> {
-        let check = |good: bool, option: &'static str, problem: &str| {
-            if good {
+        let check = |is_valid: bool, option: &'static str, requirement: &'static str| {
+            if is_valid {
                 Ok(())
             } else {
                 Err(OptionError {
                     option,
-                    problem: problem.into(),
+                    kind: OptionErrorKind::Requirement(requirement),
                 })
             }
         };
+
         check(self.node_count > 0, "node-count", "must be at least 1")?;
         check(
             self.node_count <= 1000,
@@ -181,6 +190,7 @@ impl Options {
             "concurrency",
             "must be at most 100000",
         )?;
+
         check(
             self.rate.is_finite() && self.rate >= 0.0,
             "rate",
@@ -202,6 +212,7 @@ impl Options {
             "time-spread",
             "must be a share from 0 to 1",
         )?;
+
         check(
             self.latency <= 3_600_000,
             "latency",
@@ -212,6 +223,7 @@ impl Options {
             "latency-dist",
             "uniform and exponential need a mean: give --latency above 0",
         )?;
+
         let kinds = self.nemesis.iter().enumerate();
         let mut twice = kinds.filter(|(index, kind)| self.nemesis[..*index].contains(kind));
         check(
@@ -224,6 +236,7 @@ impl Options {
             "nemesis-interval",
             "must be from 0.001 to 86400 seconds",
         )?;
+
         check(
             (1..=10_000).contains(&self.key_count),
             "key-count",
@@ -244,6 +257,7 @@ impl Options {
             "max-delta",
             "must be from 1 to 2^50",
         )?;
+
         check(
             (0.0..=1.0).contains(&self.loss),
             "loss",
@@ -264,6 +278,7 @@ impl Options {
             "hop",
             "must be from 0 to 1000 milliseconds",
         )?;
+
         check(
             (0.0..=10.0).contains(&self.skew),
             "skew",
@@ -279,6 +294,7 @@ impl Options {
             "idle-nodes",
             "must be less than the number of nodes",
         )?;
+
         let is_counter = matches!(self.workload, Workload::GCounter | Workload::PnCounter);
         let has_rounds = matches!(
             self.extra_run,
@@ -289,6 +305,7 @@ impl Options {
             "workload",
             "must be a counter in a run with rounds",
         )?;
+
         let is_share = |share: Option<f64>| share.is_none_or(|share| (0.0..=1.0).contains(&share));
         let share = "must be `total` or a number from 0 to 1";
         check(is_share(self.availability), "availability", share)?;
@@ -318,6 +335,7 @@ impl Options {
         if self.time_spread == 0.0 {
             return limit;
         }
+
         let spread = limit.mul_f64(self.time_spread);
         // The generators of the clients and faults start from the seed itself.
         (limit + Rng::new(!self.seed).uniform(spread)).saturating_sub(spread)
@@ -373,7 +391,7 @@ pub enum SeqKv {
     Adversary,
 }
 
-/// The promise of a queue. It determines how workers take jobs, and which anomalies are errors.
+/// The delivery guarantee of a queue. It determines how workers take jobs, and which anomalies are errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Delivery {
@@ -415,29 +433,43 @@ pub trait Named: Copy + Sized + 'static {
     const NAMES: &'static [(&'static str, Self)];
 
     /// Returns the value called `name`, or an error that lists the known names.
-    fn from_name(name: &str) -> Result<Self, String> {
-        let known = Self::NAMES.iter().find(|(known, _)| *known == name);
-        known.map(|(_, value)| *value).ok_or_else(|| {
-            let names: Vec<_> = Self::NAMES.iter().map(|(known, _)| *known).collect();
-            format!("there is no `{name}`; choose one of {}", names.join(", "))
-        })
+    fn from_name(name: &str) -> Result<Self, UnknownName> {
+        match Self::NAMES.iter().find(|(known, _)| *known == name) {
+            Some((_, value)) => Ok(*value),
+            None => Err(UnknownName {
+                name: name.to_owned(),
+                known: Self::NAMES.iter().map(|(known, _)| *known).collect(),
+            }),
+        }
     }
 }
 
+/// A name that is not among the [`Named::NAMES`] of a type.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("there is no `{name}`; choose one of {}", known.join(", "))]
+pub struct UnknownName {
+    name: String,
+    known: Vec<&'static str>,
+}
+
+/// Implements [`Named`], `Display` and `FromStr` from a table of names.
 macro_rules! named {
     ($type:ty { $($name:literal => $value:expr),+ $(,)? }) => {
         impl $crate::history::Named for $type {
             const NAMES: &'static [(&'static str, Self)] = &[$(($name, $value)),+];
         }
+
         impl std::fmt::Display for $type {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 let known = <Self as $crate::history::Named>::NAMES.iter().find(|(_, value)| value == self);
                 f.write_str(known.map_or("?", |(name, _)| *name))
             }
         }
+
         impl std::str::FromStr for $type {
-            type Err = String;
-            fn from_str(name: &str) -> Result<Self, String> {
+            type Err = $crate::history::UnknownName;
+
+            fn from_str(name: &str) -> Result<Self, Self::Err> {
                 <Self as $crate::history::Named>::from_name(name)
             }
         }
@@ -481,19 +513,26 @@ impl Concurrency {
     }
 }
 
-impl FromStr for Concurrency {
-    type Err = String;
+/// Text that is not a [`Concurrency`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{text}` is not a number of workers: give e.g. 10, or 3n for 3 per node")]
+pub struct ParseConcurrencyError {
+    text: String,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Concurrency {
+    type Err = ParseConcurrencyError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (digits, make): (_, fn(u32) -> Self) = match text.strip_suffix('n') {
             Some(digits) => (digits, Self::PerNode),
             None => (text, Self::Workers),
         };
         match digits.parse::<u32>() {
             Ok(number) if number > 0 => Ok(make(number)),
-            _ => Err(format!(
-                "`{text}` is not a number of workers: give e.g. 10, or 3n for 3 per node"
-            )),
+            _ => Err(ParseConcurrencyError {
+                text: text.to_owned(),
+            }),
         }
     }
 }

@@ -1,14 +1,14 @@
 //! The plan of a run, its result, and its progress reports.
 
 use std::collections::BTreeSet;
-use std::fmt;
+
 use std::time::Duration;
 
 use quipu_node::Time;
 use quipu_sim::{Fault, NetworkStats, TraceEvent};
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Bodies, LastWords, Mistake, Operation};
+use super::{Action, Bodies, Mistake, Operation, StderrTail};
 
 /// The operations and faults of a run: drawn from a seed, or scripted.
 #[derive(Clone, Debug)]
@@ -74,11 +74,11 @@ pub struct Run {
     /// Protocol mistakes of nodes.
     pub mistakes: Vec<Mistake>,
     /// The last lines that nodes wrote on stderr.
-    pub last_words: Vec<LastWords>,
+    pub stderr_tails: Vec<StderrTail>,
     /// True if the run was stopped before its last read. Operations open at that time are indeterminate.
     pub interrupted: bool,
     /// True if the consistency models of its transactions are unknown, so that the default was assumed. A history from a
-    /// file may not tell them.
+    /// file may not state them.
     pub assumes_models: bool,
     /// True if the history has no times, so that only the order of its events counts. Latencies are unknown then.
     pub lacks_times: bool,
@@ -98,8 +98,10 @@ impl Run {
     /// The number of messages between nodes and services per operation. `None` if the world did not see any message, as
     /// when it tests servers, or if there was no operation.
     pub fn messages_per_operation(&self) -> Option<f64> {
-        let count = (self.network.all.send_count > 0).then_some(self.network.servers.msg_count)?;
-        per_operation(count, self.history.len())
+        if self.network.all.send_count == 0 {
+            return None;
+        }
+        per_operation(self.network.servers.msg_count, self.history.len())
     }
 
     /// Returns a script that repeats this run.
@@ -113,6 +115,7 @@ impl Run {
                     worker: op.worker,
                     action: op.action.clone(),
                 });
+
         // A worker may read several times at the end; the runner repeats this.
         let mut readers = BTreeSet::new();
         let finals = self
@@ -120,6 +123,7 @@ impl Run {
             .iter()
             .filter(|op| op.is_final && readers.insert(op.worker));
         let final_reads = finals.map(|op| op.worker).collect();
+
         let faults = self.faults.iter().filter(|(at, _)| *at < self.healed);
         Script {
             operations: operations.collect(),
@@ -133,18 +137,6 @@ impl Run {
         }
     }
 }
-
-/// The error of a run that could not begin, because a node did not answer the set-up request correctly.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SetupError(pub String);
-
-impl fmt::Display for SetupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for SetupError {}
 
 /// The state of a run in progress.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quipu_sim::{Fault, Partition, PartitionKind};
 
-use super::{OptionError, Options, TimedFault, named};
+use super::{OptionError, OptionErrorKind, Options, TimedFault, UnknownName, named};
 
 /// A fault at a given time of the load. Its text form is `SECONDS:KIND:NODE`, or `SECONDS:heal`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,24 +46,23 @@ impl ScriptedFault {
     pub fn schedule(script: &[Self], options: &Options) -> Result<Vec<TimedFault>, OptionError> {
         let mut faults = Vec::new();
         for scripted in script {
-            let refuse = |problem| {
+            let reject = |kind| {
                 Err(OptionError {
                     option: "faults",
-                    problem,
+                    kind,
                 })
             };
             if scripted.at >= options.load_span() {
-                return refuse(format!(
-                    "`{scripted}` comes after the load: raise --time-limit"
-                ));
+                return reject(OptionErrorKind::FaultAfterLoad(*scripted));
             }
+
             let fault = match scripted.target {
                 None => Fault::Heal,
                 Some((kind, node)) if node < options.node_count => {
                     kind.fault(node, options.node_count)
                 }
                 Some((_, node)) => {
-                    return refuse(format!("there is no n{node}: raise --node-count"));
+                    return reject(OptionErrorKind::NoSuchNode(node));
                 }
             };
             faults.push(TimedFault {
@@ -71,6 +70,7 @@ impl ScriptedFault {
                 fault,
             });
         }
+
         faults.sort_by_key(|timed| timed.at);
         Ok(faults)
     }
@@ -85,6 +85,7 @@ impl ScriptedKind {
                 blocked,
             })
         };
+
         match self {
             Self::Kill => Fault::Kill(vec![node]),
             Self::Restart => Fault::Restart(vec![node]),
@@ -101,28 +102,45 @@ impl ScriptedKind {
     }
 }
 
-impl FromStr for ScriptedFault {
-    type Err = String;
+/// Text that is not a [`ScriptedFault`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseFaultError {
+    /// The text has the wrong number of parts.
+    #[error("give SECONDS:KIND:NODE, such as 3:kill:n0, or SECONDS:heal")]
+    Syntax,
+    /// The first part is not a time.
+    #[error("`{0}` is not a number of seconds")]
+    Seconds(String),
+    /// The second part is not a kind of fault.
+    #[error(transparent)]
+    Kind(#[from] UnknownName),
+    /// The third part is not a node.
+    #[error("`{0}` is not a node: give n0, n1 and so on")]
+    Node(String),
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for ScriptedFault {
+    type Err = ParseFaultError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (seconds, target) = match text.trim().split(':').collect::<Vec<_>>()[..] {
             [seconds, "heal"] => (seconds, None),
             [seconds, kind, node] if kind != "heal" => {
                 let number = node
                     .strip_prefix('n')
                     .and_then(|number| number.parse().ok());
-                let number = number
-                    .ok_or_else(|| format!("`{node}` is not a node: give n0, n1 and so on"))?;
+                let number = number.ok_or_else(|| ParseFaultError::Node(node.to_owned()))?;
                 (seconds, Some((kind.parse()?, number)))
             }
-            _ => return Err("give SECONDS:KIND:NODE, such as 3:kill:n0, or SECONDS:heal".into()),
+            _ => return Err(ParseFaultError::Syntax),
         };
+
         let at = seconds
             .parse()
             .ok()
             .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
         Ok(Self {
-            at: at.ok_or_else(|| format!("`{seconds}` is not a number of seconds"))?,
+            at: at.ok_or_else(|| ParseFaultError::Seconds(seconds.to_owned()))?,
             target,
         })
     }
@@ -148,7 +166,8 @@ mod tests {
         let script: Vec<ScriptedFault> = script
             .split(',')
             .map(str::parse)
-            .collect::<Result<_, _>>()?;
+            .collect::<Result<_, ParseFaultError>>()
+            .map_err(|error| error.to_string())?;
         let options = Options {
             node_count: 3,
             time_limit: 10,
@@ -199,12 +218,13 @@ mod tests {
         let parts = [
             "3", "0.25", "1e99", "NaN", "-0", "", "kill", "isolate", "heal", "n0", "n70000", "né",
         ];
-        let (mut rng, mut accepted) = (Rng::new(1), 0);
+        let mut rng = Rng::new(1);
+        let mut accepted = 0;
         for _ in 0..5000 {
-            let words: Vec<_> = (0..=rng.below(4))
+            let fields: Vec<_> = (0..=rng.below(4))
                 .map(|_| parts[rng.index(parts.len())])
                 .collect();
-            if let Ok(fault) = words.join(":").parse::<ScriptedFault>() {
+            if let Ok(fault) = fields.join(":").parse::<ScriptedFault>() {
                 assert_eq!(fault.to_string().parse(), Ok(fault));
                 accepted += 1;
             }

@@ -36,13 +36,14 @@ impl Topology {
         if self == Self::Line && count < 2 {
             return BTreeMap::new();
         }
+
         let mut neighbours: BTreeMap<u16, Vec<u16>> =
             (0..count).map(|node| (node, Vec::new())).collect();
         let side = (1..=count)
             .find(|side| u32::from(*side).pow(2) >= u32::from(count))
             .unwrap_or(1);
         for a in 0..count {
-            for b in (0..count).filter(|b| *b != a && self.joins(a, *b, side)) {
+            for b in (0..count).filter(|b| *b != a && self.are_neighbours(a, *b, side)) {
                 neighbours.entry(a).or_default().push(b);
             }
         }
@@ -50,11 +51,12 @@ impl Topology {
     }
 
     /// True if nodes `a` and `b` are neighbours; `side` is the length of a grid's side.
-    const fn joins(self, a: u16, b: u16, side: u16) -> bool {
+    const fn are_neighbours(self, a: u16, b: u16, side: u16) -> bool {
         match self {
             Self::Line => a.abs_diff(b) == 1,
             Self::Grid => {
-                let (row, column) = ((a / side).abs_diff(b / side), (a % side).abs_diff(b % side));
+                let row = (a / side).abs_diff(b / side);
+                let column = (a % side).abs_diff(b % side);
                 row + column == 1
             }
             // Tiers are filled from left to right, so node i's parent is (i - 1) / children.

@@ -72,7 +72,7 @@ named!(Workload {
 });
 
 impl Workload {
-    /// True if its operations are transactions, which are judged by consistency models.
+    /// True if its operations are transactions, which are checked against consistency models.
     pub fn has_transactions(self) -> bool {
         matches!(self, Self::TxnListAppend | Self::TxnRwRegister)
     }

@@ -9,32 +9,37 @@ use clojure_reader::edn::{self, Edn};
 use clojure_reader::error::Code;
 use quipu_node::Value;
 
-use super::values::{self, Problem, Take};
+use super::error::{ParseError, SyntaxError};
+use super::values::{self, Take, ValueError};
 
 /// Lists and maps nest to this depth, as in JSON.
-const DEPTH: u8 = 128;
+const MAX_DEPTH: u8 = 128;
 
 /// Reads all values of a text, as [`values::read`] does.
-pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, String> {
-    values::read(&with_known_forms(text), next, take)
+pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, ParseError> {
+    values::read(&normalize_syntax(text), next, take)
 }
 
 /// Reads the first value of a text. Returns the rest with it, or `None` at the end.
-pub(super) fn next(text: &str) -> Result<Option<(Value, &str)>, Problem> {
+pub(super) fn next(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
     match edn::read(text) {
-        Ok((value, rest)) => match convert(&value, DEPTH) {
+        Ok((value, rest)) => match convert(&value, MAX_DEPTH) {
             Some(value) => Ok(Some((value, rest))),
-            None => Err(Problem::new("the value is nested too deeply")),
+            None => Err(ValueError {
+                position: None,
+                error: SyntaxError::TooDeep,
+                is_at_end: false,
+            }),
         },
-        // Without a place: there is no further value.
+        // An error without a position means that there is no further value.
         Err(error) if error.ptr.is_none() => Ok(None),
         Err(error) => {
             let after = error.ptr.and_then(|at| text.get(at..)).unwrap_or_default();
             let is_last_word =
                 !after.contains(|c: char| c.is_whitespace() || "()[]{},\"".contains(c));
-            Err(Problem {
-                place: Some((error.line.unwrap_or(1), error.column.unwrap_or(1))),
-                words: words(&error.code),
+            Err(ValueError {
+                position: Some((error.line.unwrap_or(1), error.column.unwrap_or(1))),
+                error: syntax_error(&error.code),
                 is_at_end: error.code == Code::UnexpectedEOF || is_last_word,
             })
         }
@@ -48,17 +53,21 @@ pub(super) fn read_first(text: &str) -> Option<Value> {
 
 /// Replaces what Clojure writes and the reader does not know: the escapes `\b`, `\f` and `\u00e9` in strings, and the
 /// numbers `##Inf`, `##-Inf` and `##NaN`. Wrong escapes stay, so that the reader reports them.
-pub(super) fn with_known_forms(text: &str) -> Cow<'_, str> {
+pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
     if !["\\b", "\\f", "\\u", "##"]
         .iter()
         .any(|escape| text.contains(escape))
     {
         return Cow::Borrowed(text);
     }
-    let (mut known, mut rest, mut in_string) = (String::with_capacity(text.len()), text, false);
+
+    let mut known = String::with_capacity(text.len());
+    let mut rest = text;
+    let mut in_string = false;
     while let Some(at) = rest.find(['"', '\\', ';', '#']) {
         let (before, special) = rest.split_at(at);
         known.push_str(before);
+
         let length = match special.as_bytes()[0] {
             b'"' => {
                 in_string = !in_string;
@@ -74,8 +83,8 @@ pub(super) fn with_known_forms(text: &str) -> Cow<'_, str> {
             b'#' => 1,
             // A comment may contain half a string.
             b';' => special.find('\n').unwrap_or(special.len()),
-            _ => match unescaped(&special[1..]).filter(|_| in_string) {
-                Some((character, length)) => {
+            _ => match unescaped(&special[1..]) {
+                Some((character, length)) if in_string => {
                     if matches!(character, '"' | '\\') {
                         known.push('\\');
                     }
@@ -84,12 +93,13 @@ pub(super) fn with_known_forms(text: &str) -> Cow<'_, str> {
                     continue;
                 }
                 // Outside of a string, this is a character, such as `\"`.
-                None => 1 + special[1..].chars().next().map_or(0, char::len_utf8),
+                _ => 1 + special[1..].chars().next().map_or(0, char::len_utf8),
             },
         };
         known.push_str(&special[..length]);
         rest = &special[length..];
     }
+
     known.push_str(rest);
     Cow::Owned(known)
 }
@@ -98,9 +108,12 @@ pub(super) fn with_known_forms(text: &str) -> Cow<'_, str> {
 fn unescaped(escape: &str) -> Option<(char, usize)> {
     let unit = |text: &str| {
         let digits = text.strip_prefix('u')?.get(..4)?;
-        let is_number = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-        u16::from_str_radix(digits, 16).ok().filter(|_| is_number)
+        if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+            return None;
+        }
+        u16::from_str_radix(digits, 16).ok()
     };
+
     match escape.chars().next()? {
         'b' => Some(('\u{8}', 1)),
         'f' => Some(('\u{c}', 1)),
@@ -117,13 +130,13 @@ fn unescaped(escape: &str) -> Option<(char, usize)> {
     }
 }
 
-fn words(code: &Code) -> String {
+fn syntax_error(code: &Code) -> SyntaxError {
     match code {
-        Code::UnexpectedEOF => "the file ends within a value".into(),
-        Code::UnmatchedDelimiter(delimiter) => format!("`{delimiter}` does not match"),
-        Code::HashMapDuplicateKey => "a map has a key twice".into(),
-        Code::SetDuplicateKey => "a set has an element twice".into(),
-        _ => "this is not EDN".into(),
+        Code::UnexpectedEOF => SyntaxError::UnexpectedEnd,
+        Code::UnmatchedDelimiter(delimiter) => SyntaxError::UnmatchedDelimiter(*delimiter),
+        Code::HashMapDuplicateKey => SyntaxError::DuplicateKey,
+        Code::SetDuplicateKey => SyntaxError::DuplicateElement,
+        _ => SyntaxError::NotEdn,
     }
 }
 
@@ -175,7 +188,7 @@ mod tests {
             read.push(format!("{line}:{}", to_json(&value)));
             Ok(())
         };
-        let cut_off = read_all(text, &mut take)?;
+        let cut_off = read_all(text, &mut take).map_err(|error| error.to_string())?;
         read.extend(cut_off.map(|line| format!("{line} is cut off")));
         Ok(read.join(" "))
     }

@@ -1,8 +1,9 @@
-//! The events of a recorded history, in our form or in Jepsen's. Both are maps with nearly the same keys.
+//! The events of a recorded history, in our format or in Jepsen's. Both are maps with nearly the same keys.
 
 use quipu_node::{Time, Value};
 use quipu_sim::Fault;
 
+use super::error::{ParseError, SyntaxError};
 use super::{edn, printed, values};
 use crate::history::NEMESIS;
 
@@ -48,12 +49,12 @@ pub(super) struct Events {
     pub(super) is_timed: bool,
     /// The line of the last event, if its end is missing. It is left out.
     pub(super) cut_off: Option<usize>,
-    /// True if the history reaches the end of the run, as far as its text tells.
+    /// True if the text shows no sign that the history ends before the run did.
     pub(super) is_whole: bool,
 }
 
-/// Reads a history. The content tells its form: our JSON, or EDN or the text form of Jepsen.
-pub(super) fn read(text: &str) -> Result<Events, String> {
+/// Reads a history, and detects its format: our JSON, or EDN or the text format of Jepsen.
+pub(super) fn read(text: &str) -> Result<Events, ParseError> {
     let begin = text
         .trim_start()
         .trim_start_matches(['[', '('])
@@ -66,6 +67,7 @@ pub(super) fn read(text: &str) -> Result<Events, String> {
         Some(b'{' | b'#' | b';' | b']' | b')') | None => edn::read_all,
         Some(_) => printed::read_all,
     };
+
     let mut read = Events {
         is_own: is_json,
         ..Events::default()
@@ -76,6 +78,7 @@ pub(super) fn read(text: &str) -> Result<Events, String> {
         Ok(())
     })?;
     read.is_whole = read.cut_off.is_none() && !printed::is_unfinished(text);
+
     if !read.is_own {
         // The order of the file counts. Clocks may be coarse or go back.
         let mut earliest = 0;
@@ -89,15 +92,16 @@ pub(super) fn read(text: &str) -> Result<Events, String> {
 
 impl Event {
     /// Reads an event. `index` is its position in the history.
-    fn new(line: usize, index: usize, value: &Value) -> Result<Self, String> {
-        let fail = |problem: &str| format!("line {line}: {problem}");
+    fn new(line: usize, index: usize, value: &Value) -> Result<Self, ParseError> {
+        let missing = |field| ParseError::new(line, SyntaxError::MissingField(field));
         let get = |key: &str| value.get(key).cloned().unwrap_or(Value::Null);
+
         let kind = match get("type").as_text() {
             Some("invoke") => EventKind::Invoke,
             Some("ok") => EventKind::Ok,
             Some("fail") => EventKind::Fail,
             Some("info") => EventKind::Info,
-            _ => return Err(fail("an event needs a type: invoke, ok, fail or info")),
+            _ => return Err(missing("a type: invoke, ok, fail or info")),
         };
         let process = match get("process") {
             Value::Text(name) if &*name == NEMESIS => None,
@@ -105,16 +109,14 @@ impl Event {
                 let number = number
                     .as_int()
                     .and_then(|number| u32::try_from(number).ok());
-                Some(
-                    number
-                        .ok_or_else(|| fail("an event needs a process: a number, or `nemesis`"))?,
-                )
+                Some(number.ok_or_else(|| missing("a process: a number, or `nemesis`"))?)
             }
         };
         let function = get("f")
             .as_text()
-            .ok_or_else(|| fail("an event needs a function `f`"))?
+            .ok_or_else(|| missing("a function `f`"))?
             .to_owned();
+
         // Some histories have no times. Their order then counts, and steps of a microsecond show it on the page.
         let nanos = get("time").as_int().unwrap_or(1000 * index as i128);
         Ok(Self {
@@ -133,7 +135,7 @@ impl Event {
         })
     }
 
-    /// The fault, if this is one in our form.
+    /// The fault, if this is a nemesis event in our format.
     pub(super) fn fault(&self) -> Option<(Time, Fault)> {
         let fault = match &self.value {
             Value::Null => Value::text(&*self.function),

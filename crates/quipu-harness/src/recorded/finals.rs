@@ -10,16 +10,19 @@ use crate::history::{Action, Operation};
 /// The quiet time before final reads, without a margin for a busy machine.
 const QUIET: Duration = Duration::from_secs(9);
 
-/// Marks the final reads, if none is marked. Without times, `is_whole` must tell that the history reaches the end of the
+/// Marks the final reads, if none is marked. A history without times must be whole, that is, reach the end of the
 /// run.
 pub(super) fn mark(history: &mut [Operation], is_timed: bool, is_whole: bool) {
     if history.iter().any(|op| op.is_final) {
         return;
     }
+
     let first = if is_timed {
         after_quiet(history)
+    } else if is_whole {
+        last_of_workers(history)
     } else {
-        last_of_workers(history).filter(|_| is_whole)
+        None
     };
     if let Some(first) = first {
         history[first..]
@@ -36,6 +39,7 @@ fn after_quiet(history: &[Operation]) -> Option<usize> {
         .take_while(|op| op.action == Action::Read)
         .count();
     let first = history.len() - reads;
+
     let mut ended = history[..first]
         .iter()
         .map(|op| op.completed)
@@ -56,6 +60,7 @@ fn last_of_workers(history: &[Operation]) -> Option<usize> {
     let mut readers = BTreeSet::new();
     let is_last = |op: &&Operation| op.action == Action::Read && readers.insert(op.worker);
     let first = history.len() - history.iter().rev().take_while(is_last).count();
+
     let mut ended = history[..first]
         .iter()
         .map(|op| op.completed)

@@ -1,4 +1,4 @@
-//! The events of Maelstrom's `kafka` in the form of our own histories.
+//! Converts the events of Maelstrom's `kafka` to the format of our own histories.
 //!
 //! Each operation is a list with one step: `[[:send key message]]` or `[[:poll]]`. A result has the offsets:
 //! `[[:send key [offset message]]]` or `[[:poll {key [[offset message]]}]]`. Commits, and the committed offsets that an
@@ -11,12 +11,12 @@ use quipu_node::Value;
 use super::event::{Event, EventKind};
 use crate::workload::COMMITTED_OFFSETS;
 
-/// The checks of what is not recorded.
+/// The checks that need data which Maelstrom does not record.
 pub(super) const UNRECORDED: &[&str] = &[COMMITTED_OFFSETS];
 
-/// Converts all events. Those that have another form stay as they are. `is_whole` tells that the history reaches the end
-/// of the run.
-pub(super) fn make_own(events: &mut Vec<Event>, is_whole: bool) {
+/// Converts all events. Unrecognized ones stay unchanged. `is_whole` is true if the history reaches the end of the
+/// run.
+pub(super) fn normalize(events: &mut Vec<Event>, is_whole: bool) {
     // A printed history lacks the marks. At the end of a run, new clients do nothing but poll.
     if is_whole && !events.iter().any(|event| event.is_final) {
         let sent = events
@@ -31,8 +31,10 @@ pub(super) fn make_own(events: &mut Vec<Event>, is_whole: bool) {
             event.is_final = !earlier.contains(&event.process);
         }
     }
-    // The successor of a crashed client is a new process, which tells enough.
+
+    // A crashed client continues as a new process, so the crash event adds nothing.
     events.retain(|event| event.function != "crash");
+
     // A client's final polls follow an assignment that begins at offset 0.
     let mut at_end = BTreeSet::new();
     for event in events {
@@ -40,7 +42,7 @@ pub(super) fn make_own(events: &mut Vec<Event>, is_whole: bool) {
             at_end.insert(event.process);
         }
         event.is_final = at_end.contains(&event.process);
-        if let Some(value) = own_value(event) {
+        if let Some(value) = normalized_value(event) {
             event.value = value;
         }
         if event.function == "assign" {
@@ -55,7 +57,7 @@ pub(super) fn make_own(events: &mut Vec<Event>, is_whole: bool) {
 }
 
 /// The argument or the result of an operation. `None` if a part is missing.
-fn own_value(event: &Event) -> Option<Value> {
+fn normalized_value(event: &Event) -> Option<Value> {
     let is_answer = event.kind == EventKind::Ok;
     match (&*event.function, event.value.as_list()?) {
         ("assign", _) if is_answer => Some(Value::map::<&str>([])),

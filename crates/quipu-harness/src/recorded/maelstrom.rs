@@ -1,6 +1,6 @@
-//! Differences between Maelstrom's histories and ours, and what its other files tell about a run.
+//! Differences between Maelstrom's histories and ours, and what its other files reveal about a run.
 //!
-//! A new workload needs a line in [`BY_FUNCTION`], and one in [`own_value`] if its values differ.
+//! A new workload needs a line in [`BY_FUNCTION`], and one in [`normalized_value`] if its values differ.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,7 +11,7 @@ use quipu_sim::{Fault, Partition, PartitionKind};
 use super::edn;
 use super::event::{Event, EventKind};
 use super::options_of;
-use super::place::Place;
+use super::source::Source;
 use crate::history::{Named, Options, Workload};
 
 /// Functions that only one workload has.
@@ -33,6 +33,7 @@ pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
     if let Some((_, workload)) = events.iter().find_map(named) {
         return Some(*workload);
     }
+
     let mut operations = events
         .iter()
         .filter_map(|event| MicroOperation::from_value(&event.value));
@@ -47,11 +48,13 @@ pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
             _ => Workload::TxnRwRegister,
         });
     }
+
     let all = |name: &'static str| events.iter().filter(move |event| event.function == name);
     if all("write").next().is_some() {
         let is_keyed = all("write").all(|event| event.value.as_list().is_some());
         return (is_keyed || is_of_one_key(events)).then_some(Workload::LinKv);
     }
+
     let shown = all("read")
         .filter(|event| event.kind == EventKind::Ok)
         .map(|event| &event.value)
@@ -71,7 +74,7 @@ pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
 pub(super) fn workload_of_path(run: &Path) -> Option<Workload> {
     run.ancestors()
         .take(2)
-        .find_map(|folder| Workload::from_name(folder.file_name()?.to_str()?).ok())
+        .find_map(|directory| Workload::from_name(directory.file_name()?.to_str()?).ok())
 }
 
 /// True if the operations on registers name no key. Jepsen writes such a history for each key, besides that of the run.
@@ -96,8 +99,8 @@ pub(super) fn add_key(events: &mut [Event], key: &Value) {
     }
 }
 
-/// The value of an event in the form of our own histories.
-pub(super) fn own_value(workload: Workload, event: &Event) -> Value {
+/// Converts the value of an event to the format of our own histories.
+pub(super) fn normalized_value(workload: Workload, event: &Event) -> Value {
     let is_answer = event.kind == EventKind::Ok;
     match (workload, &event.value) {
         // The whole body of the reply.
@@ -129,6 +132,7 @@ pub(super) fn workers_of(events: &[Event]) -> u32 {
     let Some(last) = processes.last().copied() else {
         return 1;
     };
+
     let explains = |workers: &u32| {
         processes
             .range(workers..)
@@ -151,6 +155,7 @@ pub(super) fn partitions(events: &[Event], nodes: &[String]) -> Vec<(Time, Fault
     let of_nemesis = events
         .iter()
         .filter(|event| event.process.is_none() && event.kind == EventKind::Info);
+
     let fault = |event: &Event| match (&*event.function, event.value.as_list()) {
         // For each receiver, the nodes whose messages it no longer gets.
         ("start-partition", Some([_, Value::Map(cut)])) => {
@@ -169,6 +174,7 @@ pub(super) fn partitions(events: &[Event], nodes: &[String]) -> Vec<(Time, Fault
         ("stop-partition", _) => Some(Fault::Heal),
         _ => None,
     };
+
     of_nemesis
         .filter_map(|event| Some((event.at, fault(event)?)))
         .collect()
@@ -182,16 +188,16 @@ const LOG_BYTES: usize = 64 * 1024;
 
 impl Settings {
     /// Finds them in a file beside the history: the log, or `test.edn`.
-    pub(super) fn new(place: &mut Place) -> Self {
-        let text = place
+    pub(super) fn new(source: &mut Source) -> Self {
+        let text = source
             .beside("test.edn")
-            .or_else(|| place.beside("jepsen.log"))
+            .or_else(|| source.beside("jepsen.log"))
             .unwrap_or_default();
         Self(String::from_utf8_lossy(&text[..text.len().min(LOG_BYTES)]).into_owned())
     }
 
     /// Returns the options with these settings, and the names of those that were found. Invalid settings are skipped.
-    pub(super) fn over(&self, mut options: Options) -> (Options, Vec<&'static str>) {
+    pub(super) fn apply_to(&self, mut options: Options) -> (Options, Vec<&'static str>) {
         let mut found = Vec::new();
         for (name, value) in self.options() {
             let Some(value) = value.and_then(|value| serde_json::to_value(value).ok()) else {

@@ -1,23 +1,25 @@
-//! Histories from files, to be judged again: ours (`history.jsonl`), and those of Maelstrom and Jepsen (`history.edn`,
+//! Histories from files, to be checked again: ours (`history.jsonl`), and those of Maelstrom and Jepsen (`history.edn`,
 //! `history.txt`, the log), as people attach them.
 //!
-//! A history alone does not tell everything. The other files of its folder may: `results.json` has the options of our
+//! A history alone does not contain everything. The other files of its folder may: `results.json` has the options of our
 //! runs, and Maelstrom's log those of its own. The rest is guessed from the content, or given by the caller.
 //!
-//! - `place`: from a path to the text of a history, and to the files beside it.
+//! - `source`: from a path to the text of a history, and to the files beside it.
 //! - `event`: from the text to events. `values` reads JSON, `edn` the notation of Jepsen, and `printed` its text form.
 //! - `pairs`: from events to operations.
 //! - `maelstrom`: the differences of Maelstrom's histories, and the guesses. `kafka`: those of one workload. `finals`: the
 //!   final reads.
 
 mod edn;
+mod error;
 mod event;
 mod finals;
 mod kafka;
 mod maelstrom;
 mod pairs;
-mod place;
+
 mod printed;
+mod source;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -31,13 +33,17 @@ use serde_json::Value as Json;
 
 use crate::cause::judge;
 use crate::check::{Checked, ReadCheck};
-use crate::history::{ConsistencyModels, Mistake, Options, Run, Workload};
+use crate::history::{ConsistencyModels, Mistake, OptionError, Options, Run, Workload};
 use crate::text_file::FileError;
 use crate::workload::rules;
+use error::HistoryError;
 use event::{Event, Events};
-use place::Place;
+use source::Source;
 
-/// Options that the caller gives, because the history does not tell them or to judge it differently.
+/// The verb in "cannot analyze FILE".
+const TASK: &str = "analyze";
+
+/// Options that the caller gives, because the history lacks them or to check it differently.
 #[derive(Clone, Debug, Default)]
 pub struct Given {
     /// The workload.
@@ -70,7 +76,7 @@ pub struct Recorded {
     /// The line of the last event, if its end is missing. The event is left out.
     pub cut_off: Option<usize>,
     /// True if the nodes' protocol mistakes decide the verdict too.
-    heeds_mistakes: bool,
+    counts_mistakes: bool,
     /// The checks for which the history lacks the data.
     unrecorded: &'static [&'static str],
 }
@@ -97,34 +103,30 @@ impl Recorded {
     /// Reads a history from its file, from the folder of a run, from a store, whose latest run is meant, from an archive, or
     /// from stdin (`-`).
     pub fn load(path: &Path, given: &Given) -> Result<Self, FileError> {
-        let mut place = Place::find(path).map_err(|(path, problem)| FileError {
-            task: "analyze",
-            path,
-            problem,
-        })?;
-        let file = place.file.clone();
-        let read = event::read(&place.text).and_then(|mut events| {
-            if place.is_cut_off {
-                events.cut_off.get_or_insert(place.text.lines().count());
-                events.is_whole = false;
-            }
-            place.text = String::new();
-            let (cut_off, is_timed) = (events.cut_off, events.is_timed);
-            let read = if events.is_own {
-                of_quipu
-            } else {
-                of_maelstrom
-            };
-            let mut recorded = read(events, &mut place, given)?;
-            recorded.cut_off = cut_off;
-            recorded.run.lacks_times = !is_timed;
-            Ok(recorded)
-        });
-        read.map_err(|problem| FileError {
-            task: "analyze",
-            path: file,
-            problem,
-        })
+        let mut source = Source::find(path)?;
+        Self::from_source(&mut source, given)
+            .map_err(|error| FileError::new(TASK, &source.file, error))
+    }
+
+    fn from_source(source: &mut Source, given: &Given) -> Result<Self, HistoryError> {
+        let mut events = event::read(&source.text)?;
+        if source.is_cut_off {
+            events.cut_off.get_or_insert(source.text.lines().count());
+            events.is_whole = false;
+        }
+        // The text may be hundreds of megabytes, and is no longer needed.
+        source.text = String::new();
+
+        let cut_off = events.cut_off;
+        let is_timed = events.is_timed;
+        let mut recorded = if events.is_own {
+            from_quipu(events, source, given)?
+        } else {
+            from_maelstrom(events, source, given)?
+        };
+        recorded.cut_off = cut_off;
+        recorded.run.lacks_times = !is_timed;
+        Ok(recorded)
     }
 
     fn new(file: &Path, options: Options, run: Run) -> Self {
@@ -136,7 +138,7 @@ impl Recorded {
             seed: None,
             is_virtual: false,
             cut_off: None,
-            heeds_mistakes: false,
+            counts_mistakes: false,
             unrecorded: &[],
         }
     }
@@ -144,9 +146,10 @@ impl Recorded {
     /// Checks the history.
     pub fn judge(&self) -> Checked {
         let mut checked = judge(&self.options, &self.run);
-        if self.heeds_mistakes {
+        if self.counts_mistakes {
             checked.heed(&self.run.mistakes);
         }
+
         for check in checked
             .reads
             .iter_mut()
@@ -202,8 +205,8 @@ impl Given {
             .collect()
     }
 
-    /// The options with those that the caller gives.
-    fn over(&self, mut options: Options) -> Result<Options, String> {
+    /// Overrides the options with those that the caller gives.
+    fn apply_to(&self, mut options: Options) -> Result<Options, OptionError> {
         options.workload = self.workload.unwrap_or(options.workload);
         options.node_count = self.node_count.unwrap_or(options.node_count);
         options.availability = self.availability.or(options.availability);
@@ -211,24 +214,26 @@ impl Given {
         if let Some(models) = &self.consistency_models {
             options.consistency_models = models.clone();
         }
-        options.validate().map_err(|error| error.to_string())?;
+
+        options.validate()?;
         Ok(options)
     }
 }
 
 /// Reads a history that Quipu has written.
-fn of_quipu(
+fn from_quipu(
     Events { list: events, .. }: Events,
-    place: &mut Place,
+    source: &mut Source,
     given: &Given,
-) -> Result<Recorded, String> {
+) -> Result<Recorded, HistoryError> {
     // Without valid results, the options are guessed.
-    let results = place.beside("results.json");
+    let results = source.beside("results.json");
     let results: Option<Results> = results.and_then(|text| serde_json::from_slice(&text).ok());
     let stored = results
         .as_ref()
         .and_then(|results| options_of(&results.options));
-    let results = results.filter(|_| stored.is_some());
+    let results = if stored.is_some() { results } else { None };
+
     let names = results
         .as_ref()
         .and_then(|results| results.options.as_object())
@@ -239,6 +244,7 @@ fn of_quipu(
         known_options,
         ..Run::default()
     };
+
     let saved = match stored {
         Some(stored) if run.knows_option("node_count") => stored,
         Some(stored) => {
@@ -247,19 +253,21 @@ fn of_quipu(
                 ..Given::default()
             };
             Options {
-                node_count: guessed(place, &events, &given)?.node_count,
+                node_count: guess_options(source, &events, &given)?.node_count,
                 ..stored
             }
         }
-        None => guessed(place, &events, given)?,
+        None => guess_options(source, &events, given)?,
     };
-    let options = given.over(saved)?;
+    let options = given.apply_to(saved)?;
+
     run.history = pairs::operations(&events, &options, |event| event.value.clone())?;
     run.assumes_models =
         options.workload.has_transactions() && !run.knows_option("consistency_models");
     run.faults = events.iter().filter_map(Event::fault).collect();
     set_times(&mut run, &events);
-    let mut recorded = Recorded::new(&place.file, options, run);
+
+    let mut recorded = Recorded::new(&source.file, options, run);
     if let Some(results) = results {
         recorded.run.network = results.network();
         recorded.node = Some(results.node);
@@ -268,7 +276,7 @@ fn of_quipu(
             .knows_option("seed")
             .then_some(recorded.options.seed);
         recorded.is_virtual = results.command.is_none();
-        recorded.heeds_mistakes = results.protocol.is_some();
+        recorded.counts_mistakes = results.protocol.is_some();
         recorded.run.mistakes = results.mistakes;
         recorded.run.interrupted = results.interrupted;
     }
@@ -276,31 +284,38 @@ fn of_quipu(
 }
 
 /// Reads a history that Maelstrom has written.
-fn of_maelstrom(read: Events, place: &mut Place, given: &Given) -> Result<Recorded, String> {
+fn from_maelstrom(
+    read: Events,
+    source: &mut Source,
+    given: &Given,
+) -> Result<Recorded, HistoryError> {
     let Events {
         list: mut events,
         is_timed,
         is_whole,
         ..
     } = read;
-    let settings = maelstrom::Settings::new(place);
-    let (options, logged) = settings.over(guessed(place, &events, given)?);
-    let options = given.over(options)?;
+    let settings = maelstrom::Settings::new(source);
+    let (options, logged) = settings.apply_to(guess_options(source, &events, given)?);
+    let options = given.apply_to(options)?;
+
     if options.workload == Workload::Kafka {
-        kafka::make_own(&mut events, is_whole);
+        kafka::normalize(&mut events, is_whole);
     }
     if options.workload == Workload::LinKv && maelstrom::is_of_one_key(&events) {
-        let key = place
+        let key = source
             .key()
             .and_then(|key| key.parse().ok())
             .unwrap_or(0_u64);
         maelstrom::add_key(&mut events, &key.into());
     }
-    let own_value = |event: &Event| maelstrom::own_value(options.workload, event);
-    let mut history = pairs::operations(&events, &options, own_value)?;
+
+    let normalized_value = |event: &Event| maelstrom::normalized_value(options.workload, event);
+    let mut history = pairs::operations(&events, &options, normalized_value)?;
     if rules(options.workload).has_final_reads() {
         finals::mark(&mut history, is_timed, is_whole);
     }
+
     let faults = maelstrom::partitions(&events, &settings.nodes());
     let mut run = Run {
         history,
@@ -311,6 +326,7 @@ fn of_maelstrom(read: Events, place: &mut Place, given: &Given) -> Result<Record
     run.assumes_models =
         options.workload.has_transactions() && !run.knows_option("consistency_models");
     set_times(&mut run, &events);
+
     let unrecorded = if options.workload == Workload::Kafka {
         kafka::UNRECORDED
     } else {
@@ -319,7 +335,7 @@ fn of_maelstrom(read: Events, place: &mut Place, given: &Given) -> Result<Record
     Ok(Recorded {
         node: settings.program(),
         unrecorded,
-        ..Recorded::new(&place.file, options, run)
+        ..Recorded::new(&source.file, options, run)
     })
 }
 
@@ -328,14 +344,19 @@ fn options_of(json: &Json) -> Option<Options> {
     serde_json::from_slice(json.to_string().as_bytes()).ok()
 }
 
-/// The options that follow from the history itself and from its place.
-fn guessed(place: &Place, events: &[Event], given: &Given) -> Result<Options, String> {
+/// Guesses the options from the history itself and from its path.
+fn guess_options(
+    source: &Source,
+    events: &[Event],
+    given: &Given,
+) -> Result<Options, HistoryError> {
     let guess =
-        || maelstrom::workload_of_path(place.run()).or_else(|| maelstrom::workload_of(events));
-    let workload = given.workload.or_else(guess).ok_or_else(|| match events {
-        [] => "the history has no events".to_owned(),
-        _ => "the history does not show its workload: name it with --workload".into(),
+        || maelstrom::workload_of_path(source.run()).or_else(|| maelstrom::workload_of(events));
+    let workload = given.workload.or_else(guess).ok_or(match events {
+        [] => HistoryError::NoEvents,
+        _ => HistoryError::UnknownWorkload,
     })?;
+
     let concurrency = maelstrom::workers_of(events);
     let nodes = events
         .iter()

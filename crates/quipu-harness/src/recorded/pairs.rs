@@ -5,17 +5,18 @@ use std::collections::BTreeMap;
 use quipu_maelstrom::{ERROR_CODES, to_json};
 use quipu_node::{ErrorKind, Time, Value};
 
+use super::error::{HistoryError, PairingError};
 use super::event::{Event, EventKind};
 use crate::history::{Action, Answer, INTERRUPTED, Operation, Options, Outcome, Workload};
 use crate::workload::{LastRead, rules};
 
-/// The operations of a history, in the order of their invocations. `options` tells the workload, and with it the form of
-/// requests and replies. `value_of` converts the value of an event to our own form.
+/// The operations of a history, in the order of their invocations. The workload in `options` determines the format
+/// of requests and replies. `value_of` converts the value of an event to our own format.
 pub(super) fn operations(
     events: &[Event],
     options: &Options,
     value_of: impl Fn(&Event) -> Value,
-) -> Result<Vec<Operation>, String> {
+) -> Result<Vec<Operation>, HistoryError> {
     let mut history: Vec<Operation> = Vec::new();
     let mut open: BTreeMap<u32, usize> = BTreeMap::new();
     let ended = events
@@ -23,49 +24,50 @@ pub(super) fn operations(
         .map(|event| event.at)
         .max()
         .unwrap_or(Time::ZERO);
+
     for event in events {
         let Some(process) = event.process else {
             continue;
         };
-        let fail = |problem: &str| format!("line {}: {problem}", event.line);
+        let fail = |error| HistoryError::Pairing {
+            line: event.line,
+            error,
+        };
+
         if event.kind == EventKind::Invoke {
             let operation = invoked(event, options, &value_of(event), ended).ok_or_else(|| {
-                let (workload, function) = (options.workload, &event.function);
-                fail(&format!(
-                    "{workload} has no operation `{function}` with {}",
-                    to_json(&event.value)
-                ))
+                fail(PairingError::UnknownOperation {
+                    workload: options.workload,
+                    function: event.function.clone(),
+                    argument: event.value.clone(),
+                })
             })?;
             if open.insert(process, history.len()).is_some() {
-                return Err(fail(&format!(
-                    "process {process} begins an operation before its last one ended"
-                )));
+                return Err(fail(PairingError::StillOpen { process }));
             }
             history.push(operation);
             continue;
         }
-        let index = open.remove(&process);
-        let index = index.ok_or_else(|| {
-            fail(&format!(
-                "process {process} ends an operation that never began"
-            ))
-        })?;
+
+        let index = open
+            .remove(&process)
+            .ok_or_else(|| fail(PairingError::NeverBegan { process }))?;
         let operation = &mut history[index];
         if operation.action.name() != event.function {
-            return Err(fail(&format!(
-                "process {process} began `{}`, not `{}`",
-                operation.action.name(),
-                event.function
-            )));
+            return Err(fail(PairingError::OtherFunction {
+                process,
+                began: operation.action.name(),
+                ended: event.function.clone(),
+            }));
         }
+
         operation.completed = event.at;
         (operation.answer, operation.outcome) =
             ended_as(event, operation, options, &value_of(event)).ok_or_else(|| {
-                fail(&format!(
-                    "`{}` cannot return {}",
-                    event.function,
-                    to_json(&event.value)
-                ))
+                fail(PairingError::InvalidResult {
+                    function: event.function.clone(),
+                    result: event.value.clone(),
+                })
             })?;
     }
     Ok(history)
@@ -106,6 +108,7 @@ fn action(workload: Workload, name: &str, argument: &Value) -> Option<Action> {
         "list_committed_offsets" => &["assign"],
         name => &[name],
     };
+
     let variant = |variant: &&str| {
         if let ("write", Some(value)) = (*variant, argument.as_int()) {
             return Some(Action::Write {
@@ -120,12 +123,13 @@ fn action(workload: Workload, name: &str, argument: &Value) -> Option<Action> {
         };
         serde_json::from_slice(saved.as_bytes()).ok()
     };
-    let is_done = |action: &Action| {
+
+    let is_in_workload = |action: &Action| {
         rules(workload)
             .request(action, &LastRead::default())
             .is_some()
     };
-    variants.iter().filter_map(variant).find(is_done)
+    variants.iter().filter_map(variant).find(is_in_workload)
 }
 
 /// The answer and the outcome that an event records. `None` if it does not fit the operation.

@@ -6,6 +6,7 @@
 use quipu_node::Value;
 
 use super::edn;
+use super::error::{ParseError, SyntaxError};
 use super::values::Take;
 
 /// The parts of a line before the error.
@@ -19,11 +20,11 @@ pub(super) fn is_unfinished(text: &str) -> bool {
     LOGGED.iter().any(|mark| text.contains(mark)) && !text.contains(COMPLETE)
 }
 
-/// The words with which Jepsen's log ends a run, before the analysis.
+/// The text with which Jepsen's log ends a run, before the analysis.
 const COMPLETE: &str = "Run complete";
 
 /// Reads the events, as [`super::values::read`] does. Other lines of a log are left out.
-pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, String> {
+pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, ParseError> {
     let logged = |line: &str| {
         LOGGED
             .iter()
@@ -35,38 +36,39 @@ pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, Stri
         .zip(text.lines())
         .filter_map(|(number, line)| Some((number, line[begin(line)?..].trim())));
     let mut operations = operations.filter(|(_, line)| !line.is_empty()).peekable();
+
     let mut count = 0;
     while let Some((number, line)) = operations.next() {
         match event(line) {
             Some(event) => take(number, event)?,
             None if count > 0 && operations.peek().is_none() => return Ok(Some(number)),
-            None => return Err(format!("line {number}: {EXPECTED}")),
+            None => return Err(ParseError::new(number, SyntaxError::NotAnEvent)),
         }
         count += 1;
     }
     Ok(None)
 }
 
-const EXPECTED: &str =
-    "this is not an event of a history in EDN, JSON or the form of `history.txt`";
-
 fn event(line: &str) -> Option<Value> {
-    let line = edn::with_known_forms(line);
-    let (mut rest, mut event) = (&*line, Vec::new());
+    let line = edn::normalize_syntax(line);
+    let mut rest = &*line;
+    let mut event = Vec::new();
     for name in PARTS {
         let (value, after) = edn::next(rest).ok()??;
         event.push((name, value));
         rest = after;
     }
+
     let error = rest.trim();
     if !error.is_empty() {
-        // Lists keep their form. Anything else is text.
+        // An error that is a list stays one. Anything else becomes text.
         let list = edn::read_first(error).filter(|error| error.as_list().is_some());
         event.push((
             "error",
             list.unwrap_or_else(|| Value::text(error.trim_start_matches(':'))),
         ));
     }
+
     let is_event = event[1].1.as_text().is_some();
     is_event.then(|| Value::map(event))
 }

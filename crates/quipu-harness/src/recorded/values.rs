@@ -5,36 +5,31 @@ use quipu_node::Value;
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
+use super::error::{ParseError, SyntaxError};
+
 /// Takes the values of a text, each with the number of its line.
-pub(super) type Take<'a> = &'a mut dyn FnMut(usize, Value) -> Result<(), String>;
+pub(super) type Take<'a> = &'a mut dyn FnMut(usize, Value) -> Result<(), ParseError>;
 
 /// The reason why a value cannot be read.
 #[derive(Debug)]
-pub(super) struct Problem {
+pub(super) struct ValueError {
     /// Line and column from 1, counted from the beginning of the value.
-    pub(super) place: Option<(usize, usize)>,
-    /// The reason in a few words.
-    pub(super) words: String,
+    pub(super) position: Option<(usize, usize)>,
+    pub(super) error: SyntaxError,
     /// True if the text ends within the value.
     pub(super) is_at_end: bool,
 }
 
-impl Problem {
-    pub(super) fn new(words: &str) -> Self {
-        Self {
-            place: None,
-            words: words.into(),
-            is_at_end: false,
-        }
-    }
-}
-
 /// Reads the first value of a text, and returns the rest with it.
-pub(super) type Next = for<'t> fn(&'t str) -> Result<Option<(Value, &'t str)>, Problem>;
+pub(super) type Next = for<'t> fn(&'t str) -> Result<Option<(Value, &'t str)>, ValueError>;
 
 /// Reads all values of a text. Returns the line of the last one if its end is missing; it is left out then.
-pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usize>, String> {
-    let (mut rest, mut line, mut count, mut is_list) = (text, 1, 0, false);
+pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usize>, ParseError> {
+    let mut rest = text;
+    let mut line = 1;
+    let mut count = 0;
+    let mut is_list = false;
+
     loop {
         let begin = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',');
         line += lines(rest, begin);
@@ -42,6 +37,7 @@ pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usiz
             rest = &begin[begin.find('\n').unwrap_or(begin.len())..];
             continue;
         }
+
         // The list around the events may lack its end.
         let is_bracket = begin.starts_with(if is_list { [']', ')'] } else { ['[', '('] });
         if is_bracket && (is_list || count == 0) {
@@ -49,6 +45,7 @@ pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usiz
             rest = &begin[1..];
             continue;
         }
+
         match next(begin) {
             Ok(None) => return Ok(None),
             Ok(Some((value, after))) => {
@@ -57,16 +54,18 @@ pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usiz
                 line += lines(begin, after);
                 rest = after;
             }
-            Err(problem) if problem.is_at_end && !is_last(begin) => {
-                return Err(format!("line {line}: this event has no end"));
+            Err(error) if error.is_at_end && !is_last(begin) => {
+                return Err(ParseError::new(line, SyntaxError::UnterminatedEvent));
             }
-            Err(problem) if problem.is_at_end && count > 0 => return Ok(Some(line)),
-            Err(Problem {
-                place: None, words, ..
-            }) => return Err(format!("line {line}: {words}")),
-            Err(Problem {
-                place: Some((within, column)),
-                words,
+            Err(error) if error.is_at_end && count > 0 => return Ok(Some(line)),
+            Err(ValueError {
+                position: None,
+                error,
+                ..
+            }) => return Err(ParseError::new(line, error)),
+            Err(ValueError {
+                position: Some((within, column)),
+                error,
                 ..
             }) => {
                 let before = if within == 1 {
@@ -74,18 +73,18 @@ pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usiz
                 } else {
                     0
                 };
-                return Err(format!(
-                    "line {}, column {}: {words}",
-                    line + within - 1,
-                    before + column
-                ));
+                return Err(ParseError {
+                    line: line + within - 1,
+                    column: Some(before + column),
+                    error,
+                });
             }
         }
     }
 }
 
 /// Reads JSON: a value on each line, or in any other layout.
-pub(super) fn read_json(text: &str, take: Take<'_>) -> Result<Option<usize>, String> {
+pub(super) fn read_json(text: &str, take: Take<'_>) -> Result<Option<usize>, ParseError> {
     let mut lines = (1..)
         .zip(text.lines())
         .filter(|(_, line)| !line.trim().is_empty())
@@ -96,47 +95,35 @@ pub(super) fn read_json(text: &str, take: Take<'_>) -> Result<Option<usize>, Str
     if !is_by_line {
         return read(text, next_json, take);
     }
+
     while let Some((number, line)) = lines.next() {
         match from_json(line) {
             Ok(value) => take(number, value)?,
             Err(error) if error.is_eof() && lines.peek().is_none() => return Ok(Some(number)),
             Err(error) => {
-                return Err(format!(
-                    "line {number}, column {}: {}",
-                    error.column(),
-                    in_words(&error)
-                ));
+                return Err(ParseError {
+                    line: number,
+                    column: Some(error.column()),
+                    error: error.into(),
+                });
             }
         }
     }
     Ok(None)
 }
 
-fn next_json(text: &str) -> Result<Option<(Value, &str)>, Problem> {
+fn next_json(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
     let mut values = Deserializer::from_str(text).into_iter::<&RawValue>();
-    let problem = |error: serde_json::Error| Problem {
-        place: Some((error.line().max(1), error.column())),
+    let invalid = |error: serde_json::Error| ValueError {
+        position: Some((error.line().max(1), error.column())),
         is_at_end: error.is_eof(),
-        words: in_words(&error),
+        error: error.into(),
     };
     let Some(raw) = values.next() else {
         return Ok(None);
     };
-    let value = raw.and_then(|raw| from_json(raw.get())).map_err(problem)?;
+    let value = raw.and_then(|raw| from_json(raw.get())).map_err(invalid)?;
     Ok(Some((value, &text[values.byte_offset()..])))
-}
-
-/// The error without its place.
-fn in_words(error: &serde_json::Error) -> String {
-    if error.is_eof() {
-        return "the file ends within a value".into();
-    }
-    let words = error.to_string();
-    words
-        .split(" at line ")
-        .next()
-        .unwrap_or_default()
-        .to_owned()
 }
 
 /// True if no other event begins after this one. An event without an end in the middle hides all later ones.

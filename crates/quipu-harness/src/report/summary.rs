@@ -10,7 +10,7 @@ use super::outage::Outage;
 use super::results::sorted_latencies;
 use crate::cause::{self, culprit, story};
 use crate::check::{Checked, Finding, Goal, ReadCheck, Validity};
-use crate::history::{Action, LastWords, Options, Run};
+use crate::history::{Action, Options, Run, StderrTail};
 use crate::statistics::quantile;
 use crate::words::{counted, printable};
 
@@ -115,7 +115,7 @@ fn steps(run: &Run, checked: &Checked) -> Vec<String> {
 
 /// The last stderr lines of the node at fault, unless the run is valid. They may contain a stack trace.
 fn log(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
-    let Some(LastWords { node, lines }) = culprit::log(options, run, checked) else {
+    let Some(StderrTail { node, lines }) = culprit::log(options, run, checked) else {
         return Vec::new();
     };
     if lines.is_empty() {

@@ -96,22 +96,24 @@ impl Judged {
     }
 }
 
-/// Runs the seeds `first..first + seeds` on `jobs` threads. `judge` runs one seed. `watch` is called after each seed;
+/// Runs the seeds `first..first + seeds` on `jobs` threads. `run_seed` runs one seed. `watch` is called after each seed;
 /// if it breaks, the exploration returns the results so far.
 ///
 /// With one job, no thread is started: WebAssembly has none.
 ///
-/// The result does not depend on the number of threads. The first error of `judge` ends the exploration.
+/// The result does not depend on the number of threads. The first error of `run_seed` ends the exploration.
 pub fn explore<E: Send>(
     first: u64,
     seeds: u64,
     jobs: usize,
-    judge: &(dyn Fn(u64) -> Result<Judged, E> + Sync),
+    run_seed: &(dyn Fn(u64) -> Result<Judged, E> + Sync),
     watch: &(dyn Fn(&Exploration) -> ControlFlow<()> + Sync),
 ) -> Result<Exploration, E> {
     let next = AtomicU64::new(0);
     let stop = AtomicBool::new(false);
+    // The results so far, and the first error.
     let total = Mutex::new((Exploration::default(), None));
+
     let run_seeds = || {
         while !stop.load(Ordering::Relaxed) {
             let offset = next.fetch_add(1, Ordering::Relaxed);
@@ -119,28 +121,32 @@ pub fn explore<E: Send>(
                 break;
             }
             let seed = first.wrapping_add(offset);
-            let judged = judge(seed);
+            let result = run_seed(seed);
+
             let mut total = total
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner);
-            match judged {
-                Ok(judged) if judged.interrupted => {}
-                Ok(judged) => total.0.add(seed, &judged),
+            let (exploration, first_error) = &mut *total;
+            match result {
+                Ok(result) if result.interrupted => {}
+                Ok(result) => exploration.add(seed, &result),
                 Err(error) => {
                     stop.store(true, Ordering::Relaxed);
-                    total.1.get_or_insert(error);
+                    first_error.get_or_insert(error);
                 }
             }
-            if watch(&total.0).is_break() {
+            if watch(exploration).is_break() {
                 stop.store(true, Ordering::Relaxed);
             }
         }
     };
+
     if jobs > 1 {
         std::thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(run_seeds))));
     } else {
         run_seeds();
     }
+
     let (exploration, error) = total
         .into_inner()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -149,9 +155,9 @@ pub fn explore<E: Send>(
 
 impl Exploration {
     /// Adds the results of one seed.
-    pub fn add(&mut self, seed: u64, judged: &Judged) {
+    pub fn add(&mut self, seed: u64, result: &Judged) {
         self.seeds += 1;
-        match judged.checked.verdict {
+        match result.checked.verdict {
             Validity::Valid => {}
             Validity::Unknown => {
                 self.unknown += 1;
@@ -160,49 +166,51 @@ impl Exploration {
                     .as_ref()
                     .is_none_or(|(first, _)| seed < *first)
                 {
-                    self.first_unknown = Some((seed, judged.checked.doubt().to_owned()));
+                    self.first_unknown = Some((seed, result.checked.unknown_reason().to_owned()));
                 }
             }
             Validity::Invalid => {
                 self.failures += 1;
                 self.first_failure = Some(self.first_failure.map_or(seed, |first| first.min(seed)));
                 let is_shorter = |known: &ShortestFailure| {
-                    (judged.operations, seed) < (known.operations, known.seed)
+                    (result.operations, seed) < (known.operations, known.seed)
                 };
-                if !judged.checked.causes.is_empty()
+                if !result.checked.causes.is_empty()
                     && self.shortest.as_ref().is_none_or(is_shorter)
                 {
-                    let causes = judged.checked.causes.clone();
+                    let causes = result.checked.causes.clone();
                     self.shortest = Some(ShortestFailure {
-                        operations: judged.operations,
+                        operations: result.operations,
                         seed,
                         causes,
                     });
                 }
-                for kind in &judged.checked.kinds {
+                for kind in &result.checked.kinds {
                     *self.kinds.entry(kind).or_default() += 1;
                 }
             }
         }
-        if judged.mistakes.contains(&MistakeKind::Exited) {
+
+        if result.mistakes.contains(&MistakeKind::Exited) {
             self.first_crash = Some(self.first_crash.map_or(seed, |first| first.min(seed)));
         }
         self.read_violations += u64::from(
-            judged
+            result
                 .checked
                 .reads
                 .iter()
                 .any(|check| check.violations > 0),
         );
-        self.final_reads.0 += judged.final_reads.0;
-        self.final_reads.1 += judged.final_reads.1;
-        self.operations += judged.operations;
-        self.server_messages += judged.server_messages;
-        self.ok_operations += judged.checked.stats.all.ok;
-        for kind in &judged.faults {
+
+        self.final_reads.0 += result.final_reads.0;
+        self.final_reads.1 += result.final_reads.1;
+        self.operations += result.operations;
+        self.server_messages += result.server_messages;
+        self.ok_operations += result.checked.stats.all.ok;
+        for kind in &result.faults {
             *self.faults.entry(kind).or_default() += 1;
         }
-        for kind in &judged.mistakes {
+        for kind in &result.mistakes {
             *self.mistakes.entry(*kind).or_default() += 1;
         }
     }

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn renumbering_keeps_who_does_not_hear_whom() {
+    fn renumbering_preserves_the_blocked_links() {
         let fault = Fault::Partition(Partition::isolating(&[4], 5));
         assert_eq!(nodes_of(&fault), (0..5).collect());
         let smaller = renumbered(&fault, &BTreeMap::from_iter([(1, 0), (4, 1)]));

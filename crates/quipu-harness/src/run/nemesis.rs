@@ -28,12 +28,14 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
             };
             let Some(mut fault) = fault else { break };
             started = !started;
+
             let interval = Duration::from_secs_f64(options.nemesis_interval);
-            let mut step = rng.uniform(if stops_everything(&fault, options) {
-                interval / OUTAGE_SHARE
+            let mean = if stops_everything(&fault, options) {
+                interval / OUTAGE_DIVISOR
             } else {
                 interval
-            });
+            };
+            let mut step = rng.uniform(mean);
             if let Fault::Partition(partition) = &mut fault
                 && options.thorough
                 && at.is_zero()
@@ -44,10 +46,12 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
                 }
                 step = step.max(interval.min(options.load_span() / 4));
             }
+
             faults.push(TimedFault { at, fault });
             at += step;
         }
     }
+
     if options.ends_partitioned && options.nemesis.contains(&NemesisKind::Partition) {
         end_partitioned(&mut faults, options, rng);
     }
@@ -58,11 +62,12 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
 /// Replaces the partitions in the last quarter of the load by one that splits the cluster and lasts.
 fn end_partitioned(faults: &mut Vec<TimedFault>, options: &Options, rng: &mut Rng) {
     let at = options.load_span() * 3 / 4;
-    let is_of_links = |timed: &TimedFault| matches!(timed.fault, Fault::Partition(_) | Fault::Heal);
-    faults.retain(|timed| timed.at < at || !is_of_links(timed));
+    let affects_links =
+        |timed: &TimedFault| matches!(timed.fault, Fault::Partition(_) | Fault::Heal);
+    faults.retain(|timed| timed.at < at || !affects_links(timed));
     if faults
         .iter()
-        .rfind(|timed| is_of_links(timed))
+        .rfind(|timed| affects_links(timed))
         .is_some_and(|last| last.fault != Fault::Heal)
     {
         faults.push(TimedFault {
@@ -70,6 +75,7 @@ fn end_partitioned(faults: &mut Vec<TimedFault>, options: &Options, rng: &mut Rn
             fault: Fault::Heal,
         });
     }
+
     let split = Partition::of_kind(PartitionKind::Majority, options.node_count, rng);
     faults.push(TimedFault {
         at,
@@ -83,7 +89,7 @@ fn splits(partition: &Partition) -> bool {
 }
 
 /// Factor by which an outage of all nodes is shorter than other faults, because nothing is tested while no node runs.
-const OUTAGE_SHARE: u32 = 10;
+const OUTAGE_DIVISOR: u32 = 10;
 
 fn stops_everything(fault: &Fault, options: &Options) -> bool {
     match fault {

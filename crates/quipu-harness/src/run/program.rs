@@ -56,6 +56,7 @@ pub fn run_once(
         .and_then(|mut world| {
             run(options, plan, &mut world, &mut watch).map_err(ProgramError::Setup)
         });
+
     // Any other error is only a consequence of the escape.
     escape.get().map_or(result, |escape| {
         Err(ProgramError::Escape(Box::new(escape.clone())))
@@ -78,6 +79,7 @@ pub fn run_twice(
     if first.interrupted {
         return Ok(first);
     }
+
     let second = run_once(
         options,
         plan,
@@ -87,6 +89,7 @@ pub fn run_twice(
         },
         watch,
     )?;
+
     match Divergence::between(&first, &second) {
         Some(divergence) if !second.interrupted => {
             Err(ProgramError::Divergence(Box::new(divergence)))

@@ -12,7 +12,7 @@ use quipu_node::{Reply, Rng, Time};
 use super::nemesis;
 use crate::history::{
     Action, Answer, CLIENT_TIMEOUT, INTERRUPTED, Operation, Options, Outcome, Phase, Plan,
-    Progress, Run, ScriptedOperation, SetupError, TimedFault, first_client,
+    Progress, Run, ScriptedOperation, SetupError, SetupErrorKind, TimedFault, first_client,
 };
 use crate::workload::{Generator, LastRead, rules};
 use crate::world::{Arrival, World};
@@ -27,9 +27,13 @@ pub fn run(
     world: &mut dyn World,
     watch: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
 ) -> Result<Run, SetupError> {
+    // Saved runs depend on the order of these forks.
     let mut rng = Rng::new(options.seed);
     let generator = Generator::new(options, rng.fork());
-    let (timing, choice, mut fault_rng) = (rng.fork(), rng.fork(), rng.fork());
+    let timing = rng.fork();
+    let choice = rng.fork();
+    let mut fault_rng = rng.fork();
+
     let (feed, faults, final_reads) = match plan {
         Plan::Random | Plan::Faults(_) => (
             Feed::Random {
@@ -50,21 +54,19 @@ pub fn run(
             script.final_reads.clone(),
         ),
     };
+
     let mut runner = Runner::new(options, world, feed, faults, watch);
-    if let Err(SetupError(problem)) = runner.set_up() {
+    if let Err(kind) = runner.set_up() {
         let mistakes = runner.world.finish();
-        let lines: Vec<_> = mistakes
-            .iter()
-            .map(ToString::to_string)
-            .chain([problem])
-            .collect();
-        return Err(SetupError(lines.join("\n")));
+        return Err(SetupError { mistakes, kind });
     }
+
     runner.load();
     runner.recover(matches!(plan, Plan::Random));
     if !matches!(plan, Plan::Script(_)) && runner.rounds(&mut rng) {
         return Ok(runner.end());
     }
+
     let probes = runner.plan_probes(&final_reads);
     let has_final_reads = rules(options.workload).has_final_reads() && !final_reads.is_empty();
     if has_final_reads || !probes.is_empty() {
@@ -168,6 +170,7 @@ impl<'a> Runner<'a> {
             ok: 0,
             not_ok: 0,
         };
+
         for worker in 0..options.workers() {
             let client = runner.open_client(worker);
             runner.workers.push(Worker {
@@ -183,9 +186,9 @@ impl<'a> Runner<'a> {
     }
 
     /// Sends every node the workload's set-up request and waits for all answers.
-    fn set_up(&mut self) -> Result<(), SetupError> {
+    fn set_up(&mut self) -> Result<(), SetupErrorKind> {
         let mut waiting: BTreeSet<u16> = (0..self.options.node_count).collect();
-        if self.ask_set_up(&waiting) {
+        if self.send_set_up(&waiting) {
             let until = self.world.now() + CLIENT_TIMEOUT;
             while !waiting.is_empty() {
                 let Some(arrival) = self.world.run_until(until) else {
@@ -196,34 +199,35 @@ impl<'a> Runner<'a> {
                         waiting.remove(&arrival.node);
                     }
                     Ok(other) => {
-                        return Err(SetupError(format!(
-                            "n{} answered topology with {other}",
-                            arrival.node
-                        )));
+                        return Err(SetupErrorKind::WrongReply {
+                            node: arrival.node,
+                            reply: Box::new(other),
+                        });
                     }
-                    Err(problem) => {
-                        return Err(SetupError(format!("n{}: {problem}", arrival.node)));
+                    Err(error) => {
+                        return Err(SetupErrorKind::MalformedReply {
+                            node: arrival.node,
+                            error,
+                        });
                     }
                 }
             }
+
             if let Some(node) = waiting.first() {
-                return Err(SetupError(format!(
-                    "n{node} did not answer topology within 5 s"
-                )));
+                return Err(SetupErrorKind::Timeout { node: *node });
             }
-            if self.world.has_unheard_node() {
-                return Err(SetupError(
-                    "Maelstrom ignores the node after such a line".into(),
-                ));
+            if self.world.has_ignored_node() {
+                return Err(SetupErrorKind::IgnoredNode);
             }
         }
+
         self.began = self.world.now();
         self.next_due = self.began;
         Ok(())
     }
 
-    /// Sends nodes the workload's set-up request, if it has one.
-    fn ask_set_up(&mut self, nodes: &BTreeSet<u16>) -> bool {
+    /// Sends nodes the workload's set-up request. Returns false if the workload has none.
+    fn send_set_up(&mut self, nodes: &BTreeSet<u16>) -> bool {
         let Some(request) = rules(self.options.workload).setup(self.options) else {
             return false;
         };
@@ -237,12 +241,14 @@ impl<'a> Runner<'a> {
         true
     }
 
+    /// Invokes operations and injects faults until the time is up or the script ends.
     fn load(&mut self) {
         let limit = self.began + self.options.load_span();
         loop {
             let now = self.world.now();
             self.inject_due(now);
-            self.give_up_due(now);
+            self.time_out_due(now);
+
             let exhausted = matches!(&self.feed, Feed::Script(rest) if rest.is_empty());
             let over = match self.feed {
                 Feed::Random { .. } => {
@@ -250,13 +256,14 @@ impl<'a> Runner<'a> {
                         || self
                             .options
                             .max_operations
-                            .is_some_and(|most| self.ok + self.not_ok >= most)
+                            .is_some_and(|max| self.ok + self.not_ok >= max)
                 }
                 Feed::Script(_) => exhausted && self.faults.is_empty(),
             };
             if over || self.interrupted {
                 break;
             }
+
             let emission = self.emit_due(now);
             let end = if matches!(self.feed, Feed::Random { .. }) {
                 Some(limit)
@@ -277,6 +284,7 @@ impl<'a> Runner<'a> {
         if self.interrupted {
             return;
         }
+
         let faults = self.done_faults.iter().map(|(_, fault)| fault);
         let ends = if random {
             nemesis::recovery(self.options)
@@ -297,6 +305,7 @@ impl<'a> Runner<'a> {
         let Some(running) = (0..self.options.node_count).find(|node| runs(self, *node)) else {
             return;
         };
+
         for worker in 0..self.options.workers() {
             if !runs(self, self.workers[worker as usize].node) {
                 self.workers[worker as usize].node = running;
@@ -317,14 +326,20 @@ impl<'a> Runner<'a> {
 
     /// The additional final reads of a thorough run. For each node, the first of its `workers` does them.
     fn plan_probes(&self, workers: &[u32]) -> Vec<(u32, VecDeque<Action>)> {
+        if !self.options.thorough {
+            return Vec::new();
+        }
+
         let mut nodes = BTreeSet::new();
         let mut probes = Vec::new();
-        for worker in workers.iter().filter(|_| self.options.thorough) {
+        for worker in workers {
             let node = self.options.node_of(*worker);
             if nodes.insert(node) {
                 let actions =
                     rules(self.options.workload).probes(self.options, &self.history, node);
-                probes.extend((!actions.is_empty()).then(|| (*worker, actions.into())));
+                if !actions.is_empty() {
+                    probes.push((*worker, actions.into()));
+                }
             }
         }
         probes
@@ -341,6 +356,7 @@ impl<'a> Runner<'a> {
                 }
             }
             self.drain();
+
             let round = &self.history[first..];
             let timed_out = |worker| {
                 round
@@ -355,6 +371,7 @@ impl<'a> Runner<'a> {
         if self.interrupted {
             return;
         }
+
         self.phase = Phase::FinalReads;
         let rules = rules(self.options.workload);
         let first = rules.final_read(&self.history);
@@ -362,6 +379,7 @@ impl<'a> Runner<'a> {
             .iter()
             .map(|worker| (*worker, first.clone()))
             .collect();
+
         while !reads.is_empty() && !self.interrupted {
             for (worker, read) in reads {
                 self.invoke(worker, read, true);
@@ -382,6 +400,7 @@ impl<'a> Runner<'a> {
             self.history[index].completed = ended;
             self.history[index].outcome = Outcome::Info(INTERRUPTED.into());
         }
+
         let mistakes = self.world.finish();
         Run {
             history: self.history,
@@ -393,7 +412,7 @@ impl<'a> Runner<'a> {
             trace: self.world.take_trace(),
             bodies: self.world.take_bodies(),
             mistakes,
-            last_words: self.world.take_last_words(),
+            stderr_tails: self.world.take_stderr_tails(),
             interrupted: self.interrupted,
             assumes_models: false,
             lacks_times: false,
@@ -401,9 +420,10 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Runs the world until no operation is open.
     fn drain(&mut self) {
         while !self.deadlines.is_empty() && !self.interrupted {
-            self.give_up_due(self.world.now());
+            self.time_out_due(self.world.now());
             if !self.deadlines.is_empty() {
                 self.advance([None, None, None]);
             }
@@ -413,18 +433,18 @@ impl<'a> Runner<'a> {
     /// Runs the world until a reply arrives, or until the earliest of `moments`, the next client timeout and the next
     /// progress report.
     fn advance(&mut self, moments: [Option<Time>; 3]) {
-        let give_up = self.deadlines.first().map(|(at, _)| *at);
-        let until = moments.into_iter().flatten().chain(give_up).min();
+        let timeout = self.deadlines.first().map(|(at, _)| *at);
+        let until = moments.into_iter().flatten().chain(timeout).min();
         let Some(until) = until.map(|until| until.min(self.world.now() + WATCH_EVERY)) else {
             return;
         };
         if let Some(arrival) = self.world.run_until(until) {
             self.receive(&arrival);
         }
-        self.tell();
+        self.report_progress();
     }
 
-    fn tell(&mut self) {
+    fn report_progress(&mut self) {
         let progress = Progress {
             elapsed: self.world.now().since(self.began),
             phase: self.phase,
@@ -462,6 +482,7 @@ impl<'a> Runner<'a> {
                 if self.options.rate <= 0.0 || now < self.next_due || self.free.is_empty() {
                     return None;
                 }
+
                 let worker = self.free[choice.index(self.free.len())];
                 let mean = Duration::from_secs_f64(1.0 / self.options.rate);
                 // The interval starts now, as in Jepsen: operations that a delay held back are not made up for.
@@ -488,16 +509,19 @@ impl<'a> Runner<'a> {
         if action.needs_new_client() {
             self.begin_process(worker, false);
         }
+
         let now = self.world.now();
         let state = &mut self.workers[worker as usize];
         let node = state.node;
         let request = rules(self.options.workload).request(&action, &state.last_read);
         let (request, shape) = request.expect("a plan contains only operations of its workload");
+
         state.msg_id += 1;
         let deadline = now + CLIENT_TIMEOUT;
         state.open = Some((self.history.len(), deadline));
         self.deadlines.insert((deadline, worker));
         self.free.retain(|free| *free != worker);
+
         self.world
             .request(state.client, node, state.msg_id, &request, shape);
         self.history.push(Operation {
@@ -514,18 +538,22 @@ impl<'a> Runner<'a> {
     }
 
     fn receive(&mut self, arrival: &Arrival) {
-        // The client was closed or has given up on this request.
+        // Ignore the reply if its client was closed or has given up on the request.
         let Some(&worker) = self.worker_of_client.get(&arrival.client) else {
             return;
         };
         let state = &self.workers[worker as usize];
-        let Some((index, _)) = state.open.filter(|_| state.msg_id == arrival.msg_id) else {
+        let Some((index, _)) = state.open else {
             return;
         };
+        if state.msg_id != arrival.msg_id {
+            return;
+        }
+
         let action = &self.history[index].action;
         let (answer, outcome) = match &arrival.reply {
             Ok(reply @ Reply::Error { kind, text })
-                if kind.is_definite() && self.world.is_believed() =>
+                if kind.is_definite() && self.world.has_definite_errors() =>
             {
                 (
                     Answer::of(reply),
@@ -536,13 +564,14 @@ impl<'a> Runner<'a> {
                 Answer::of(reply),
                 rules(self.options.workload).outcome(action, reply),
             ),
-            Err(problem) => (Answer::Malformed, Outcome::Info(problem.clone())),
+            Err(error) => (Answer::Malformed, Outcome::Info(error.to_string())),
         };
         self.history[index].answer = answer;
         self.complete(worker, index, outcome);
     }
 
-    fn give_up_due(&mut self, now: Time) {
+    /// Completes the operations whose client timeout has expired.
+    fn time_out_due(&mut self, now: Time) {
         while let Some(&(deadline, worker)) = self
             .deadlines
             .first()
@@ -568,12 +597,14 @@ impl<'a> Runner<'a> {
         } else {
             self.not_ok += 1;
         }
+
         let now = self.world.now();
         let state = &mut self.workers[worker as usize];
         state.last_read.note(&self.history[index].action, &outcome);
         let operation = &mut self.history[index];
         operation.completed = now;
         operation.outcome = outcome;
+
         if let Some((_, deadline)) = state.open.take() {
             self.deadlines.remove(&(deadline, worker));
         }
@@ -629,15 +660,16 @@ impl<'a> Runner<'a> {
             quipu_sim::Fault::Resume(nodes) => self.paused.retain(|node| !nodes.contains(node)),
             // A killed node has lost the set-up request.
             quipu_sim::Fault::Restart(nodes) => {
-                let again = nodes
+                let restarted = nodes
                     .iter()
                     .copied()
                     .filter(|node| self.down.remove(node))
                     .collect();
-                self.ask_set_up(&again);
+                self.send_set_up(&restarted);
             }
             _ => {}
         }
+
         crate::history::fault_window::update_active(&mut self.active_faults, &fault);
         self.done_faults.push((self.world.now(), fault));
     }

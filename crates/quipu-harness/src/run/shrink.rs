@@ -49,17 +49,17 @@ pub struct Effort {
 const TRIES: [u64; 3] = [5, 15, 60];
 
 /// Number of runs after which a run that is still long is replaced by a sparser one.
-const PATIENCE: u64 = 2500;
+const RUNS_BEFORE_REDRAW: u64 = 2500;
 
 /// Runs drawn at each rate, and the number of operations at which a run is short enough.
 const DRAWS: u64 = 60;
-const FEW: usize = 10;
+const SHORT_ENOUGH: usize = 10;
 
 /// The numbers of operations in the first runs drawn for a program, and the number of draws for each.
 const SHORT_LENGTHS: [u32; 4] = [4, 16, 64, 256];
 const SHORT_DRAWS: u64 = 12;
 
-/// Runs and judges a candidate with a world seed. Returns `None` if the run has no verdict.
+/// Runs and checks a candidate with a world seed. Returns `None` if the run has no verdict.
 pub type Attempt<'a> = &'a dyn Fn(&Options, &Plan, u64) -> Option<(Run, Checked)>;
 
 /// Shrinks `failing` until no smaller run fails, `budget` runs are used up, or `watch` breaks, which is called for each
@@ -70,21 +70,25 @@ pub fn shrink(
     budget: u64,
     watch: &mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
 ) -> (Failing, Effort) {
-    let at_first = budget.min(PATIENCE);
+    let first_budget = budget.min(RUNS_BEFORE_REDRAW);
     let attempt =
         |options: &Options, plan: &Plan, seed| simulate(options, plan, seed, make, false).ok();
-    let mut search = Search::new(failing, &attempt, at_first, watch);
-    search.drop_all_that_can_be();
+
+    let mut search = Search::new(failing, &attempt, first_budget, watch);
+    search.minimize();
+
     if search.exhausted() {
         search.budget = budget;
         search.draw_sparser();
-        search.drop_all_that_can_be();
+        search.minimize();
     }
+
     search.budget = budget;
     for tries in &TRIES[1..] {
         search.tries = *tries;
-        search.drop_all_that_can_be();
+        search.minimize();
     }
+
     let effort = search.effort();
     (search.best, effort)
 }
@@ -98,7 +102,7 @@ pub fn shrink_program(
 ) -> (Failing, Effort) {
     let mut search = Search::new(failing, attempt, budget, watch);
     search.draw_short();
-    search.drop_all_that_can_be();
+    search.minimize();
     let effort = search.effort();
     (search.best, effort)
 }
@@ -150,6 +154,7 @@ impl<'a> Search<'a> {
                 max_operations: Some(length.into()),
                 ..options.clone()
             };
+
             if (1..=SHORT_DRAWS)
                 .any(|draw| self.draw(if draw % 2 == 0 { &sparse } else { &burst }, draw))
             {
@@ -160,9 +165,9 @@ impl<'a> Search<'a> {
 
     /// Replaces the run by one of half the rate that fails in the same way, as long as one is found.
     fn draw_sparser(&mut self) {
-        while self.best.script.operations.len() > FEW && self.draw_at(self.best.options.rate / 2.0)
-        {
-        }
+        while self.best.script.operations.len() > SHORT_ENOUGH
+            && self.draw_at(self.best.options.rate / 2.0)
+        {}
     }
 
     fn draw_at(&mut self, rate: f64) -> bool {
@@ -183,6 +188,7 @@ impl<'a> Search<'a> {
         let Some((run, kind)) = self.fails(&drawn, &Plan::Random, world_seed) else {
             return false;
         };
+
         // The replacement keeps the seed of the original run.
         self.best = Failing {
             options: options.clone(),
@@ -204,17 +210,21 @@ impl<'a> Search<'a> {
         if self.exhausted() {
             return None;
         }
+
         self.count_run();
         let (run, checked) = (self.attempt)(options, plan, world_seed)?;
-        let kind = same_kind(&checked.kinds, self.best.kind)
-            .filter(|_| checked.verdict == Validity::Invalid)?;
+        if checked.verdict != Validity::Invalid {
+            return None;
+        }
+        let kind = same_kind(&checked.kinds, self.best.kind)?;
         Some((run, kind))
     }
 
-    fn drop_all_that_can_be(&mut self) {
+    /// Applies all reductions until none of them makes the run smaller.
+    fn minimize(&mut self) {
         loop {
             let before = self.best.clone();
-            self.drop_chances();
+            self.drop_network_faults();
             self.drop_faults();
             self.drop_final_reads();
             self.drop_operations();
@@ -233,6 +243,7 @@ impl<'a> Search<'a> {
         if (&options, &script) == (&self.best.options, &self.best.script) {
             return false;
         }
+
         let plan = Plan::Script(script.clone());
         for attempt in 0..self.tries {
             let world_seed = self.best.world_seed.wrapping_add(attempt);
@@ -278,7 +289,8 @@ impl<'a> Search<'a> {
         self.accept(options, self.best.script.clone())
     }
 
-    fn drop_chances(&mut self) {
+    /// Turns off message loss, duplication and latency.
+    fn drop_network_faults(&mut self) {
         self.with_options(|options| (options.loss, options.duplicate) = (0.0, 0.0));
         self.with_options(|options| options.loss = 0.0);
         self.with_options(|options| options.duplicate = 0.0);
@@ -307,6 +319,7 @@ impl<'a> Search<'a> {
                 |script, from, to| drop(script.final_reads.drain(from + 1..=to)),
             );
         }
+
         self.drop_from(
             |script| script.final_reads.len(),
             |script, from, to| drop(script.final_reads.drain(from..to)),
@@ -346,6 +359,7 @@ impl<'a> Search<'a> {
                 .map(|op| op.worker)
                 .chain(script.final_reads.iter().copied())
         };
+
         let idle = options.idle_nodes;
         let mut used: Vec<u16> = workers()
             .map(|worker| options.node_of(worker))
@@ -364,6 +378,7 @@ impl<'a> Search<'a> {
         if count >= options.node_count {
             return;
         }
+
         // The j-th worker of a node becomes the j-th worker of the renumbered node.
         let [old_count, new_count] =
             [options.node_count, count].map(|nodes| u32::from(nodes - idle));
@@ -383,6 +398,7 @@ impl<'a> Search<'a> {
             .faults
             .iter_mut()
             .for_each(|timed| timed.fault = fault_nodes::renumbered(&timed.fault, &renumbered));
+
         let concurrency = workers()
             .map(worker)
             .max()
@@ -438,12 +454,14 @@ impl<'a> Search<'a> {
                 }
             });
         }
+
         for index in 0..self.best.script.operations.len() {
             if matches!(self.best.script.operations[index].action, Action::Add(delta) if delta != 1)
             {
                 self.with_script(|script| script.operations[index].action = Action::Add(1));
             }
         }
+
         let end = self
             .best
             .script

@@ -8,7 +8,7 @@ use crate::check::Checked;
 use crate::history::{Options, Plan, Progress, Run, SetupError};
 use crate::world::{MakeNode, VirtualWorld};
 
-/// Runs a built-in node in virtual time and judges the run.
+/// Runs a built-in node in virtual time and checks the run.
 pub fn simulate(
     options: &Options,
     plan: &Plan,

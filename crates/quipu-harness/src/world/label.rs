@@ -18,20 +18,21 @@ pub(crate) fn label(from: Endpoint, to: Endpoint, body: &str) -> String {
             Err(error) => error.to_string(),
         };
     }
-    shortened(&in_general(&fields))
+    shortened(&generic_label(&fields))
 }
 
-fn in_general(fields: &Body) -> String {
+fn generic_label(fields: &Body) -> String {
     let kind = fields
         .get("type")
         .and_then(Value::as_text)
         .unwrap_or("(no type)");
-    let said: Vec<(&str, Value)> = fields
+    let payload: Vec<(&str, Value)> = fields
         .iter()
         .filter(|(key, _)| !matches!(&***key, "type" | "msg_id" | "in_reply_to"))
         .map(|(key, value)| (&**key, value.clone()))
         .collect();
-    match &said[..] {
+
+    match &payload[..] {
         [] => kind.to_owned(),
         [("txn", operations)] if let Some(operations) = MicroOperation::from_value(operations) => {
             format!(
@@ -40,7 +41,7 @@ fn in_general(fields: &Body) -> String {
             )
         }
         [(_, only)] => format!("{kind} {only}"),
-        _ => format!("{kind} {}", Value::map(said)),
+        _ => format!("{kind} {}", Value::map(payload)),
     }
 }
 
@@ -58,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_put_as_a_person_would() {
+    fn labels_are_short_and_readable() {
         let (client, node, store) = (
             Endpoint::Client(1),
             Endpoint::Node(0),

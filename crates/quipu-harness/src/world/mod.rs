@@ -16,16 +16,16 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Node, Reply, Request, Time};
 use quipu_sim::{Fault, NetworkStats, TraceEvent};
 
-use crate::history::{Bodies, LastWords, Mistake};
+use crate::history::{Bodies, Mistake, ReplyError, StderrTail};
 pub(crate) use label::label;
 pub use simulated::{VirtualWorld, network_config, seq_kv_model};
 
 /// A cluster with clients, services, a network and a clock.
 pub trait World {
-    /// The present moment.
+    /// The current time.
     fn now(&self) -> Time;
 
-    /// Sends a client's request. [`World::run_until`] returns the reply. `shape` is the form of a successful reply.
+    /// Sends a client's request. [`World::run_until`] returns the reply. `shape` is the format of a successful reply.
     fn request(
         &mut self,
         client: u32,
@@ -58,12 +58,12 @@ pub trait World {
 
     /// True if an operation never happens after a definite error, in every workload. Maelstrom does not trust such errors
     /// from counters.
-    fn is_believed(&self) -> bool {
+    fn has_definite_errors(&self) -> bool {
         false
     }
 
     /// True if a node made a mistake after which Maelstrom ignores it.
-    fn has_unheard_node(&self) -> bool {
+    fn has_ignored_node(&self) -> bool {
         false
     }
 
@@ -82,7 +82,7 @@ pub trait World {
     fn finish(&mut self) -> Vec<Mistake>;
 
     /// Takes the last lines that nodes wrote on stderr. Complete after [`World::finish`].
-    fn take_last_words(&mut self) -> Vec<LastWords> {
+    fn take_stderr_tails(&mut self) -> Vec<StderrTail> {
         Vec::new()
     }
 }
@@ -96,8 +96,8 @@ pub struct Arrival {
     pub node: u16,
     /// The id of the request that it answers.
     pub msg_id: i64,
-    /// The reply, or a description of what is malformed.
-    pub reply: Result<Reply, String>,
+    /// The reply, unless it is malformed.
+    pub reply: Result<Reply, ReplyError>,
 }
 
 /// Creates a node for each start. The threads of an exploration share it.

@@ -165,6 +165,7 @@ impl World for VirtualWorld {
                 count: 0,
                 examples: Vec::new(),
             });
+
             mistake.count += 1;
             if mistake.examples.len() < 3 {
                 let late_by = late.late_by.as_secs_f64();
@@ -195,6 +196,7 @@ fn body_of(message: &Message) -> String {
             return body_text(encode_answer(result, &number(question).into()));
         }
     };
+
     match written {
         Ok(()) => String::from_utf8(body).unwrap_or_default(),
         // JSON has no number for it, such as infinity.

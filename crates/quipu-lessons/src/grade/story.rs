@@ -1,6 +1,6 @@
 //! A run in sentences, with the step at which it goes wrong.
 
-use quipu_harness::cause::story::Sentence;
+use quipu_harness::cause::story::{Sentence, SentenceKind};
 use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::{Answer, Operation, Run};
 use quipu_sim::TraceKind;
@@ -54,14 +54,12 @@ pub(super) fn lines(
     let message = cause.and_then(|cause| cause.message);
     // A request without an answer is itself the sign of the failure.
     let wrong = wrong_answer(run, checked).map(|operation| match operation.answer {
-        Answer::Missing => (operation.invoked, " asks "),
-        _ => (operation.completed, " answers "),
+        Answer::Missing => (operation.invoked, SentenceKind::Request),
+        _ => (operation.completed, SentenceKind::Reply),
     });
     let is_guilty = |sentence: &Sentence| match message {
         Some(message) => sentence.messages.contains(&message),
-        None => {
-            wrong.is_some_and(|(at, verb)| sentence.at == Some(at) && sentence.text.contains(verb))
-        }
+        None => wrong.is_some_and(|(at, kind)| sentence.at == Some(at) && sentence.kind == kind),
     };
     let mut at = 0.0;
     let mut lines = Vec::new();

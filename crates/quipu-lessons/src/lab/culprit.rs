@@ -5,7 +5,7 @@
 //! value against the node's *causal past*: the operations that a chain of messages can have carried to it. The culprit
 //! is the earliest delivery from which on a node stays wrong. An error that a later message repairs is ignored.
 
-use quipu_harness::check::{Cause, CauseKind, Checked, Validity};
+use quipu_harness::check::{Cause, CauseKind, Checked, FINAL_READ_PREFIX, Validity};
 use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
 use quipu_harness::run::shrink::Failing;
 use quipu_harness::workload::check;
@@ -195,7 +195,7 @@ impl<'a> Walk<'a> {
                 let problem = finding
                     .sentence
                     .as_deref()
-                    .and_then(|text| text.strip_prefix("the final read at "));
+                    .and_then(|text| text.strip_prefix(FINAL_READ_PREFIX));
                 problem.map_or_else(
                     || format!("{shows}, which is wrong"),
                     |problem| format!("a read at {problem}"),

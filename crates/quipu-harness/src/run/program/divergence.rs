@@ -31,7 +31,8 @@ struct Sent {
 impl Divergence {
     /// Compares the messages that the nodes sent in two traced runs.
     pub(super) fn between(first: &Run, second: &Run) -> Option<Self> {
-        let (mut first, mut second) = (sent(first), sent(second));
+        let mut first = sent(first);
+        let mut second = sent(second);
         loop {
             match [first.next(), second.next()] {
                 [None, None] => return None,
@@ -102,6 +103,7 @@ impl fmt::Display for Divergence {
             f,
             "the same seed ran twice, and this message was the first to differ:"
         )?;
+
         let [one, other] = self.bodies();
         let common = one
             .chars()
@@ -109,6 +111,7 @@ impl fmt::Display for Divergence {
             .take_while(|(one, other)| one == other)
             .count();
         let skipped = common.saturating_sub(CONTEXT_CHARS);
+
         for (run, sent) in (1..).zip(&self.messages) {
             let Some(Sent { at, from, to, body }) = sent else {
                 write!(f, "\n    run {run}: no further message")?;
@@ -118,10 +121,8 @@ impl fmt::Display for Divergence {
                 &body.chars().skip(skipped).collect::<String>(),
                 2 * CONTEXT_CHARS,
             );
-            let (millis, dots) = (
-                at.as_secs_f64() * 1000.0,
-                if skipped > 0 { "..." } else { "" },
-            );
+            let millis = at.as_secs_f64() * 1000.0;
+            let dots = if skipped > 0 { "..." } else { "" };
             write!(
                 f,
                 "\n    run {run}: at {millis:.3} ms, {from} to {to}: {dots}{shown}"

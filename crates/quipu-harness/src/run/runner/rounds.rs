@@ -2,7 +2,7 @@
 //!
 //! A counter has the quiet time to show an add. Waiting that long in every round would take minutes in real time, so
 //! the nodes are read earlier, and only a reading that is still wrong after the whole quiet time counts. The last
-//! reading becomes the final reads of the run, which the checks of the workload judge.
+//! reading becomes the final reads of the run, which the workload checks.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -83,6 +83,7 @@ impl Runner<'_> {
         if !self.is_right(&reading) {
             return reading;
         }
+
         let mut writers = self.readers().into_iter().cycle();
         'waits: for (share, rounds) in WAITS {
             for writer in writers.by_ref().take(rounds as usize) {
@@ -110,16 +111,19 @@ impl Runner<'_> {
         if self.interrupted {
             return;
         }
+
         let nodes: Vec<_> = (0..self.options.node_count).collect();
         self.inject(Fault::Kill(nodes.clone()));
         self.wait(Phase::Recovery, DOWNTIME);
         for node in &nodes {
             self.world.erase_disk(*node);
         }
+
         self.inject(Fault::Restart(nodes));
         while self.world.is_starting() && !self.interrupted {
             self.wait(Phase::Recovery, Duration::from_millis(10));
         }
+
         self.active_faults.clear();
         self.healed = self.world.now();
     }

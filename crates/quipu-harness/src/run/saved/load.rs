@@ -4,50 +4,71 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::{FILE_NAME, SavedRun, VERSION};
+use crate::history::{Action, OptionError, Workload};
 use crate::run::fault_nodes::nodes_of;
-use crate::text_file::{self, FileError};
+use crate::text_file::{self, FileError, ReadError};
 use crate::workload::{LastRead, rules};
 
+/// The reason why a file is not a run that can be replayed.
+#[derive(Debug, thiserror::Error)]
+enum LoadError {
+    #[error("the file does not exist")]
+    Missing,
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("the format has version {0}, but this program reads version {VERSION}")]
+    Version(u32),
+    #[error(transparent)]
+    Options(#[from] OptionError),
+    #[error("the script uses worker {worker}, but the last worker is {last}")]
+    NoSuchWorker { worker: u32, last: u32 },
+    #[error("the script uses node n{node}, but the last node is n{last}")]
+    NoSuchNode { node: u16, last: u16 },
+    #[error("the script contains `{action}`, which is not an operation of {workload}")]
+    ForeignAction { action: Action, workload: Workload },
+    #[error("the script has two final reads by worker {0}")]
+    DuplicateFinalRead(u32),
+}
+
 impl SavedRun {
-    /// Loads a saved run from its file, or from the folder of a run.
+    /// Loads a saved run from its file, or from the directory of a run.
     pub fn load(path: &Path) -> Result<Self, FileError> {
-        let is_folder = path.is_dir();
-        let path = if is_folder {
+        let is_directory = path.is_dir();
+        let path = if is_directory {
             path.join(FILE_NAME)
         } else {
             path.to_path_buf()
         };
-        let fail = |problem: String| FileError {
-            task: "replay",
-            path: path.clone(),
-            problem,
+
+        let saved = if is_directory && !path.exists() {
+            Err(LoadError::Missing)
+        } else {
+            Self::read(&path)
         };
-        if is_folder && !path.exists() {
-            return Err(fail("the file does not exist".into()));
-        }
-        let text = text_file::read(&path).map_err(fail)?;
-        let saved: Self =
-            serde_json::from_slice(text.as_bytes()).map_err(|error| fail(error.to_string()))?;
+        saved.map_err(|error| FileError::new("replay", &path, error))
+    }
+
+    fn read(path: &Path) -> Result<Self, LoadError> {
+        let text = text_file::read(path)?;
+        let saved: Self = serde_json::from_slice(text.as_bytes())?;
         if saved.version != VERSION {
-            return Err(fail(format!(
-                "the format has version {}, but this program reads version {VERSION}",
-                saved.version
-            )));
+            return Err(LoadError::Version(saved.version));
         }
-        saved
-            .options
-            .validate()
-            .map_err(|error| fail(error.to_string()))?;
-        saved.check_script().map_err(fail)?;
+
+        saved.options.validate()?;
+        saved.check_script()?;
         Ok(saved)
     }
 
     /// Checks a script, which may have been edited by hand. Rejects workers and nodes that do not exist, actions of
     /// another workload, and two final reads by one worker.
-    fn check_script(&self) -> Result<(), String> {
+    fn check_script(&self) -> Result<(), LoadError> {
         let Some(script) = &self.script else {
             return Ok(());
         };
+
         let workers = script
             .operations
             .iter()
@@ -55,10 +76,9 @@ impl SavedRun {
             .chain(script.final_reads.iter().copied());
         let last = self.options.workers() - 1;
         if let Some(worker) = workers.max().filter(|worker| *worker > last) {
-            return Err(format!(
-                "the script uses worker {worker}, but the last worker is {last}"
-            ));
+            return Err(LoadError::NoSuchWorker { worker, last });
         }
+
         let workload = self.options.workload;
         let is_known = |action| {
             rules(workload)
@@ -66,19 +86,21 @@ impl SavedRun {
                 .is_some()
         };
         if let Some(op) = script.operations.iter().find(|op| !is_known(&op.action)) {
-            return Err(format!(
-                "the script contains `{}`, which is not an operation of {workload}",
-                op.action
-            ));
+            return Err(LoadError::ForeignAction {
+                action: op.action.clone(),
+                workload,
+            });
         }
+
         let mut readers = BTreeSet::new();
         if let Some(worker) = script
             .final_reads
             .iter()
             .find(|worker| !readers.insert(**worker))
         {
-            return Err(format!("the script has two final reads by worker {worker}"));
+            return Err(LoadError::DuplicateFinalRead(*worker));
         }
+
         let nodes = script
             .faults
             .iter()
@@ -86,9 +108,7 @@ impl SavedRun {
         match nodes.max().filter(|node| *node >= self.options.node_count) {
             Some(node) => {
                 let last = self.options.node_count - 1;
-                Err(format!(
-                    "the script uses node n{node}, but the last node is n{last}"
-                ))
+                Err(LoadError::NoSuchNode { node, last })
             }
             None => Ok(()),
         }

@@ -1,10 +1,10 @@
 //! The nodes of a search: their real code, run once for each history of inputs.
 //!
 //! A node is deterministic, so its behaviour is a function of its inputs so far. Histories form a tree, and each is
-//! stored with the resulting questions and replies. The search works with the numbers of histories, and runs a node
+//! stored with the resulting RPCs and replies. The search works with the numbers of histories, and runs a node
 //! only when a history occurs for the first time.
 //!
-//! Each node has its own clock, which advances only when one of its timers fires or one of its questions is given up.
+//! Each node has its own clock, which advances only when one of its timers fires or one of its RPCs is given up.
 //! So nothing is assumed about the relative speed of clocks.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use quipu_node::{
 };
 
 use super::Unsearchable;
-use super::words::{Asked, Said, Words};
+use super::interner::{Interner, KvCall, KvResult};
 
 /// The number of a node's history of inputs.
 pub(super) type LocalId = u32;
@@ -27,14 +27,14 @@ pub(super) enum Input {
     Start,
     /// The next request of the node's client.
     Request(Operation),
-    /// The answer to the question with this index.
-    Answer(u8, Said),
-    /// The timeout of the question with this index.
+    /// The answer to the RPC with this index.
+    Answer(u8, KvResult),
+    /// The timeout of the RPC with this index.
     GiveUp(u8),
     /// The earliest timer.
     Timer,
     /// A message from another node: sender and message.
-    Hear(u8, MessageId),
+    Receive(u8, MessageId),
 }
 
 /// The number of a message between nodes.
@@ -47,24 +47,24 @@ pub(super) enum Operation {
     Read,
 }
 
-/// A question to a service.
+/// An RPC to a service.
 #[derive(Clone, Debug)]
-pub(super) struct Ask {
+pub(super) struct Rpc {
     question: QuestionId,
     deadline: Time,
     /// The request to the store. `None` asks for the next timestamp.
-    pub(super) asked: Option<Asked>,
-    /// The node's questions to the store that were answered before it asked this one, as a bit set.
+    pub(super) asked: Option<KvCall>,
+    /// The node's RPCs to the store that were answered before it asked this one, as a bit set.
     pub(super) after: u64,
-    pub(super) fate: Fate,
+    pub(super) state: RpcState,
 }
 
-/// The outcome of a question.
+/// The outcome of an RPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum RpcState {
     Open,
-    Answered(Said),
-    /// The node has given up waiting. The question may still be executed at any time.
+    Answered(KvResult),
+    /// The node has given up waiting. The RPC may still be executed at any time.
     Lost,
 }
 
@@ -73,17 +73,17 @@ pub(super) struct Local {
     node: usize,
     from: Option<(LocalId, Input)>,
     now: Time,
-    pub(super) asks: Vec<Ask>,
+    pub(super) rpcs: Vec<Rpc>,
     /// The messages that the node has sent, with their receivers.
-    pub(super) said: Vec<(u8, MessageId)>,
+    pub(super) sent: Vec<(u8, MessageId)>,
     /// The messages that the node has received, with their senders.
-    heard: Vec<(u8, MessageId)>,
+    received: Vec<(u8, MessageId)>,
     timers: Vec<(Time, Timer)>,
     /// The number of requests received.
     pub(super) invoked: usize,
     /// The replies, in the order of the requests.
     pub(super) replies: Vec<Option<Reply>>,
-    /// The number of questions given up.
+    /// The number of RPCs given up.
     pub(super) lost: u8,
     /// The number of timers fired.
     pub(super) fired: u8,
@@ -96,7 +96,7 @@ pub(super) struct Actors<'a> {
     make: &'a dyn Fn() -> Box<dyn Node>,
     names: Arc<[NodeId]>,
     seed: u64,
-    pub(super) words: Words,
+    pub(super) interner: Interner,
     messages: Vec<PeerMessage>,
     locals: Vec<Local>,
     next: BTreeMap<(LocalId, Input), LocalId>,
@@ -111,7 +111,7 @@ impl<'a> Actors<'a> {
             make,
             names,
             seed,
-            words: Words::default(),
+            interner: Interner::default(),
             messages: Vec::new(),
             locals: Vec::new(),
             next: BTreeMap::new(),
@@ -134,13 +134,14 @@ impl<'a> Actors<'a> {
         if let Some((id, _)) = known {
             return Ok(id);
         }
+
         let local = Local {
             node,
             from: None,
             now: Time::ZERO,
-            asks: Vec::new(),
-            said: Vec::new(),
-            heard: Vec::new(),
+            rpcs: Vec::new(),
+            sent: Vec::new(),
+            received: Vec::new(),
             timers: Vec::new(),
             invoked: 0,
             replies: Vec::new(),
@@ -148,8 +149,9 @@ impl<'a> Actors<'a> {
             fired: 0,
             seat: None,
         };
+
         let mut seat = self.seat(node);
-        let local = self.handed(local, Input::Start, &mut seat)?;
+        let local = self.apply_input(local, Input::Start, &mut seat)?;
         self.insert(Local {
             seat: Some(seat),
             ..local
@@ -163,20 +165,22 @@ impl<'a> Actors<'a> {
         }
         let mut seat = match self.locals[id as usize].seat.take() {
             Some(seat) => seat,
-            None => self.again(id),
+            None => self.replay(id),
         };
+
         let before = self.local(id);
         let local = Local {
             from: Some((id, input)),
-            asks: before.asks.clone(),
-            said: before.said.clone(),
-            heard: before.heard.clone(),
+            rpcs: before.rpcs.clone(),
+            sent: before.sent.clone(),
+            received: before.received.clone(),
             timers: before.timers.clone(),
             replies: before.replies.clone(),
             seat: None,
             ..*before
         };
-        let local = self.handed(local, input, &mut seat)?;
+
+        let local = self.apply_input(local, input, &mut seat)?;
         let next = self.insert(Local {
             seat: Some(seat),
             ..local
@@ -193,13 +197,14 @@ impl<'a> Actors<'a> {
     }
 
     /// Replays a history and returns the resulting node.
-    fn again(&self, id: LocalId) -> Seat {
+    fn replay(&self, id: LocalId) -> Seat {
         let mut path = Vec::new();
         let mut at = id;
         while let Some((before, input)) = self.local(at).from {
             path.push((before, input, self.local(at).now));
             at = before;
         }
+
         let mut seat = self.seat(self.local(id).node);
         let mut effects = Vec::new();
         seat.step(
@@ -237,22 +242,22 @@ impl<'a> Actors<'a> {
                 },
                 request: operation.request(),
             },
-            Input::Answer(index, said) => {
-                let question = before.asks[usize::from(index)].question;
+            Input::Answer(index, result) => {
+                let question = before.rpcs[usize::from(index)].question;
                 Event::Answer {
                     question,
-                    result: self.words.answer(said),
+                    result: self.interner.answer(result),
                 }
             }
             Input::GiveUp(index) => {
-                let question = before.asks[usize::from(index)].question;
+                let question = before.rpcs[usize::from(index)].question;
                 Event::Answer {
                     question,
                     result: Err(KvError::Unknown("timeout".into())),
                 }
             }
             Input::Timer => Event::Timer(before.timers[0].1),
-            Input::Hear(from, message) => Event::Peer {
+            Input::Receive(from, message) => Event::Peer {
                 from: self.names[usize::from(from)].clone(),
                 message: self.message(message).clone(),
             },
@@ -260,7 +265,7 @@ impl<'a> Actors<'a> {
     }
 
     /// Passes an input to the node in `seat`, and records its effects.
-    fn handed(
+    fn apply_input(
         &mut self,
         mut local: Local,
         input: Input,
@@ -273,12 +278,12 @@ impl<'a> Actors<'a> {
                 local.invoked += 1;
                 local.replies.push(None);
             }
-            Input::Answer(index, said) => {
-                local.asks[usize::from(index)].fate = Fate::Answered(said);
+            Input::Answer(index, result) => {
+                local.rpcs[usize::from(index)].state = RpcState::Answered(result);
             }
             Input::GiveUp(index) => {
-                let ask = &mut local.asks[usize::from(index)];
-                ask.fate = Fate::Lost;
+                let ask = &mut local.rpcs[usize::from(index)];
+                ask.state = RpcState::Lost;
                 local.now = local.now.max(ask.deadline);
                 local.lost += 1;
             }
@@ -286,17 +291,18 @@ impl<'a> Actors<'a> {
                 local.now = local.now.max(local.timers.remove(0).0);
                 local.fired = local.fired.saturating_add(1);
             }
-            Input::Hear(from, message) => local.heard.push((from, message)),
+            Input::Receive(from, message) => local.received.push((from, message)),
         }
+
         let mut effects = Vec::new();
         seat.step(local.now, event, &mut effects);
         for effect in effects {
-            self.note(&mut local, effect)?;
+            self.record_effect(&mut local, effect)?;
         }
         Ok(local)
     }
 
-    fn note(&mut self, local: &mut Local, effect: Effect) -> Result<(), Unsearchable> {
+    fn record_effect(&mut self, local: &mut Local, effect: Effect) -> Result<(), Unsearchable> {
         match effect {
             Effect::Ask {
                 question,
@@ -304,39 +310,41 @@ impl<'a> Actors<'a> {
                 request,
                 timeout,
             } => {
-                if local.asks.len() == 64 {
+                if local.rpcs.len() == 64 {
                     return Err(Unsearchable::TooManyQuestions);
                 }
+
                 let after = (0..)
-                    .zip(&local.asks)
+                    .zip(&local.rpcs)
                     .filter(|(_, ask)| ask.is_known())
                     .map(|(bit, _)| 1 << bit);
                 let after = after.sum();
                 let asked = match (service, &request) {
                     (Service::LinTso, KvRequest::Timestamp) => None,
-                    (Service::SeqKv, request) => Some(self.words.asked(request)?),
+                    (Service::SeqKv, request) => Some(self.interner.asked(request)?),
                     _ => return Err(Unsearchable::OtherService),
                 };
+
                 let deadline = local.now + timeout;
-                local.asks.push(Ask {
+                local.rpcs.push(Rpc {
                     question,
                     deadline,
                     asked,
                     after,
-                    fate: Fate::Open,
+                    state: RpcState::Open,
                 });
             }
             Effect::Reply { to, reply } => {
                 let index = usize::try_from(to.msg_id).ok();
                 match index.and_then(|index| local.replies.get_mut(index)) {
-                    Some(place @ None) => *place = Some(reply),
+                    Some(slot @ None) => *slot = Some(reply),
                     _ => return Err(Unsearchable::AnsweredTwice),
                 }
             }
             Effect::SetTimer { after, timer } => {
                 let due = local.now + after;
-                let place = local.timers.partition_point(|(other, _)| *other <= due);
-                local.timers.insert(place, (due, timer));
+                let position = local.timers.partition_point(|(other, _)| *other <= due);
+                local.timers.insert(position, (due, timer));
             }
             Effect::Send {
                 to,
@@ -348,13 +356,14 @@ impl<'a> Actors<'a> {
                 if known.is_none() {
                     self.messages.push(message);
                 }
+
                 let to = self
                     .names
                     .iter()
                     .position(|name| *name == to)
                     .and_then(|to| u8::try_from(to).ok());
                 let id = MessageId::try_from(id).map_err(|_| Unsearchable::TooManyValues)?;
-                local.said.extend(to.map(|to| (to, id)));
+                local.sent.extend(to.map(|to| (to, id)));
             }
             Effect::Send { .. } | Effect::Persist(_) => return Err(Unsearchable::NotOverAStore),
         }
@@ -363,33 +372,35 @@ impl<'a> Actors<'a> {
 }
 
 impl Local {
-    /// Returns true if the node's next input can only be the answer to its single open question, or a timeout.
+    /// Returns true if the node's next input can only be the answer to its single open RPC, or a timeout.
     ///
     /// Then the time that the answer takes makes no difference to the node. If its client learns earlier that an
     /// operation has ended, the property only becomes stricter for later operations.
     pub(super) fn awaits_one_answer(&self, requests: usize) -> bool {
         let open = self
-            .asks
+            .rpcs
             .iter()
-            .filter(|ask| ask.fate == Fate::Open)
+            .filter(|ask| ask.state == RpcState::Open)
             .count();
         open == 1 && self.timers.is_empty() && (self.is_busy() || self.invoked == requests)
     }
 
-    /// The messages under way from node `from`, which has sent `said`. Each is listed once, but arrives as often as it
+    /// The messages in flight from node `from`, which has sent `sent`. Each is listed once, but arrives as often as it
     /// was sent.
-    pub(super) fn on_its_way(&self, from: u8, said: &[(u8, MessageId)]) -> Vec<MessageId> {
+    pub(super) fn in_flight(&self, from: u8, sent: &[(u8, MessageId)]) -> Vec<MessageId> {
         let me = u8::try_from(self.node).unwrap_or(u8::MAX);
         let count =
             |list: &[(u8, MessageId)], entry| list.iter().filter(|other| **other == entry).count();
-        let mut coming: Vec<_> = said
+        let mut coming: Vec<_> = sent
             .iter()
             .filter(|(to, _)| *to == me)
             .map(|(_, message)| *message)
             .collect();
         coming.sort_unstable();
         coming.dedup();
-        coming.retain(|message| count(said, (me, *message)) > count(&self.heard, (from, *message)));
+        coming.retain(|message| {
+            count(sent, (me, *message)) > count(&self.received, (from, *message))
+        });
         coming
     }
 
@@ -404,35 +415,35 @@ impl Local {
     }
 }
 
-impl Ask {
-    /// Creates a question without a node.
+impl Rpc {
+    /// Creates an RPC without a node.
     #[cfg(test)]
-    pub(super) fn made_up(asked: Asked, after: u64, fate: Fate) -> Self {
+    pub(super) fn for_test(asked: KvCall, after: u64, state: RpcState) -> Self {
         Self {
             question: QuestionId(0),
             deadline: Time::ZERO,
             asked: Some(asked),
             after,
-            fate,
+            state,
         }
     }
 
     /// Returns true while the node waits for the answer.
     pub(super) fn is_open(&self) -> bool {
-        self.fate == Fate::Open
+        self.state == RpcState::Open
     }
 
     /// The answer that the node has received.
-    pub(super) const fn said(&self) -> Option<Said> {
-        match self.fate {
-            Fate::Answered(said) => Some(said),
-            Fate::Open | Fate::Lost => None,
+    pub(super) const fn result(&self) -> Option<KvResult> {
+        match self.state {
+            RpcState::Answered(result) => Some(result),
+            RpcState::Open | RpcState::Lost => None,
         }
     }
 
-    /// Returns true for a question to the store whose answer the node has received.
+    /// Returns true for an RPC to the store whose answer the node has received.
     const fn is_known(&self) -> bool {
-        matches!(self.fate, Fate::Answered(_)) && self.asked.is_some()
+        matches!(self.state, RpcState::Answered(_)) && self.asked.is_some()
     }
 }
 

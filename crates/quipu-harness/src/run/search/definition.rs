@@ -4,19 +4,19 @@
 //! first. An unanswered operation may come anywhere after the operations that its caller knew, or may be missing.
 //!
 //! The search tries operations one by one on a state of the store. An operation whose answer is explained by this
-//! state, and which cannot change any state (a read or a refused swap), is placed at once, because a later place is
+//! state, and which cannot change any state (a read or a refused swap), is placed at once, because a later position is
 //! never better. The other operations are tried in every order. They include a write of the current value, which might
-//! change something in another place. Writes to keys that are never read are also placed at once, because they affect
+//! change something at another position. Writes to keys that are never read are also placed at once, because they affect
 //! no answer.
 
 use std::collections::BTreeSet;
 
-use super::NODES_MAX;
-use super::actors::{Ask, Fate};
-use super::words::Map;
+use super::MAX_NODES;
+use super::actors::{Rpc, RpcState};
+use super::interner::Map;
 
-/// The questions of each caller.
-pub(super) type Sessions<'a> = [&'a [Ask]];
+/// The RPCs of each caller.
+pub(super) type Sessions<'a> = [&'a [Rpc]];
 
 /// An operation: the index of its caller, and its index among the caller's operations.
 pub(super) type Operation = (usize, usize);
@@ -25,18 +25,21 @@ pub(super) type Operation = (usize, usize);
 pub(super) fn explanation(sessions: &Sessions<'_>, first: &Map) -> Option<Vec<Operation>> {
     let observed = sessions
         .iter()
-        .flat_map(|asks| asks.iter().filter_map(|ask| ask.asked));
+        .flat_map(|rpcs| rpcs.iter().filter_map(|ask| ask.asked));
     let observed = observed
         .filter(|asked| !asked.is_write())
         .map(|asked| asked.key)
         .collect();
+
     let mut search = Search {
         sessions,
         observed,
         order: Vec::new(),
         tried: BTreeSet::new(),
     };
-    search.go([0; NODES_MAX], *first).then_some(search.order)
+    search
+        .extend_order([0; MAX_NODES], *first)
+        .then_some(search.order)
 }
 
 struct Search<'a> {
@@ -48,17 +51,19 @@ struct Search<'a> {
 }
 
 /// A bit for each operation of each caller that is already in the order.
-type Placed = [u64; NODES_MAX];
+type Placed = [u64; MAX_NODES];
 
 impl Search<'_> {
-    fn go(&mut self, mut placed: Placed, map: Map) -> bool {
+    /// Extends the order depth-first. Returns true if it explains all answers, and otherwise leaves it unchanged.
+    fn extend_order(&mut self, mut placed: Placed, map: Map) -> bool {
         let before = self.order.len();
         if self.settle(&mut placed, &map) {
             return true;
         }
+
         if self.tried.insert((placed, map)) {
-            for (session, asks) in self.sessions.iter().enumerate() {
-                for (index, ask) in asks.iter().enumerate() {
+            for (session, rpcs) in self.sessions.iter().enumerate() {
+                for (index, ask) in rpcs.iter().enumerate() {
                     if ask
                         .asked
                         .is_none_or(|asked| !self.observed.contains(&asked.key))
@@ -68,16 +73,18 @@ impl Search<'_> {
                     let Some(next) = change(ask, index, placed[session], &map) else {
                         continue;
                     };
+
                     let mut placed = placed;
                     placed[session] |= 1 << index;
                     self.order.push((session, index));
-                    if self.go(placed, next) {
+                    if self.extend_order(placed, next) {
                         return true;
                     }
                     self.order.pop();
                 }
             }
         }
+
         self.order.truncate(before);
         false
     }
@@ -86,19 +93,21 @@ impl Search<'_> {
     /// explained.
     fn settle(&mut self, placed: &mut Placed, map: &Map) -> bool {
         loop {
-            let (mut moved, mut open) = (false, false);
-            for (session, asks) in self.sessions.iter().enumerate() {
-                for (index, ask) in asks.iter().enumerate() {
-                    let (Fate::Answered(said), Some(asked)) = (ask.fate, ask.asked) else {
+            let mut moved = false;
+            let mut open = false;
+            for (session, rpcs) in self.sessions.iter().enumerate() {
+                for (index, ask) in rpcs.iter().enumerate() {
+                    let (RpcState::Answered(result), Some(asked)) = (ask.state, ask.asked) else {
                         continue;
                     };
                     if placed[session] >> index & 1 == 1 {
                         continue;
                     }
+
                     let held = map[usize::from(asked.key)];
-                    let (expected, put) = asked.judge(held);
+                    let (expected, put) = asked.execute(held);
                     let changes_nothing = put == held && !asked.is_write();
-                    let settles = said == expected
+                    let settles = result == expected
                         && (changes_nothing || !self.observed.contains(&asked.key));
                     if settles && ask.after & !placed[session] == 0 {
                         placed[session] |= 1 << index;
@@ -109,6 +118,7 @@ impl Search<'_> {
                     }
                 }
             }
+
             if !open || !moved {
                 return !open;
             }
@@ -117,18 +127,19 @@ impl Search<'_> {
 }
 
 /// The state after an operation, if the operation may come next and either changes the state or is a write.
-fn change(ask: &Ask, index: usize, placed: u64, map: &Map) -> Option<Map> {
+fn change(ask: &Rpc, index: usize, placed: u64, map: &Map) -> Option<Map> {
     let asked = ask.asked?;
     if placed >> index & 1 == 1 || ask.after & !placed != 0 {
         return None;
     }
+
     let held = map[usize::from(asked.key)];
-    let (said, put) = asked.judge(held);
-    let stands = match ask.fate {
-        Fate::Answered(answer) => answer == said && (put != held || asked.is_write()),
-        Fate::Open | Fate::Lost => put != held,
+    let (result, put) = asked.execute(held);
+    let applies = match ask.state {
+        RpcState::Answered(answer) => answer == result && (put != held || asked.is_write()),
+        RpcState::Open | RpcState::Lost => put != held,
     };
     let mut next = *map;
     next[usize::from(asked.key)] = put;
-    stands.then_some(next)
+    applies.then_some(next)
 }

@@ -2,13 +2,13 @@
 //! give.
 //!
 //! Simulated runs with seeds only sample executions; this search covers all of them. The clients make every short
-//! program of adds and reads, and any message that is under way may arrive next. Where the store has a choice of
+//! program of adds and reads, and any message that is in flight may arrive next. Where the store has a choice of
 //! answers, the search tries each. A [`Rule`] defines the answers that are allowed, a [`Property`] defines correctness,
 //! and [`Bounds`] limit the search.
 //!
-//! A global state is identified by the *inputs of each node*. Nodes are deterministic, so their questions and replies
+//! A global state is identified by the *inputs of each node*. Nodes are deterministic, so their RPCs and replies
 //! follow from their inputs. By the definition of sequential consistency, the store's possible answers follow from the
-//! questions and answers so far. Executions that lead to the same state are therefore equivalent from there on. The
+//! RPCs and answers so far. Executions that lead to the same state are therefore equivalent from there on. The
 //! search visits all reachable states, first by the number of client operations and then by the number of steps. So the
 //! first wrong answer that it finds gives the shortest counterexample.
 //!
@@ -17,7 +17,7 @@
 //!   may contain unanswered operations, including those that the node asks in response to this very answer, because a
 //!   store might predict its callers. Answers contain only values that some node has already asked to write.
 //! - **Maelstrom:** see `store.rs`.
-//! - Each node has its own clock, which advances only when a timer fires or a question is given up.
+//! - Each node has its own clock, which advances only when a timer fires or an RPC is given up.
 //! - Nodes differ only in their names and boot numbers.
 //!
 //! # Left out
@@ -28,12 +28,12 @@
 
 mod actors;
 mod definition;
+mod interner;
 mod levels;
 mod program;
 mod property;
 mod store;
-mod tell;
-mod words;
+mod story;
 mod world;
 
 #[cfg(test)]
@@ -53,7 +53,7 @@ use self::world::World;
 use crate::words::counted;
 
 /// The maximum number of nodes in a search.
-pub const NODES_MAX: usize = 3;
+pub const MAX_NODES: usize = 3;
 
 /// The maximum number of client operations in a search.
 pub const OPERATIONS_MAX: usize = 8;
@@ -71,11 +71,11 @@ pub enum Rule {
 /// The limits of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// The number of nodes, each with one client: 1 to [`NODES_MAX`].
+    /// The number of nodes, each with one client: 1 to [`MAX_NODES`].
     pub nodes: usize,
     /// The maximum number of client operations: 2 to [`OPERATIONS_MAX`].
     pub operations: usize,
-    /// The maximum number of questions to the services that are given up in an execution.
+    /// The maximum number of RPCs to the services that are given up in an execution.
     pub lose: u8,
     /// The maximum number of timers that fire in an execution. A node that waits for a further one waits forever.
     pub timers: u8,
@@ -159,13 +159,13 @@ pub enum Unsearchable {
     TooManyKeys,
     /// The nodes use more values than the search supports.
     TooManyValues,
-    /// A node asks more than 64 questions in an execution.
+    /// A node asks more than 64 RPCs in an execution.
     TooManyQuestions,
     /// The nodes have more histories than the search supports.
     TooManyHistories,
 }
 
-/// Finds a seed with which the first three talks of a node draw the same number below 100. It refutes nodes that are
+/// Finds a seed with which the first three coroutines of a node draw the same number below 100. It refutes nodes that are
 /// correct only as long as random numbers do not repeat.
 pub fn unlucky_seed() -> u64 {
     let repeats = |seed: &u64| {
@@ -184,6 +184,7 @@ impl fmt::Display for Counterexample {
                 .zip(lines)
                 .try_for_each(|(number, line)| writeln!(f, "{number:>3}. {line}"))
         };
+
         numbered(f, &self.story)?;
         writeln!(f, "Result: {}.", self.complaint)?;
         if !self.order.is_empty() {
@@ -204,11 +205,12 @@ pub fn search(
     bounds: &Bounds,
     watch: &mut dyn FnMut(&Census) -> ControlFlow<()>,
 ) -> Result<(Verdict, Census), Unsearchable> {
-    if !(1..=NODES_MAX).contains(&bounds.nodes)
+    if !(1..=MAX_NODES).contains(&bounds.nodes)
         || !(2..=OPERATIONS_MAX).contains(&bounds.operations)
     {
         return Err(Unsearchable::Bounds);
     }
+
     let mut census = Census::default();
     // Programs with fewer operations go first, so that the counterexample is short.
     for operations in 2..=bounds.operations {
@@ -220,21 +222,21 @@ pub fn search(
                 census.programs += 1;
                 let world = World::new(&mut actors, &program, bounds, searched)?;
                 let below = shortest.as_ref().map_or(usize::MAX, |found| found.steps);
-                match (Levels {
+                let levels = Levels {
                     world,
                     census: &mut census,
                     below,
                     watch,
                     stopped: false,
-                })
-                .run()?
-                {
+                };
+                match levels.run()? {
                     Verdict::Right => {}
                     Verdict::Wrong(found) => shortest = Some(found),
                     Verdict::GivenUp => return Ok((Verdict::GivenUp, census)),
                 }
             }
         }
+
         if let Some(found) = shortest {
             return Ok((Verdict::Wrong(found), census));
         }
@@ -251,14 +253,23 @@ impl fmt::Display for Rule {
     }
 }
 
-impl FromStr for Rule {
-    type Err = String;
+/// A name that is not that of a [`Rule`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{name}` is not a rule of seq-kv: definition or maelstrom")]
+pub struct UnknownRule {
+    name: String,
+}
 
-    fn from_str(name: &str) -> Result<Self, String> {
+impl FromStr for Rule {
+    type Err = UnknownRule;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
         let found = [Self::Definition, Self::Maelstrom]
             .into_iter()
             .find(|rule| rule.to_string() == name);
-        found.ok_or_else(|| format!("`{name}` is not a rule of seq-kv: definition or maelstrom"))
+        found.ok_or_else(|| UnknownRule {
+            name: name.to_owned(),
+        })
     }
 }
 

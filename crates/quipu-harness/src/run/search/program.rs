@@ -25,17 +25,21 @@ impl Program {
         programs
     }
 
+    /// Creates the program in which node i has `shares[i]` operations, and the bits of `reads` mark the reads. Returns
+    /// `None` if it lacks adds or reads, or is not the first among its permutations.
     fn new(shares: &[usize], reads: u32) -> Option<Self> {
         let mut kinds = (0..).map(|bit| reads >> bit & 1 == 1);
         let kinds: Vec<Vec<bool>> = shares
             .iter()
             .map(|share| kinds.by_ref().take(*share).collect())
             .collect();
+
         let is_first = kinds.is_sorted_by(|one, next| one.len() > next.len() || one >= next);
         let all = || kinds.iter().flatten();
         if !is_first || !all().any(|read| *read) || all().all(|read| *read) {
             return None;
         }
+
         let mut deltas = DELTAS.into_iter();
         let mut operation = |read: bool| {
             if read {
@@ -74,7 +78,7 @@ impl Program {
 }
 
 /// The ways to share so many operations among the nodes, larger shares first.
-fn shares(operations: usize, nodes: usize, most: usize) -> Vec<Vec<usize>> {
+fn shares(operations: usize, nodes: usize, max_share: usize) -> Vec<Vec<usize>> {
     if nodes == 0 {
         return if operations == 0 {
             vec![Vec::new()]
@@ -83,7 +87,7 @@ fn shares(operations: usize, nodes: usize, most: usize) -> Vec<Vec<usize>> {
         };
     }
     let mut all = Vec::new();
-    for first in (0..=operations.min(most)).rev() {
+    for first in (0..=operations.min(max_share)).rev() {
         for rest in shares(operations - first, nodes - 1, first) {
             all.push([vec![first], rest].concat());
         }

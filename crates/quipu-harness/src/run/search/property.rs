@@ -21,7 +21,7 @@ pub(super) type Before = [u8; OPERATIONS_MAX];
 
 /// An operation with its outcome so far.
 #[derive(Clone, Copy, Debug)]
-struct Made {
+struct Observed {
     operation: Operation,
     outcome: Outcome,
     before: u8,
@@ -31,7 +31,7 @@ struct Made {
 enum Outcome {
     /// The operation has not begun, or definitely did not happen.
     None,
-    /// The operation is under way, or its client does not know the outcome.
+    /// The operation is in flight, or its client does not know the outcome.
     Open,
     Added,
     Read(i128),
@@ -60,24 +60,25 @@ pub(super) fn acknowledged(
 }
 
 /// Describes the first violation of the property in the answers so far.
-pub(super) fn complaint(
+pub(super) fn violation(
     program: &Program,
     locals: &[&Local],
     before: Before,
     property: Property,
 ) -> Option<String> {
-    let made: Vec<Made> = (program.operations().zip(before))
-        .map(|((node, index, operation), before)| Made {
+    let observed: Vec<Observed> = (program.operations().zip(before))
+        .map(|((node, index, operation), before)| Observed {
             operation,
             outcome: outcome(locals[node], index),
             before,
         })
         .collect();
+
     match property {
         Property::CompleteReads => {
-            (0..made.len()).find_map(|number| incomplete(program, &made, number))
+            (0..observed.len()).find_map(|number| incomplete(program, &observed, number))
         }
-        Property::Linearizable if linearizable(&made) => None,
+        Property::Linearizable if linearizable(&observed) => None,
         Property::Linearizable => Some(
             "no order of these operations that keeps real time makes a counter show this".into(),
         ),
@@ -103,25 +104,30 @@ pub(super) fn sums_read(locals: &[&Local]) -> u64 {
 }
 
 /// Describes a read that lacks an acknowledged add, or that no set of adds explains.
-fn incomplete(program: &Program, made: &[Made], number: usize) -> Option<String> {
-    let Outcome::Read(sum) = made[number].outcome else {
+fn incomplete(program: &Program, observed: &[Observed], number: usize) -> Option<String> {
+    let Outcome::Read(sum) = observed[number].outcome else {
         return None;
     };
-    let (mut must, mut may) = (0, vec![0]);
-    for (bit, other) in made.iter().enumerate() {
+
+    // `must` is the sum of the acknowledged adds. `may` has the sums of all subsets of the other adds that began.
+    let mut must = 0;
+    let mut may = vec![0];
+    for (bit, other) in observed.iter().enumerate() {
         let Operation::Add(delta) = other.operation else {
             continue;
         };
         let delta = i128::from(delta);
-        if made[number].before >> bit & 1 == 1 {
+        if observed[number].before >> bit & 1 == 1 {
             must += delta;
         } else if other.outcome != Outcome::None {
             may.extend(may.clone().iter().map(|part| part + delta));
         }
     }
+
     if may.iter().any(|part| must + part == sum) {
         return None;
     }
+
     may.sort_unstable();
     let acceptable: Vec<String> = may.iter().map(|part| (must + part).to_string()).collect();
     let (node, ..) = program.operations().nth(number)?;
@@ -137,18 +143,19 @@ fn incomplete(program: &Program, made: &[Made], number: usize) -> Option<String>
 }
 
 /// Returns true if one order of the operations explains all answers and respects real time.
-fn linearizable(made: &[Made]) -> bool {
-    let must = (0..made.len())
-        .filter(|bit| matches!(made[*bit].outcome, Outcome::Added | Outcome::Read(_)));
+fn linearizable(observed: &[Observed]) -> bool {
+    let must = (0..observed.len())
+        .filter(|bit| matches!(observed[*bit].outcome, Outcome::Added | Outcome::Read(_)));
     let must = must.fold(0, |bits, bit| bits | 1_u8 << bit);
-    go(made, must, 0, 0)
+    can_linearize(observed, must, 0, 0)
 }
 
-fn go(made: &[Made], must: u8, done: u8, sum: i128) -> bool {
+/// Returns true if the operations in `done`, which add up to `sum`, can be extended to an order with all of `must`.
+fn can_linearize(observed: &[Observed], must: u8, done: u8, sum: i128) -> bool {
     if must & !done == 0 {
         return true;
     }
-    made.iter().enumerate().any(|(bit, next)| {
+    observed.iter().enumerate().any(|(bit, next)| {
         if done >> bit & 1 == 1 || next.before & !done != 0 {
             return false;
         }
@@ -157,6 +164,6 @@ fn go(made: &[Made], must: u8, done: u8, sum: i128) -> bool {
             (Operation::Read, Outcome::Read(shown)) if shown == sum => sum,
             _ => return false,
         };
-        go(made, must, done | 1 << bit, after)
+        can_linearize(observed, must, done | 1 << bit, after)
     })
 }

@@ -10,11 +10,11 @@
 
 use std::collections::BTreeMap;
 
-use super::NODES_MAX;
-use super::words::{Asked, Map, Said, ValueId};
+use super::MAX_NODES;
+use super::interner::{KvCall, KvResult, Map, ValueId};
 
-/// A question: the index of the node, and the index among its questions.
-pub(super) type Question = (u8, u8);
+/// An RPC: the index of the node, and the index among its RPCs.
+pub(super) type RpcId = (u8, u8);
 
 /// The state of the services.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,11 +22,11 @@ pub(super) struct Store {
     /// The changes between successive states.
     pub(super) changes: Vec<Change>,
     /// The last state that each node has seen.
-    seen: [u8; NODES_MAX],
-    /// The executed questions of each node, as bit sets.
-    carried_out: [u64; NODES_MAX],
-    /// The answers under way.
-    answers: BTreeMap<Question, Said>,
+    seen: [u8; MAX_NODES],
+    /// The executed RPCs of each node, as bit sets.
+    executed: [u64; MAX_NODES],
+    /// The answers in flight.
+    answers: BTreeMap<RpcId, KvResult>,
     next_timestamp: u8,
 }
 
@@ -43,38 +43,38 @@ pub(super) struct Change {
 pub(super) struct Way {
     /// The state that the answer comes from.
     pub(super) state: u8,
-    pub(super) said: Said,
+    pub(super) result: KvResult,
     pub(super) after: Store,
 }
 
 impl Store {
-    /// Returns true if the question has been executed.
-    pub(super) fn has_carried_out(&self, (node, index): Question) -> bool {
-        self.carried_out[usize::from(node)] >> index & 1 == 1
+    /// Returns true if the RPC has been executed.
+    pub(super) fn has_executed(&self, (node, index): RpcId) -> bool {
+        self.executed[usize::from(node)] >> index & 1 == 1
     }
 
-    /// The answers under way.
-    pub(super) fn answers(&self) -> impl Iterator<Item = (Question, Said)> {
+    /// The answers in flight.
+    pub(super) fn answers(&self) -> impl Iterator<Item = (RpcId, KvResult)> {
         self.answers
             .iter()
-            .map(|(question, said)| (*question, *said))
+            .map(|(question, result)| (*question, *result))
     }
 
     /// The store after an answer has arrived, or after the node has given up waiting for it.
-    pub(super) fn without_answer(&self, question: Question) -> Self {
+    pub(super) fn without_answer(&self, question: RpcId) -> Self {
         let mut after = self.clone();
         after.answers.remove(&question);
         after
     }
 
     /// Draws the next timestamp.
-    pub(super) fn timestamp(&self, question: Question, awaited: bool) -> Way {
-        let said = Said::Timestamp(self.next_timestamp);
-        let mut after = self.done(question, said, awaited);
+    pub(super) fn timestamp(&self, question: RpcId, awaited: bool) -> Way {
+        let result = KvResult::Timestamp(self.next_timestamp);
+        let mut after = self.with_executed(question, result, awaited);
         after.next_timestamp += 1;
         Way {
             state: self.newest(),
-            said,
+            result,
             after,
         }
     }
@@ -83,25 +83,28 @@ impl Store {
     /// it is `awaited`. `first` is the initial state of the store.
     pub(super) fn ways(
         &self,
-        question: Question,
-        asked: Asked,
+        question: RpcId,
+        asked: KvCall,
         awaited: bool,
         first: &Map,
     ) -> Vec<Way> {
         let node = usize::from(question.0);
-        let (key, newest) = (usize::from(asked.key), self.newest());
+        let key = usize::from(asked.key);
+        let newest = self.newest();
         let mut ways: Vec<Way> = Vec::new();
         for state in self.seen[node]..=newest {
             let held = self.map(state, first)[key];
-            let (said, put) = asked.judge(held);
-            let (state, said, put) = if put == held {
-                (state, said, None)
+            let (result, put) = asked.execute(held);
+            let (state, result, put) = if put == held {
+                (state, result, None)
             } else {
                 let held = self.map(newest, first)[key];
-                let (said, put) = asked.judge(held);
-                (newest, said, put.filter(|_| put != held))
+                let (result, put) = asked.execute(held);
+                let change = if put == held { None } else { put };
+                (newest, result, change)
             };
-            let mut after = self.done(question, said, awaited);
+
+            let mut after = self.with_executed(question, result, awaited);
             after.changes.extend(put.map(|to| Change {
                 by: question.0,
                 key: asked.key,
@@ -109,22 +112,34 @@ impl Store {
             }));
             after.seen[node] = if put.is_some() { newest + 1 } else { state };
             let state = after.seen[node];
-            let alike =
-                |way: &&mut Way| way.said == said && way.after.changes.len() == after.changes.len();
+
+            let alike = |way: &&mut Way| {
+                way.result == result && way.after.changes.len() == after.changes.len()
+            };
             match ways.iter_mut().find(alike) {
                 Some(way) if way.state <= state => {}
-                Some(way) => *way = Way { state, said, after },
-                None => ways.push(Way { state, said, after }),
+                Some(way) => {
+                    *way = Way {
+                        state,
+                        result,
+                        after,
+                    }
+                }
+                None => ways.push(Way {
+                    state,
+                    result,
+                    after,
+                }),
             }
         }
         ways
     }
 
-    fn done(&self, question: Question, said: Said, awaited: bool) -> Self {
+    fn with_executed(&self, question: RpcId, result: KvResult, awaited: bool) -> Self {
         let mut after = self.clone();
-        after.carried_out[usize::from(question.0)] |= 1 << question.1;
+        after.executed[usize::from(question.0)] |= 1 << question.1;
         if awaited {
-            after.answers.insert(question, said);
+            after.answers.insert(question, result);
         }
         after
     }

@@ -5,20 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_node::{Answer, KvError, KvRequest, Rng, Service, Value};
 use quipu_sim::{Endpoint, Intent, SeqKvModel, Services};
 
-use super::actors::{Ask, Fate};
+use super::actors::{Rpc, RpcState};
 use super::definition::explanation;
+use super::interner::{Interner, KvCall, KvResult, MAX_KEYS, Map};
 use super::program::Program;
 use super::store::Store;
-use super::words::{Asked, KEYS_MAX, Map, Said, Words};
-use super::{NODES_MAX, unlucky_seed};
+use super::{MAX_NODES, unlucky_seed};
 
 /// A store without keys.
-const EMPTY: Map = [None; KEYS_MAX];
+const EMPTY: Map = [None; MAX_KEYS];
 
 /// A random request with one of two keys and three values.
 fn request(rng: &mut Rng) -> KvRequest {
     let mut value = || Value::from(rng.below(3));
-    let (from, to) = (value(), value());
+    let from = value();
+    let to = value();
     let key = Value::from(if rng.chance(0.7) { "x" } else { "y" });
     match rng.below(3) {
         0 => KvRequest::Read { key },
@@ -46,31 +47,37 @@ fn ask(
 }
 
 /// Converts an answer to numbers, by comparing it with all possible answers.
-fn said(words: &Words, asked: Asked, answer: &Result<Answer, KvError>, values: &[Asked]) -> Said {
+fn result(
+    interner: &Interner,
+    asked: KvCall,
+    answer: &Result<Answer, KvError>,
+    values: &[KvCall],
+) -> KvResult {
     let held = values
         .iter()
         .filter_map(|other| other.puts())
         .map(Some)
         .chain([None]);
-    let mut possible = held.map(|held| asked.judge(held).0);
+    let mut possible = held.map(|held| asked.execute(held).0);
     possible
-        .find(|said| words.answer(*said) == *answer)
+        .find(|result| interner.answer(*result) == *answer)
         .expect("an answer made of values that were asked for")
 }
 
 #[test]
-fn a_request_comes_to_what_the_simulated_services_make_of_it() {
+fn a_request_has_the_same_result_as_in_the_simulated_services() {
     let mut rng = Rng::new(1);
     for _ in 0..200 {
         let mut services = Services::new(SeqKvModel::Maelstrom, rng.fork());
-        let (mut words, mut held) = (Words::default(), BTreeMap::new());
+        let mut interner = Interner::default();
+        let mut held = BTreeMap::new();
         for _ in 0..20 {
             let request = request(&mut rng);
-            let asked = words.asked(&request).expect("few words");
-            assert_eq!(words.request(asked), request);
-            let (said, put) = asked.judge(held.get(&asked.key).copied());
+            let asked = interner.asked(&request).expect("few values");
+            assert_eq!(interner.request(asked), request);
+            let (result, put) = asked.execute(held.get(&asked.key).copied());
             assert_eq!(
-                words.answer(said),
+                interner.answer(result),
                 ask(&mut services, Service::LinKv, 0, &request),
                 "{request}"
             );
@@ -86,24 +93,26 @@ fn every_answer_of_the_simulated_store_is_among_those_of_maelstroms_rule() {
     let mut rng = Rng::new(2);
     for run in 0..400 {
         let mut services = Services::new(SeqKvModel::Strict, rng.fork());
-        let (mut words, mut all) = (Words::default(), Vec::new());
+        let mut interner = Interner::default();
+        let mut all = Vec::new();
         // There may be several, because the answer to a write does not show whether it changed something.
         let mut stores = BTreeSet::from([Store::default()]);
-        let mut asked_by = [0; NODES_MAX];
+        let mut asked_by = [0; MAX_NODES];
         for _ in 0..25 {
-            let node = rng.index(NODES_MAX);
+            let node = rng.index(MAX_NODES);
             let request = request(&mut rng);
-            let asked = words.asked(&request).expect("few words");
+            let asked = interner.asked(&request).expect("few values");
             all.push(asked);
             let answer = ask(&mut services, Service::SeqKv, node, &request);
-            let said = said(&words, asked, &answer, &all);
+            let result = result(&interner, asked, &answer, &all);
+
             let question = (u8::try_from(node).expect("few nodes"), asked_by[node]);
             asked_by[node] += 1;
             let ways = stores
                 .iter()
                 .flat_map(|store| store.ways(question, asked, false, &EMPTY));
             stores = ways
-                .filter(|way| way.said == said)
+                .filter(|way| way.result == result)
                 .map(|way| way.after)
                 .collect();
             assert!(!stores.is_empty(), "run {run}: {request}: {answer:?}");
@@ -111,25 +120,26 @@ fn every_answer_of_the_simulated_store_is_among_those_of_maelstroms_rule() {
     }
 }
 
-/// Callers that ask a store of this model one question after another.
-fn sessions(model: SeqKvModel, callers: usize, questions: usize, rng: &mut Rng) -> Vec<Vec<Ask>> {
+/// Callers that ask a store of this model one request after another.
+fn sessions(model: SeqKvModel, callers: usize, requests: usize, rng: &mut Rng) -> Vec<Vec<Rpc>> {
     let mut services = Services::new(model, rng.fork());
-    let (mut words, mut all) = (Words::default(), Vec::new());
+    let mut interner = Interner::default();
+    let mut all = Vec::new();
     let mut sessions = vec![Vec::new(); callers];
-    for _ in 0..questions {
+    for _ in 0..requests {
         let caller = rng.index(callers);
         let request = request(rng);
-        let asked = words.asked(&request).expect("few words");
+        let asked = interner.asked(&request).expect("few values");
         all.push(asked);
         let answer = ask(&mut services, Service::SeqKv, caller, &request);
-        let fate = Fate::Answered(said(&words, asked, &answer, &all));
+        let state = RpcState::Answered(result(&interner, asked, &answer, &all));
         let after = (1 << sessions[caller].len()) - 1;
-        sessions[caller].push(Ask::made_up(asked, after, fate));
+        sessions[caller].push(Rpc::for_test(asked, after, state));
     }
     sessions
 }
 
-fn slices(sessions: &[Vec<Ask>]) -> Vec<&[Ask]> {
+fn slices(sessions: &[Vec<Rpc>]) -> Vec<&[Rpc]> {
     sessions.iter().map(Vec::as_slice).collect()
 }
 
@@ -148,26 +158,28 @@ fn the_definition_explains_all_that_the_simulated_stores_say() {
 }
 
 /// Tries every order of all answered operations, with every subset of the unanswered ones.
-fn explained_by_some_order(sessions: &[&[Ask]], placed: &mut Vec<(usize, usize)>) -> bool {
+fn explained_by_some_order(sessions: &[&[Rpc]], placed: &mut Vec<(usize, usize)>) -> bool {
     let is_placed = |placed: &[_], session, index| placed.contains(&(session, index));
     let all = || {
         let of =
-            |(session, asks): (usize, &&[Ask])| (0..asks.len()).map(move |index| (session, index));
+            |(session, rpcs): (usize, &&[Rpc])| (0..rpcs.len()).map(move |index| (session, index));
         sessions.iter().enumerate().flat_map(of).collect::<Vec<_>>()
     };
     let ask = |(session, index): (usize, usize)| &sessions[session][index];
+
     if all()
         .iter()
-        .all(|at| ask(*at).said().is_none() || is_placed(placed, at.0, at.1))
+        .all(|at| ask(*at).result().is_none() || is_placed(placed, at.0, at.1))
     {
         let mut held = BTreeMap::new();
         return placed.iter().all(|at| {
             let asked = ask(*at).asked.expect("a question to the store");
-            let (said, put) = asked.judge(held.get(&asked.key).copied());
+            let (result, put) = asked.execute(held.get(&asked.key).copied());
             put.map(|put| held.insert(asked.key, put));
-            ask(*at).said().is_none_or(|answer| answer == said)
+            ask(*at).result().is_none_or(|answer| answer == result)
         });
     }
+
     all().into_iter().any(|(session, index)| {
         let known = (0..64).filter(|bit| sessions[session][index].after >> bit & 1 == 1);
         if is_placed(placed, session, index)
@@ -187,20 +199,25 @@ fn explained_by_some_order(sessions: &[&[Ask]], placed: &mut Vec<(usize, usize)>
 #[test]
 fn the_definition_agrees_with_trying_every_order() {
     let mut rng = Rng::new(4);
-    let (mut explained, mut refuted) = (0, 0);
+    let mut explained = 0;
+    let mut refuted = 0;
     for run in 0..400 {
         let mut sessions = sessions(SeqKvModel::Maelstrom, 2, 5, &mut rng);
         // Swap two answers and lose another one, so that some sessions have no explanation.
-        let (mut one, mut other) = (sessions.remove(0), sessions.remove(0));
+        let mut one = sessions.remove(0);
+        let mut other = sessions.remove(0);
         if let (Some(first), Some(second)) = (one.last_mut(), other.last_mut()) {
-            std::mem::swap(&mut first.fate, &mut second.fate);
+            std::mem::swap(&mut first.state, &mut second.state);
         }
-        if let Some((first, later)) = one.split_first_mut().filter(|_| run % 2 == 0) {
-            first.fate = Fate::Lost;
+        if let Some((first, later)) = one.split_first_mut()
+            && run % 2 == 0
+        {
+            first.state = RpcState::Lost;
             for ask in later {
                 ask.after &= !1;
             }
         }
+
         let sessions = [one.as_slice(), other.as_slice()];
         let expected = explained_by_some_order(&sessions, &mut Vec::new());
         assert_eq!(
@@ -208,11 +225,11 @@ fn the_definition_agrees_with_trying_every_order() {
             expected,
             "run {run}: {sessions:?}"
         );
-        *(if expected {
-            &mut explained
+        if expected {
+            explained += 1;
         } else {
-            &mut refuted
-        }) += 1;
+            refuted += 1;
+        }
     }
     assert!(
         explained > 50 && refuted > 50,

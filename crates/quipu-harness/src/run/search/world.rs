@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use super::actors::{Actors, Fate, Input, Local, LocalId, MessageId};
+use super::actors::{Actors, Input, Local, LocalId, MessageId, RpcState};
 use super::definition::explanation;
+use super::interner::{KvCall, KvResult, Map};
 use super::program::Program;
 use super::property::{Before, Property, acknowledged};
-use super::store::{Question, Store, Way};
-use super::words::{Asked, Map, Said};
-use super::{Bounds, NODES_MAX, OPERATIONS_MAX, Rule, Searched, Unsearchable};
+use super::store::{RpcId, Store, Way};
+use super::{Bounds, MAX_NODES, OPERATIONS_MAX, Rule, Searched, Unsearchable};
 
 /// A global state: the history of each node, the state of the services, and the operations that preceded each
 /// operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Global {
-    pub(super) locals: [LocalId; NODES_MAX],
+    pub(super) locals: [LocalId; MAX_NODES],
     pub(super) store: u32,
     pub(super) before: Before,
 }
@@ -24,26 +24,26 @@ pub(super) struct Global {
 pub(super) enum Step {
     /// A node's client makes its next request.
     Request(u8),
-    /// A service executes a question. The number is the state of Maelstrom's store that the answer comes from.
-    CarryOut(Question, Said, u8),
+    /// A service executes an RPC. The number is the state of Maelstrom's store that the answer comes from.
+    Execute(RpcId, KvResult, u8),
     /// The same, and the answer arrives at once.
-    Serve(Question, Said, u8),
+    Serve(RpcId, KvResult, u8),
     /// An answer arrives. With [`Rule::Definition`], it is chosen only now.
-    Answer(Question, Said),
+    Answer(RpcId, KvResult),
     /// A node gives up waiting for an answer.
-    GiveUp(Question),
+    GiveUp(RpcId),
     /// A node's first timer fires.
     Timer(u8),
     /// A node receives a message of another one: receiver, sender, message.
-    Hear(u8, u8, MessageId),
+    Receive(u8, u8, MessageId),
 }
 
 impl Step {
     /// The node that the step concerns.
     pub(super) const fn node(self) -> u8 {
         match self {
-            Self::Request(node) | Self::Timer(node) | Self::Hear(node, ..) => node,
-            Self::CarryOut(question, ..)
+            Self::Request(node) | Self::Timer(node) | Self::Receive(node, ..) => node,
+            Self::Execute(question, ..)
             | Self::Serve(question, ..)
             | Self::Answer(question, _)
             | Self::GiveUp(question) => question.0,
@@ -62,7 +62,7 @@ pub(super) struct World<'w, 'a> {
     pub(super) held: Map,
     stores: Vec<Store>,
     store_numbers: BTreeMap<Store, u32>,
-    explained: BTreeMap<[LocalId; NODES_MAX], bool>,
+    explained: BTreeMap<[LocalId; MAX_NODES], bool>,
 }
 
 impl<'w, 'a> World<'w, 'a> {
@@ -72,9 +72,8 @@ impl<'w, 'a> World<'w, 'a> {
         bounds: &'w Bounds,
         searched: &Searched<'_>,
     ) -> Result<Self, Unsearchable> {
-        let held = actors.words.map_of(searched.held)?;
+        let held = actors.interner.map_of(searched.held)?;
         let Searched { rule, property, .. } = *searched;
-        let (stores, store_numbers, explained) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         Ok(Self {
             actors,
             program,
@@ -82,15 +81,15 @@ impl<'w, 'a> World<'w, 'a> {
             rule,
             property,
             held,
-            stores,
-            store_numbers,
-            explained,
+            stores: Vec::new(),
+            store_numbers: BTreeMap::new(),
+            explained: BTreeMap::new(),
         })
     }
 
     /// The state after all nodes have started.
     pub(super) fn first(&mut self) -> Result<Global, Unsearchable> {
-        let mut locals = [0; NODES_MAX];
+        let mut locals = [0; MAX_NODES];
         for (node, local) in locals.iter_mut().enumerate().take(self.nodes()) {
             *local = self.actors.start(node)?;
         }
@@ -133,28 +132,31 @@ impl<'w, 'a> World<'w, 'a> {
     /// All possible next steps, with the states that they lead to.
     pub(super) fn next(&mut self, global: &Global) -> Result<Vec<(Step, Global)>, Unsearchable> {
         let mut next = Vec::new();
-        let spent = |count: fn(&Local) -> u8| {
+        let total = |count: fn(&Local) -> u8| {
             self.locals(global)
                 .iter()
                 .map(|local| u32::from(count(local)))
                 .sum()
         };
-        let (lost, fired): (u32, u32) = (spent(|local| local.lost), spent(|local| local.fired));
+        let lost: u32 = total(|local| local.lost);
+        let fired: u32 = total(|local| local.fired);
+
         for node in 0..self.nodes() {
             next.extend(self.request(global, node)?);
+
             let local = self.actors.local(global.locals[node]);
             let open: Vec<u8> = (0..)
-                .zip(&local.asks)
-                .filter(|(_, ask)| ask.fate == Fate::Open)
+                .zip(&local.rpcs)
+                .filter(|(_, ask)| ask.state == RpcState::Open)
                 .map(|(index, _)| index)
                 .collect();
             let timer = local.has_timer() && fired < u32::from(self.bounds.timers);
-            self.carry_out(global, node, &mut next)?;
+            self.execute_rpcs(global, node, &mut next)?;
             for index in open {
                 self.answer(global, (byte(node), index), &mut next)?;
                 if lost < u32::from(self.bounds.lose) {
                     let question = (byte(node), index);
-                    let after = self.handed(global, node, Input::GiveUp(index))?;
+                    let after = self.apply_input(global, node, Input::GiveUp(index))?;
                     let store = self.store(global).without_answer(question);
                     next.push((
                         Step::GiveUp(question),
@@ -165,21 +167,24 @@ impl<'w, 'a> World<'w, 'a> {
                     ));
                 }
             }
+
             for from in 0..self.nodes() {
-                let said = &self.actors.local(global.locals[from]).said;
+                let sent = &self.actors.local(global.locals[from]).sent;
                 for message in self
                     .actors
                     .local(global.locals[node])
-                    .on_its_way(byte(from), said)
+                    .in_flight(byte(from), sent)
                 {
-                    let after = self.handed(global, node, Input::Hear(byte(from), message))?;
-                    next.push((Step::Hear(byte(node), byte(from), message), after));
+                    let after =
+                        self.apply_input(global, node, Input::Receive(byte(from), message))?;
+                    next.push((Step::Receive(byte(node), byte(from), message), after));
                 }
             }
+
             if timer {
                 next.push((
                     Step::Timer(byte(node)),
-                    self.handed(global, node, Input::Timer)?,
+                    self.apply_input(global, node, Input::Timer)?,
                 ));
             }
         }
@@ -190,7 +195,7 @@ impl<'w, 'a> World<'w, 'a> {
     fn nodes_are_silent(&self, global: &Global) -> bool {
         self.locals(global)
             .iter()
-            .all(|local| local.said.is_empty())
+            .all(|local| local.sent.is_empty())
     }
 
     fn request(
@@ -200,23 +205,23 @@ impl<'w, 'a> World<'w, 'a> {
     ) -> Result<Option<(Step, Global)>, Unsearchable> {
         let local = self.actors.local(global.locals[node]);
         let index = local.invoked;
-        let Some(operation) = self.program.clients[node]
-            .get(index)
-            .copied()
-            .filter(|_| !local.is_busy())
-        else {
+        let Some(&operation) = self.program.clients[node].get(index) else {
             return Ok(None);
         };
-        let mut after = self.handed(global, node, Input::Request(operation))?;
+        if local.is_busy() {
+            return Ok(None);
+        }
+
+        let mut after = self.apply_input(global, node, Input::Request(operation))?;
         let number = self.program.number(node, index);
         after.before[number] =
             acknowledged(self.program, &self.locals(global), self.property, operation);
         Ok(Some((Step::Request(byte(node)), after)))
     }
 
-    /// Adds the steps in which a service executes a question of the node, even if the node no longer waits for the
+    /// Adds the steps in which a service executes an RPC of the node, even if the node no longer waits for the
     /// answer.
-    fn carry_out(
+    fn execute_rpcs(
         &mut self,
         global: &Global,
         node: usize,
@@ -224,17 +229,18 @@ impl<'w, 'a> World<'w, 'a> {
     ) -> Result<(), Unsearchable> {
         let store = self.store(global).clone();
         let local = self.actors.local(global.locals[node]);
-        let hears = (0..self.nodes()).any(|from| {
-            let said = &self.actors.local(global.locals[from]).said;
-            !local.on_its_way(byte(from), said).is_empty()
+        let has_incoming = (0..self.nodes()).any(|from| {
+            let sent = &self.actors.local(global.locals[from]).sent;
+            !local.in_flight(byte(from), sent).is_empty()
         });
-        let at_once = !hears
+        let at_once = !has_incoming
             && self.nodes_are_silent(global)
             && local.awaits_one_answer(self.program.clients[node].len());
-        for (index, ask) in (0..).zip(local.asks.clone()) {
+
+        for (index, ask) in (0..).zip(local.rpcs.clone()) {
             let question = (byte(node), index);
-            let awaited = ask.fate == Fate::Open;
-            if matches!(ask.fate, Fate::Answered(_)) || store.has_carried_out(question) {
+            let awaited = ask.state == RpcState::Open;
+            if matches!(ask.state, RpcState::Answered(_)) || store.has_executed(question) {
                 continue;
             }
             let ways = match ask.asked {
@@ -242,18 +248,27 @@ impl<'w, 'a> World<'w, 'a> {
                 Some(_) if self.rule == Rule::Definition => continue,
                 Some(asked) => store.ways(question, asked, awaited, &self.held),
             };
-            for Way { state, said, after } in ways {
+            for Way {
+                state,
+                result,
+                after,
+            } in ways
+            {
                 if awaited && at_once {
-                    let handed = self.handed(global, node, Input::Answer(index, said))?;
+                    let apply_input =
+                        self.apply_input(global, node, Input::Answer(index, result))?;
                     let store = self.number(after.without_answer(question));
                     next.push((
-                        Step::Serve(question, said, state),
-                        Global { store, ..handed },
+                        Step::Serve(question, result, state),
+                        Global {
+                            store,
+                            ..apply_input
+                        },
                     ));
                 } else {
                     let store = self.number(after);
                     next.push((
-                        Step::CarryOut(question, said, state),
+                        Step::Execute(question, result, state),
                         Global { store, ..*global },
                     ));
                 }
@@ -265,54 +280,58 @@ impl<'w, 'a> World<'w, 'a> {
     fn answer(
         &mut self,
         global: &Global,
-        question: Question,
+        question: RpcId,
         next: &mut Vec<(Step, Global)>,
     ) -> Result<(), Unsearchable> {
         let (node, index) = question;
-        let on_its_way = self
+        let in_flight = self
             .store(global)
             .answers()
             .find(|(other, _)| *other == question);
-        if let Some((_, said)) = on_its_way {
-            let after = self.handed(global, usize::from(node), Input::Answer(index, said))?;
+        if let Some((_, result)) = in_flight {
+            let after =
+                self.apply_input(global, usize::from(node), Input::Answer(index, result))?;
             let store = self.store(global).without_answer(question);
             let store = self.number(store);
-            next.push((Step::Answer(question, said), Global { store, ..after }));
+            next.push((Step::Answer(question, result), Global { store, ..after }));
             return Ok(());
         }
+
         if self.rule != Rule::Definition {
             return Ok(());
         }
-        for said in self.conceivable(global, question) {
-            let after = self.handed(global, usize::from(node), Input::Answer(index, said))?;
+        for result in self.candidate_answers(global, question) {
+            let after =
+                self.apply_input(global, usize::from(node), Input::Answer(index, result))?;
             if self.is_explained(&after) {
-                next.push((Step::Answer(question, said), after));
+                next.push((Step::Answer(question, result), after));
             }
         }
         Ok(())
     }
 
     /// The answers that are possible with the initial value and the values that some node has asked to write.
-    fn conceivable(&self, global: &Global, (node, index): Question) -> Vec<Said> {
-        let ask = &self.actors.local(global.locals[usize::from(node)]).asks[usize::from(index)];
+    fn candidate_answers(&self, global: &Global, (node, index): RpcId) -> Vec<KvResult> {
+        let ask = &self.actors.local(global.locals[usize::from(node)]).rpcs[usize::from(index)];
         let Some(asked) = ask.asked else {
             return Vec::new();
         };
         if asked.is_write() {
-            return vec![Said::Written];
+            return vec![KvResult::Written];
         }
+
         let locals = self.locals(global);
         let all = locals
             .iter()
-            .flat_map(|local| local.asks.iter().filter_map(|ask| ask.asked));
+            .flat_map(|local| local.rpcs.iter().filter_map(|ask| ask.asked));
         let held = all
             .filter(|other| other.key == asked.key)
-            .filter_map(Asked::puts);
-        let mut said = vec![asked.judge(self.held[usize::from(asked.key)]).0];
-        said.extend(held.map(|held| asked.judge(Some(held)).0));
-        said.sort_unstable();
-        said.dedup();
-        said
+            .filter_map(KvCall::puts);
+        let mut result = vec![asked.execute(self.held[usize::from(asked.key)]).0];
+        result.extend(held.map(|held| asked.execute(Some(held)).0));
+        result.sort_unstable();
+        result.dedup();
+        result
     }
 
     fn is_explained(&mut self, global: &Global) -> bool {
@@ -321,14 +340,14 @@ impl<'w, 'a> World<'w, 'a> {
         }
         let explained = {
             let locals = self.locals(global);
-            let sessions: Vec<_> = locals.iter().map(|local| local.asks.as_slice()).collect();
+            let sessions: Vec<_> = locals.iter().map(|local| local.rpcs.as_slice()).collect();
             explanation(&sessions, &self.held).is_some()
         };
         self.explained.insert(global.locals, explained);
         explained
     }
 
-    fn handed(
+    fn apply_input(
         &mut self,
         global: &Global,
         node: usize,

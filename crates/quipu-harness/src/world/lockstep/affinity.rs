@@ -29,6 +29,7 @@ impl Pinned {
         let core = std::iter::once(sched_getcpu())
             .chain(0..CpuSet::MAX_CPU)
             .find(is_free)?;
+
         let mut only = CpuSet::new();
         only.set(core);
         sched_setaffinity(None, &only).ok()?;
@@ -48,7 +49,7 @@ impl Drop for Pinned {
 }
 
 /// Moves the main thread of a process to the cores of the calling thread.
-pub(super) fn bring_here(process: u32) {
+pub(super) fn move_to_current_cores(process: u32) {
     if let (Some(process), Ok(cores)) = (
         Pid::from_raw(process.cast_signed()),
         sched_getaffinity(None),

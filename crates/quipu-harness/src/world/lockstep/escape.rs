@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use quipu_node::Time;
 
-use crate::history::LastWords;
+use crate::history::StderrTail;
 
 /// An action of a node that ends a run without a verdict, such as opening a socket or looping forever.
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ pub struct Escape {
     /// The message that the node was handling, if any.
     pub input: Option<String>,
     /// The node's last lines on stderr, if any.
-    pub last_words: Option<LastWords>,
+    pub stderr_tail: Option<StderrTail>,
 }
 
 /// The first escape of a run. The scheduler sets it, and runs no node afterwards.
@@ -41,8 +41,8 @@ impl fmt::Display for Escape {
         if let Some(input) = &self.input {
             write!(f, ", after it received {input}")?;
         }
-        self.last_words
+        self.stderr_tail
             .iter()
-            .try_for_each(|last_words| write!(f, "\n{last_words}"))
+            .try_for_each(|stderr_tail| write!(f, "\n{stderr_tail}"))
     }
 }

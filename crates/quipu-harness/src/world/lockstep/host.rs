@@ -44,10 +44,13 @@ impl Host {
     /// Starts a host as the leader of a new process group. `write_timeout` limits the wait for it to accept a command.
     pub(super) fn spawn(mut command: Command, write_timeout: Duration) -> io::Result<Self> {
         let pair = || UnixStream::pair().map(|(ours, theirs)| (ours, OwnedFd::from(theirs)));
-        let ((stdin, input), (stdout, output), (stderr, errors)) = (pair()?, pair()?, pair()?);
+        let (stdin, input) = pair()?;
+        let (stdout, output) = pair()?;
+        let (stderr, errors) = pair()?;
         stdin.set_write_timeout(Some(write_timeout))?;
         stdout.set_read_timeout(Some(READ_TIMEOUT))?;
         stderr.set_nonblocking(true)?;
+
         let child = command
             .stdin(input)
             .stdout(output)
@@ -86,6 +89,7 @@ impl Host {
                 };
             }
         };
+
         let count = available
             .iter()
             .position(|byte| *byte == b'\n')

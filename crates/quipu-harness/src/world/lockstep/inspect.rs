@@ -8,10 +8,8 @@ use std::time::Duration;
 
 use quipu_node::Time;
 
+use super::quota::{LimitExceeded, MAX_MEMORY_MIB};
 use crate::world::process::clock::Clock;
-
-/// Maximum resident memory of a node.
-const MEMORY_MIB_MAX: u64 = 512;
 
 /// The real time between two checks of the memory.
 const CHECK_EVERY: Duration = Duration::from_millis(20);
@@ -31,16 +29,22 @@ impl Inspector {
         }
     }
 
-    /// Describes the memory limit if the process has ever exceeded it. Most calls only read the clock.
-    pub(super) fn excess(&mut self) -> Option<String> {
+    /// Fails if the process has ever exceeded the memory limit. Most calls only read the clock.
+    pub(super) fn check_memory(&mut self) -> Result<(), LimitExceeded> {
         if self.since_check.now().since(Time::ZERO) < CHECK_EVERY {
-            return None;
+            return Ok(());
         }
         self.since_check = Clock::start();
+
+        match self.peak_memory_kib() {
+            Some(peak) if peak > MAX_MEMORY_MIB << 10 => Err(LimitExceeded::Memory),
+            _ => Ok(()),
+        }
+    }
+
+    fn peak_memory_kib(&self) -> Option<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process)).ok()?;
-        let peak_kib: u64 = field(&status, "VmHWM:")?.parse().ok()?;
-        (peak_kib > MEMORY_MIB_MAX << 10)
-            .then(|| format!("it needs more than {MEMORY_MIB_MAX} MiB of memory"))
+        field(&status, "VmHWM:")?.parse().ok()
     }
 
     /// The probable reason why a step does not end.

@@ -9,7 +9,7 @@ use quipu_node::Time;
 use crate::world::process::tail::Tail;
 
 /// Maximum size of the log for each start of a node.
-const BYTES_MAX: usize = 256 << 20;
+const MAX_BYTES: usize = 256 << 20;
 
 /// A node's stderr: a file, and the last lines for error messages.
 #[derive(Debug)]
@@ -38,15 +38,16 @@ impl Log {
         if let Some(name) = &self.echo {
             let _ = writeln!(io::stderr(), "{name}: {text}");
         }
-        if self.bytes > BYTES_MAX {
+
+        if self.bytes > MAX_BYTES {
             return;
         }
         self.bytes += line.len() + 1;
-        let _ = if self.bytes > BYTES_MAX {
+        let _ = if self.bytes > MAX_BYTES {
             writeln!(
                 self.file,
                 "quipu: the log exceeds {} MiB; the rest is dropped",
-                BYTES_MAX >> 20
+                MAX_BYTES >> 20
             )
         } else {
             writeln!(self.file, "{text}")

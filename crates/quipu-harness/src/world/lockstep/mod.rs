@@ -1,6 +1,6 @@
 //! Unchanged programs in virtual time.
 //!
-//! Each node is a child process, the *host*, which runs only when it is told to: it receives the time and at most one
+//! Each node is a child process, the *host*, which runs only on command: it receives the time and at most one
 //! message, and answers with its output and its next deadline. `docs/internals/lock-step.md` defines this protocol.
 //!
 //! The world is the same [`ProcessWorld`] as in real time, with another scheduler. The network, the services, the faults
@@ -12,7 +12,7 @@
 //! | `program` | a runtime with a pool of idle hosts |
 //! | `protocol` | the lines of the protocol |
 //! | `host` | the process and its streams |
-//! | `node` | one life of a node: its input, its deadline and its steps |
+//! | `node` | one incarnation of a node: its input, its deadline and its steps |
 //! | `log` | its stderr |
 //! | `quota` | the limits on a node's output |
 //! | `inspect` | the memory limit of a native program, and the reason why it hangs |
@@ -37,5 +37,5 @@ mod scheduler;
 
 pub use escape::{Escape, EscapeSlot};
 pub use program::Program;
-pub use runtime::{Runtime, RuntimeError, user_cache};
+pub use runtime::{CommandError, Runtime, RuntimeError, user_cache};
 pub use scheduler::start;

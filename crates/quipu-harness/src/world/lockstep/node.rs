@@ -1,4 +1,4 @@
-//! One life of a node in virtual time, from its start until it exits or is killed.
+//! One incarnation of a node in virtual time, from its start until it exits or is killed.
 
 use std::collections::VecDeque;
 use std::os::unix::process::ExitStatusExt;
@@ -14,8 +14,8 @@ use super::inspect::Inspector;
 use super::log::Log;
 use super::program::Program;
 use super::protocol::{self, Line, Outcome};
-use super::quota::Quota;
-use crate::history::LastWords;
+use super::quota::{LimitExceeded, Quota};
+use crate::history::StderrTail;
 use crate::words::printable;
 use crate::world::process::LaunchError;
 use crate::world::process::children::{ChildEvent, ChildEventKind};
@@ -31,7 +31,7 @@ const LOAD_TIME: Duration = Duration::from_secs(20);
 #[derive(Debug)]
 pub(super) struct Node {
     number: u16,
-    life: usize,
+    incarnation: usize,
     program: Program,
     /// The host, until the node has ended.
     host: Option<Host>,
@@ -65,7 +65,7 @@ impl Node {
     ) -> Result<Self, LaunchError> {
         let NodeStart {
             node,
-            life,
+            incarnation,
             directory,
             log,
             echo,
@@ -73,9 +73,10 @@ impl Node {
         let directory = std::path::absolute(&directory).unwrap_or(directory);
         let mut host = program.acquire(seed)?;
         host.send(&protocol::start(seed, now, &directory));
+
         Ok(Self {
             number: node,
-            life,
+            incarnation,
             program: program.clone(),
             process_id: host.id(),
             inspector: program
@@ -102,6 +103,7 @@ impl Node {
         let Some(mut host) = self.host.take() else {
             return Ok(());
         };
+
         let mut timeout = self.program.step_timeout();
         let mut input = None;
         if std::mem::take(&mut self.is_starting) {
@@ -110,23 +112,32 @@ impl Node {
             input = self.inbox.pop_front();
             host.send(&protocol::step(now, input.as_deref()));
         }
+
         self.quota.count_step(now);
         let mut output = Output::default();
         let outcome = self.read_answer(&mut host, now, timeout, &mut output);
         self.copy_stderr(&mut host, now);
 
-        let (node, life) = (self.number, self.life);
-        let mut emit = |kind| events.push_back(ChildEvent { node, life, kind });
+        let node = self.number;
+        let incarnation = self.incarnation;
+        let mut emit = |kind| {
+            events.push_back(ChildEvent {
+                node,
+                incarnation,
+                kind,
+            });
+        };
         if !output.lines.is_empty() {
             emit(ChildEventKind::Lines(output.lines));
         }
-        output
-            .partial
-            .into_iter()
-            .for_each(|text| emit(ChildEventKind::Beginning(text)));
+        if let Some(text) = output.partial {
+            emit(ChildEventKind::PartialLine(text));
+        }
+
         match outcome {
             Some(Outcome::Wait(deadline)) => {
-                (self.host, self.deadline) = (Some(host), deadline);
+                self.host = Some(host);
+                self.deadline = deadline;
                 return Ok(());
             }
             Some(Outcome::Escape(cause)) => {
@@ -171,13 +182,10 @@ impl Node {
                 Received::Nothing => self.copy_stderr(host, now),
                 Received::End => return None,
             }
-            if let Some(excess) = self
-                .quota
-                .excess()
-                .or_else(|| self.inspector.as_mut()?.excess())
-            {
-                return Some(Outcome::Escape(excess));
+            if let Err(limit) = self.check_limits() {
+                return Some(Outcome::Escape(limit.to_string()));
             }
+
             if let Some(text) = line.strip_suffix(b"\n") {
                 match protocol::parse(text) {
                     Line::Out(text) => {
@@ -192,6 +200,7 @@ impl Node {
                 }
                 line.clear();
             }
+
             if clock.now().since(Time::ZERO) > timeout {
                 let reason = self.inspector.as_ref().and_then(Inspector::reason_for_hang).unwrap_or(
                     "an endless loop, a blocking call that is not simulated, or an overloaded machine",
@@ -202,6 +211,13 @@ impl Node {
                 )));
             }
         }
+    }
+
+    fn check_limits(&mut self) -> Result<(), LimitExceeded> {
+        self.quota.check()?;
+        self.inspector
+            .as_mut()
+            .map_or(Ok(()), Inspector::check_memory)
     }
 
     /// Copies the host's real stderr to the log.
@@ -228,7 +244,7 @@ impl Node {
             at,
             cause: printable(cause, 1000),
             input: input.map(|line| quoted(&String::from_utf8_lossy(line))),
-            last_words: (!lines.is_empty()).then(|| LastWords {
+            stderr_tail: (!lines.is_empty()).then(|| StderrTail {
                 node: format!("n{}", self.number),
                 lines,
             }),
@@ -237,7 +253,9 @@ impl Node {
 
     /// Ends the node. A host that still owes an answer cannot be reused.
     fn stop(&mut self) {
-        if let Some(host) = self.host.take().filter(|_| !self.is_starting) {
+        if let Some(host) = self.host.take()
+            && !self.is_starting
+        {
             self.program.release(host);
         }
         self.inbox.clear();

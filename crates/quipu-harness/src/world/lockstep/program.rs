@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::host::Host;
 use super::runtime::Runtime;
-use crate::world::process::{LaunchError, Problem};
+use crate::world::process::{LaunchError, LaunchErrorKind};
 
 /// A program and its idle hosts. Clones share the hosts, also between threads.
 ///
@@ -41,14 +41,15 @@ impl Program {
     pub(super) fn acquire(&self, seed: u64) -> Result<Host, LaunchError> {
         if let Some(host) = self.idle().pop() {
             #[cfg(target_os = "linux")]
-            super::affinity::bring_here(host.id());
+            super::affinity::move_to_current_cores(host.id());
             return Ok(host);
         }
+
         let command = self.runtime.command(seed);
         let program = command.get_program().into();
         Host::spawn(command, self.step_timeout).map_err(|error| LaunchError {
             program,
-            problem: Problem::Unreachable(error.to_string()),
+            kind: LaunchErrorKind::Os(error.to_string()),
         })
     }
 

@@ -55,6 +55,7 @@ pub(super) fn parse(line: &[u8]) -> Line<'_> {
         Some(space) => (&line[..space], &line[space + 1..]),
         None => (line, &[][..]),
     };
+
     let text = || String::from_utf8_lossy(rest);
     let outcome = match word {
         b"out" => return Line::Out(rest),

@@ -6,13 +6,33 @@
 use quipu_node::Time;
 
 /// Maximum number of steps: messages received and timers fired.
-const STEPS_MAX: usize = 50_000;
+const MAX_STEPS: usize = 50_000;
 
 /// Maximum number of lines on stdout.
-const LINES_MAX: usize = 50_000;
+const MAX_LINES: usize = 50_000;
 
 /// Maximum size of stdout and stderr together.
-const BYTES_MAX: usize = 128 << 20;
+const MAX_BYTES: usize = 128 << 20;
+
+/// Maximum resident memory of a native node.
+pub(super) const MAX_MEMORY_MIB: u64 = 512;
+
+/// A limit that a node has exceeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum LimitExceeded {
+    #[error(
+        "it printed more than {MAX_LINES} lines on stdout within one second; does it send messages in an endless loop?"
+    )]
+    Lines,
+    #[error("it printed more than {} MiB within one second; does it print in an endless loop?", MAX_BYTES >> 20)]
+    Bytes,
+    #[error(
+        "it woke up more than {MAX_STEPS} times within one second; is it flooded with messages, or does it poll?"
+    )]
+    Steps,
+    #[error("it needs more than {MAX_MEMORY_MIB} MiB of memory")]
+    Memory,
+}
 
 /// A node's activity in the current second.
 #[derive(Debug, Default)]
@@ -36,27 +56,17 @@ impl Quota {
         self.steps += 1;
     }
 
-    /// Describes the limit that the node has exceeded, if any.
-    pub(super) fn excess(&self) -> Option<String> {
-        let (what, hint) = if self.lines > LINES_MAX {
-            (
-                format!("printed more than {LINES_MAX} lines on stdout"),
-                "does it send messages in an endless loop?",
-            )
-        } else if self.bytes > BYTES_MAX {
-            (
-                format!("printed more than {} MiB", BYTES_MAX >> 20),
-                "does it print in an endless loop?",
-            )
-        } else if self.steps > STEPS_MAX {
-            (
-                format!("woke up more than {STEPS_MAX} times"),
-                "is it flooded with messages, or does it poll?",
-            )
+    /// Fails if the node has exceeded a limit in the current second.
+    pub(super) fn check(&self) -> Result<(), LimitExceeded> {
+        if self.lines > MAX_LINES {
+            Err(LimitExceeded::Lines)
+        } else if self.bytes > MAX_BYTES {
+            Err(LimitExceeded::Bytes)
+        } else if self.steps > MAX_STEPS {
+            Err(LimitExceeded::Steps)
         } else {
-            return None;
-        };
-        Some(format!("it {what} within one second; {hint}"))
+            Ok(())
+        }
     }
 }
 
@@ -68,10 +78,16 @@ mod tests {
     fn the_limits_apply_to_each_second() {
         let mut quota = Quota::default();
         for millis in [0, 1000] {
-            (0..STEPS_MAX).for_each(|_| quota.count_step(Time::from_millis(millis)));
-            assert_eq!(quota.excess(), None);
+            (0..MAX_STEPS).for_each(|_| quota.count_step(Time::from_millis(millis)));
+            assert_eq!(quota.check(), Ok(()));
         }
         quota.count_step(Time::from_millis(1999));
-        assert!(quota.excess().unwrap().starts_with("it woke up more than"));
+        assert!(
+            quota
+                .check()
+                .unwrap_err()
+                .to_string()
+                .starts_with("it woke up more than")
+        );
     }
 }

@@ -20,6 +20,7 @@ macro_rules! embed {
 
 mod cache;
 mod detect;
+mod error;
 mod go;
 mod go_overlay;
 mod native;
@@ -29,14 +30,15 @@ mod tests;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::{env, fmt, fs, io};
+use std::{env, fs};
 
 use cache::Cache;
 pub use cache::user_cache;
 use detect::Kind;
+pub use error::{CommandError, RuntimeError};
 
+use crate::world::process::Launch;
 use crate::world::process::language::Language;
-use crate::world::process::{Launch, LaunchError};
 
 const JAVASCRIPT_FILES: &[(&str, &str)] = embed!("js": "link.cjs", "wasi.cjs", "wasi-files.cjs", "shim.cjs", "shim-globals.cjs", "shim-timers.cjs");
 
@@ -48,7 +50,7 @@ const PYTHON_FILES: &[(&str, &str)] = embed!("python":
 /// V8's options for the WASI host: 512 MiB of memory, and a stack of 4 MB for deep recursion.
 const WASI_OPTIONS: [&str; 2] = ["--wasm-max-mem-pages=8192", "--stack-size=4000"];
 
-/// The means to start a program in lock step.
+/// The command line and environment that start a program in lock step.
 #[derive(Clone, Debug)]
 pub struct Runtime {
     executable: PathBuf,
@@ -61,7 +63,7 @@ pub struct Runtime {
 }
 
 impl Runtime {
-    /// Recognizes a program as the user named it, and builds it if necessary. `note` receives lines of progress
+    /// Recognizes a program as the user named it, and builds it if necessary. `report` receives lines of progress
     /// and warnings.
     ///
     /// # Errors
@@ -69,20 +71,20 @@ impl Runtime {
     pub fn prepare(
         program: &Path,
         arguments: &[String],
-        note: &mut dyn FnMut(&str),
+        report: &mut dyn FnMut(&str),
     ) -> Result<Self, RuntimeError> {
-        Self::prepare_in(&Cache::of_user(), program, arguments, note)
+        Self::prepare_in(&Cache::of_user(), program, arguments, report)
     }
 
     fn prepare_in(
         cache: &Cache,
         program: &Path,
         arguments: &[String],
-        note: &mut dyn FnMut(&str),
+        report: &mut dyn FnMut(&str),
     ) -> Result<Self, RuntimeError> {
-        match detect::detect(program, arguments, note)? {
+        match detect::detect(program, arguments, report)? {
             Kind::Go { source, arguments } => {
-                let (module, version) = go::build(cache, &source, note)?;
+                let (module, version) = go::build(cache, &source, report)?;
                 Self::wasi(
                     cache,
                     &module,
@@ -110,7 +112,7 @@ impl Runtime {
                 Ok(runtime)
             }
             Kind::Native(launch) => {
-                let shim = native::build(cache, note)?;
+                let shim = native::build(cache, report)?;
                 let mut runtime = Self::native(launch, "native")?;
                 runtime.prepend("LD_LIBRARY_PATH", shim.directory.into(), ":");
                 runtime.prepend("LD_PRELOAD", shim.name.into(), ":");
@@ -152,6 +154,7 @@ impl Runtime {
             "Node.js 18 or later, which runs the WebAssembly module",
             &[],
         )?;
+
         let mut runtime = Self::new(node, name, fingerprint_of(module)?);
         runtime.arguments.extend(WASI_OPTIONS.map(OsString::from));
         runtime
@@ -172,6 +175,7 @@ impl Runtime {
             .replace('\\', "\\\\")
             .replace('"', "\\\"");
         let options = format!("--max-old-space-size=512 --require \"{quoted}\"");
+
         let mut runtime = Self::new(launch, "JavaScript", fingerprint);
         runtime.prepend("NODE_OPTIONS", options.into(), " ");
         // With one thread, asynchronous file operations complete in the order of their calls.
@@ -230,57 +234,34 @@ impl Runtime {
 }
 
 /// Finds a program that virtual time needs. `what` describes it in the error.
-fn tool(name: &str, what: &str, arguments: &[String]) -> Result<Launch, RuntimeError> {
+fn tool(
+    name: &'static str,
+    what: &'static str,
+    arguments: &[String],
+) -> Result<Launch, RuntimeError> {
     // Only the PATH counts: a file named `node` in the current directory is probably the user's program.
     let path = env::var_os("PATH").unwrap_or_default();
     let found = env::split_paths(&path)
         .find_map(|dir| Launch::new(&dir.join(name), arguments.to_vec()).ok());
-    found.ok_or_else(|| RuntimeError(format!("`{name}` is not on the PATH; install {what}")))
+    found.ok_or(RuntimeError::MissingTool { name, what })
 }
 
-/// Runs a command. Returns its stdout, or its stderr if it fails.
-fn run(command: &mut Command) -> Result<String, String> {
-    let output = command
-        .stdin(Stdio::null())
-        .output()
-        .map_err(|error| error.to_string())?;
-    if output.status.success() {
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    } else {
-        Err(String::from_utf8_lossy(&output.stderr)
+/// Runs a command and returns its stdout.
+fn run(command: &mut Command) -> Result<String, CommandError> {
+    let output = command.stdin(Stdio::null()).output()?;
+    if !output.status.success() {
+        let stderr = String::from_utf8_lossy(&output.stderr)
             .trim_end()
-            .to_owned())
+            .to_owned();
+        return Err(CommandError::Failed { stderr });
     }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, RuntimeError> {
-    fs::read(path).map_err(|error| RuntimeError::io("read", path, &error))
+    fs::read(path).map_err(|error| RuntimeError::io("read", path, error))
 }
 
 fn fingerprint_of(path: &Path) -> Result<u64, RuntimeError> {
     Ok(cache::hash(&read(path)?))
 }
-
-/// The reason why a program cannot be prepared for virtual time, and the remedy. It may have several lines.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RuntimeError(String);
-
-impl RuntimeError {
-    fn io(verb: &str, path: &Path, error: &io::Error) -> Self {
-        Self(format!("cannot {verb} `{}`: {error}", path.display()))
-    }
-}
-
-impl From<LaunchError> for RuntimeError {
-    fn from(error: LaunchError) -> Self {
-        Self(error.to_string())
-    }
-}
-
-impl fmt::Display for RuntimeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for RuntimeError {}

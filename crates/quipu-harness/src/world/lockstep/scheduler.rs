@@ -9,8 +9,8 @@ use super::escape::EscapeSlot;
 use super::node::{Node, SharedNode};
 use super::program::Program;
 use crate::world::process::children::ChildEvent;
-use crate::world::process::place::Place;
 use crate::world::process::scheduler::{NodeStart, Scheduler};
+use crate::world::process::slot::NodeSlot;
 use crate::world::process::{LaunchError, ProcessConfig, ProcessWorld, StartError};
 
 /// Starts a cluster in virtual time and initializes its nodes. The configuration's seed determines everything that
@@ -48,7 +48,7 @@ struct LockStep {
     now: Time,
     /// The source of a seed for each start of a node.
     seeds: Rng,
-    /// The latest life of each node.
+    /// The latest incarnation of each node.
     nodes: Vec<Option<SharedNode>>,
     /// The events of the last step that the world has not taken yet.
     events: VecDeque<ChildEvent>,
@@ -62,7 +62,7 @@ impl Scheduler for LockStep {
         self.now
     }
 
-    fn start(&mut self, start: NodeStart, place: &mut Place) -> Result<(), LaunchError> {
+    fn start(&mut self, start: NodeStart, slot: &mut NodeSlot) -> Result<(), LaunchError> {
         let index = usize::from(start.node);
         let node = SharedNode::new(Node::start(
             &self.program,
@@ -70,7 +70,7 @@ impl Scheduler for LockStep {
             self.seeds.next_u64(),
             self.now,
         )?);
-        place.begin(node.clone(), self.now);
+        slot.begin(node.clone(), self.now);
         self.nodes[index] = Some(node);
         Ok(())
     }
@@ -83,13 +83,13 @@ impl Scheduler for LockStep {
                 .iter()
                 .flatten()
                 .filter_map(|node| Some((node.lock().due(self.now)?, node)));
+            let has_escaped = self.escape.get().is_some();
             let next = due.min_by_key(|(at, _)| *at);
-            let Some((at, node)) =
-                next.filter(|(at, _)| *at <= until && self.escape.get().is_none())
-            else {
+            let Some((at, node)) = next.filter(|(at, _)| *at <= until && !has_escaped) else {
                 self.now = self.now.max(until);
                 break;
             };
+
             self.now = at;
             if let Err(escape) = node.lock().step(at, &mut self.events) {
                 self.escape.get_or_init(|| *escape);

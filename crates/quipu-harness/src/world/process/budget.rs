@@ -12,7 +12,7 @@ const SHARED_MESSAGES: u64 = 1_000_000;
 const MESSAGES_PER_SECOND: u64 = 1000;
 
 /// The further messages that each node may send per client request, in a small cluster.
-const MESSAGES_PER_REQUEST_MIN: u64 = 50;
+const MIN_MESSAGES_PER_REQUEST: u64 = 50;
 
 /// A long message counts once more for each of this many bytes.
 const BYTES_PER_MESSAGE: usize = 1024;
@@ -43,8 +43,9 @@ impl Budget {
         let nodes = self.spent.len() as u64;
         let limit = SHARED_MESSAGES / nodes
             + MESSAGES_PER_SECOND * elapsed.as_secs()
-            + MESSAGES_PER_REQUEST_MIN.max(2 * nodes) * self.requests;
+            + MIN_MESSAGES_PER_REQUEST.max(2 * nodes) * self.requests;
         let cost = 1 + (bytes / BYTES_PER_MESSAGE) as u64;
+
         let spent = &mut self.spent[usize::from(node)];
         *spent = spent
             .map(|spent| spent + cost)

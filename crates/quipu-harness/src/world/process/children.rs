@@ -25,7 +25,7 @@ const BLOCK_BYTES: usize = 1 << 14;
 
 /// Maximum length of a line on stdout. The rest of a longer one is dropped, so that a node that never ends its line
 /// cannot take all memory.
-const LINE_BYTES_MAX: usize = 1 << 26;
+const MAX_LINE_BYTES: usize = 1 << 26;
 
 /// An event from a child process.
 #[derive(Debug)]
@@ -33,14 +33,14 @@ pub(crate) struct ChildEvent {
     /// The node.
     pub(crate) node: u16,
     /// The number of the node's start, from 0.
-    pub(crate) life: usize,
+    pub(crate) incarnation: usize,
     pub(crate) kind: ChildEventKind,
 }
 
 #[derive(Debug)]
 pub(crate) enum ChildEventKind {
     /// The beginning of a line on stdout whose rest has not arrived yet.
-    Beginning(Vec<u8>),
+    PartialLine(Vec<u8>),
     /// Whole lines on stdout.
     Lines(Vec<u8>),
     /// An unterminated last line on stdout.
@@ -65,7 +65,7 @@ impl ChildProcess {
     pub(crate) fn new(
         mut child: Child,
         node: u16,
-        life: usize,
+        incarnation: usize,
         log: File,
         echo: Option<String>,
         events: &SyncSender<ChildEvent>,
@@ -73,28 +73,31 @@ impl ChildProcess {
         let group = Group::of(&child);
         let (stdin, lines) = channel();
         let tail = Arc::new(Tail::default());
+
         if let Some(pipe) = child.stdin.take() {
             thread::spawn(move || write_stdin(pipe, &lines));
         }
         if let Some(pipe) = child.stdout.take() {
-            let outlet = Outlet {
+            let sender = EventSender {
                 node,
-                life,
+                incarnation,
                 events: events.clone(),
             };
-            thread::spawn(move || read_stdout(pipe, &outlet));
+            thread::spawn(move || read_stdout(pipe, &sender));
         }
         if let Some(pipe) = child.stderr.take() {
             let tail = Arc::clone(&tail);
             thread::spawn(move || read_stderr(pipe, log, echo.as_deref(), &tail));
         }
-        let outlet = Outlet {
+
+        let sender = EventSender {
             node,
-            life,
+            incarnation,
             events: events.clone(),
         };
         let process = Pid::from_child(&child);
-        thread::spawn(move || wait_for_end(process, &outlet));
+        thread::spawn(move || wait_for_end(process, &sender));
+
         Self {
             child,
             group,
@@ -151,19 +154,19 @@ impl Drop for ChildProcess {
 }
 
 /// The sender of a thread's events.
-struct Outlet {
+struct EventSender {
     node: u16,
-    life: usize,
+    incarnation: usize,
     events: SyncSender<ChildEvent>,
 }
 
-impl Outlet {
+impl EventSender {
     /// Returns false if nobody receives events any more.
-    fn tell(&self, kind: ChildEventKind) -> bool {
+    fn send(&self, kind: ChildEventKind) -> bool {
         self.events
             .send(ChildEvent {
                 node: self.node,
-                life: self.life,
+                incarnation: self.incarnation,
                 kind,
             })
             .is_ok()
@@ -182,10 +185,10 @@ fn write_stdin(mut pipe: ChildStdin, lines: &Receiver<Vec<u8>>) {
     }
 }
 
-fn read_stdout(mut pipe: impl Read, outlet: &Outlet) {
+fn read_stdout(mut pipe: impl Read, sender: &EventSender) {
     let mut buffer = vec![0; BLOCK_BYTES];
-    let mut beginning = Vec::new();
-    let mut is_told = false;
+    let mut partial_line = Vec::new();
+    let mut is_reported = false;
     loop {
         let fresh = match pipe.read(&mut buffer) {
             Ok(0) => break,
@@ -193,23 +196,25 @@ fn read_stdout(mut pipe: impl Read, outlet: &Outlet) {
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             Err(_) => break,
         };
+
         if let Some(last) = fresh.iter().rposition(|byte| *byte == b'\n') {
-            let mut lines = std::mem::replace(&mut beginning, fresh[last + 1..].to_vec());
+            let mut lines = std::mem::replace(&mut partial_line, fresh[last + 1..].to_vec());
             lines.extend_from_slice(&fresh[..=last]);
-            if !outlet.tell(ChildEventKind::Lines(lines)) {
+            if !sender.send(ChildEventKind::Lines(lines)) {
                 return;
             }
-            is_told = false;
-        } else if beginning.len() < LINE_BYTES_MAX {
-            beginning.extend_from_slice(fresh);
+            is_reported = false;
+        } else if partial_line.len() < MAX_LINE_BYTES {
+            partial_line.extend_from_slice(fresh);
         }
-        if !beginning.is_empty() && !is_told {
-            outlet.tell(ChildEventKind::Beginning(beginning.clone()));
-            is_told = true;
+        if !partial_line.is_empty() && !is_reported {
+            sender.send(ChildEventKind::PartialLine(partial_line.clone()));
+            is_reported = true;
         }
     }
-    if !beginning.is_empty() {
-        outlet.tell(ChildEventKind::LastLine(beginning));
+
+    if !partial_line.is_empty() {
+        sender.send(ChildEventKind::LastLine(partial_line));
     }
 }
 
@@ -237,7 +242,7 @@ fn read_stderr(pipe: ChildStderr, mut log: File, echo: Option<&str>, tail: &Tail
     tail.close();
 }
 
-fn wait_for_end(process: Pid, outlet: &Outlet) {
+fn wait_for_end(process: Pid, sender: &EventSender) {
     // Wait without reaping, so that the process id stays valid until the loop reaps the process.
     while let Err(error) = waitid(
         WaitId::Pid(process),
@@ -247,7 +252,7 @@ fn wait_for_end(process: Pid, outlet: &Outlet) {
             return;
         }
     }
-    outlet.tell(ChildEventKind::Ended);
+    sender.send(ChildEventKind::Ended);
 }
 
 #[cfg(test)]
@@ -259,19 +264,23 @@ mod tests {
     #[test]
     fn a_line_without_end_takes_a_limited_amount_of_memory() {
         let (events, received) = sync_channel(2);
-        let endless = io::repeat(b'x').take(2 * LINE_BYTES_MAX as u64);
+        let endless = io::repeat(b'x').take(2 * MAX_LINE_BYTES as u64);
         read_stdout(
             endless,
-            &Outlet {
+            &EventSender {
                 node: 0,
-                life: 0,
+                incarnation: 0,
                 events,
             },
         );
         let kinds: Vec<_> = received.iter().map(|event| event.kind).collect();
-        let [ChildEventKind::Beginning(_), ChildEventKind::LastLine(line)] = &*kinds else {
+        let [
+            ChildEventKind::PartialLine(_),
+            ChildEventKind::LastLine(line),
+        ] = &*kinds
+        else {
             panic!("{} events", kinds.len());
         };
-        assert_eq!(line.len(), LINE_BYTES_MAX);
+        assert_eq!(line.len(), MAX_LINE_BYTES);
     }
 }

@@ -8,18 +8,18 @@ use quipu_node::Time;
 
 /// A request that waits for an answer.
 #[derive(Clone, Debug)]
-pub(super) struct Open {
+pub(super) struct PendingRequest {
     pub(super) node: u16,
     pub(super) msg_id: i64,
     pub(super) shape: ReplyShape,
     /// The request; `None` for `init`.
     pub(super) request: Option<Request>,
     pub(super) asked: Time,
-    /// The problem with another reply that arrived instead. It matters only if the right one never comes.
+    /// A description of another reply that arrived instead. It matters only if the right one never comes.
     pub(super) instead: Option<String>,
 }
 
-impl fmt::Display for Open {
+impl fmt::Display for PendingRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.request {
             Some(request) => write!(f, "`{request}`"),
@@ -30,16 +30,16 @@ impl fmt::Display for Open {
 
 /// A client that gave up waiting and left the network.
 #[derive(Clone, Debug)]
-pub(super) struct Gone {
-    pub(super) open: Open,
+pub(super) struct DepartedClient {
+    pub(super) open: PendingRequest,
     pub(super) closed: Time,
 }
 
 /// All clients so far. Their numbers are never reused.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
-    here: BTreeMap<u32, Option<Open>>,
-    gone: BTreeMap<u32, Gone>,
+    here: BTreeMap<u32, Option<PendingRequest>>,
+    gone: BTreeMap<u32, DepartedClient>,
     /// The requests that their clients gave up before the next one.
     unanswered: BTreeSet<(u32, i64)>,
     /// The highest number so far.
@@ -48,7 +48,7 @@ pub(super) struct Clients {
 
 impl Clients {
     /// Records a client's request. A new client joins the network.
-    pub(super) fn ask(&mut self, client: u32, open: Open) {
+    pub(super) fn ask(&mut self, client: u32, open: PendingRequest) {
         self.newest = self.newest.max(Some(client));
         if let Some(Some(given_up)) = self.here.insert(client, Some(open)) {
             self.unanswered.insert((client, given_up.msg_id));
@@ -58,7 +58,8 @@ impl Clients {
     /// Removes a client. If it is still waiting, its request is remembered, because an answer may arrive later.
     pub(super) fn close(&mut self, client: u32, now: Time) {
         if let Some(Some(open)) = self.here.remove(&client) {
-            self.gone.insert(client, Gone { open, closed: now });
+            self.gone
+                .insert(client, DepartedClient { open, closed: now });
         }
     }
 
@@ -68,14 +69,18 @@ impl Clients {
     }
 
     /// The request of a client that has left, if this is the answer to it.
-    pub(super) fn gave_up_on(&self, client: u32, in_reply_to: Option<i64>) -> Option<&Gone> {
+    pub(super) fn gave_up_on(
+        &self,
+        client: u32,
+        in_reply_to: Option<i64>,
+    ) -> Option<&DepartedClient> {
         self.gone
             .get(&client)
             .filter(|gone| Some(gone.open.msg_id) == in_reply_to)
     }
 
     /// The request that a client is waiting for.
-    pub(super) fn waiting(&mut self, client: u32) -> Option<&mut Open> {
+    pub(super) fn waiting(&mut self, client: u32) -> Option<&mut PendingRequest> {
         self.here.get_mut(&client)?.as_mut()
     }
 
@@ -90,7 +95,7 @@ impl Clients {
     }
 
     /// Takes the request that a client is waiting for, if this is the answer to it. A second answer finds nothing.
-    pub(super) fn take(&mut self, client: u32, in_reply_to: Option<i64>) -> Option<Open> {
+    pub(super) fn take(&mut self, client: u32, in_reply_to: Option<i64>) -> Option<PendingRequest> {
         let waiting = self.here.get_mut(&client)?;
         waiting.take_if(|open| Some(open.msg_id) == in_reply_to)
     }

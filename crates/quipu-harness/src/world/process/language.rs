@@ -12,9 +12,7 @@ pub(crate) enum Language {
 impl Language {
     /// Recognizes an interpreter, such as `node` or `/usr/bin/python3.12`.
     pub(crate) fn of_interpreter(command: &str) -> Option<Self> {
-        match file_name(command)
-            .trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.')
-        {
+        match file_name(command).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
             "node" | "nodejs" => Some(Self::JavaScript),
             "python" | "uv" => Some(Self::Python),
             _ => None,
@@ -48,12 +46,12 @@ pub(crate) fn shebang(text: &str) -> Option<&str> {
     text.lines().next()?.strip_prefix("#!")
 }
 
-/// Splits a command line into words, starting at the program. Skips `exec`, `env` and assignments.
-pub(crate) fn command_words(line: &str) -> impl Iterator<Item = &str> {
-    let words = line
+/// Splits a command line into arguments, starting at the program. Skips `exec`, `env` and assignments.
+pub(crate) fn command_args(line: &str) -> impl Iterator<Item = &str> {
+    let args = line
         .split_whitespace()
-        .map(|word| word.trim_matches(['"', '\'']));
-    words.skip_while(|word| matches!(file_name(word), "exec" | "env" | "-S") || word.contains('='))
+        .map(|arg| arg.trim_matches(['"', '\'']));
+    args.skip_while(|arg| matches!(file_name(arg), "exec" | "env" | "-S") || arg.contains('='))
 }
 
 /// Returns the last component of a path.

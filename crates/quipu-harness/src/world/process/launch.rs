@@ -2,7 +2,7 @@
 //!
 //! The program is found as a shell finds it, except that a plain name is looked up in the current folder first, as in
 //! Maelstrom. Each node runs in its own folder, so arguments that name files here are converted to full paths
-//! ([`located`]). A JavaScript or Python script needs neither an execute bit nor a shebang.
+//! ([`absolute_argument`]). A JavaScript or Python script needs neither an execute bit nor a shebang.
 
 use std::fmt;
 use std::fs;
@@ -14,7 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use super::language::{Language, command_words, is_text, shebang};
+use super::language::{Language, command_args, is_text, shebang};
 
 /// A program that can be started, as far as this can be checked without starting it.
 #[derive(Clone, Debug)]
@@ -34,31 +34,32 @@ impl Launch {
             let name = language.interpreter();
             let missing = || LaunchError {
                 program: program.to_path_buf(),
-                problem: Problem::NotInstalled(name),
+                kind: LaunchErrorKind::NotInstalled(name),
             };
             let interpreter = on_path(Path::new(name)).ok_or_else(missing)?;
             let arguments = std::iter::once(script)
-                .chain(arguments.into_iter().map(located))
+                .chain(arguments.into_iter().map(absolute_argument))
                 .collect();
             return Ok(Self {
                 program: interpreter,
                 arguments,
             });
         }
+
         let found = match executable(program) {
-            Err(problem @ (Problem::Missing | Problem::Directory)) => {
-                on_path(program).ok_or(problem)
+            Err(kind @ (LaunchErrorKind::Missing | LaunchErrorKind::Directory)) => {
+                on_path(program).ok_or(kind)
             }
             other => other,
         };
         match found {
             Ok(found) => Ok(Self {
                 program: found,
-                arguments: arguments.into_iter().map(located).collect(),
+                arguments: arguments.into_iter().map(absolute_argument).collect(),
             }),
-            Err(problem) => Err(LaunchError {
+            Err(kind) => Err(LaunchError {
                 program: program.to_path_buf(),
-                problem,
+                kind,
             }),
         }
     }
@@ -80,18 +81,19 @@ impl Launch {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
+
         spawn(&mut command).map_err(|error| {
-            let problem = match error.raw_os_error() {
-                Some(EXEC_FORMAT) => Problem::NotAProgram,
+            let kind = match error.raw_os_error() {
+                Some(EXEC_FORMAT) => LaunchErrorKind::NotAProgram,
                 // The file exists, so the missing file is the interpreter that its first line names.
                 _ if error.kind() == io::ErrorKind::NotFound && directory.is_dir() => {
-                    Problem::NoInterpreter
+                    LaunchErrorKind::NoInterpreter
                 }
-                _ => Problem::Unreachable(error.to_string()),
+                _ => LaunchErrorKind::Os(error.to_string()),
             };
             LaunchError {
                 program: self.program.clone(),
-                problem,
+                kind,
             }
         })
     }
@@ -103,18 +105,18 @@ impl Launch {
 }
 
 /// The full path of an executable file.
-fn executable(program: &Path) -> Result<PathBuf, Problem> {
+fn executable(program: &Path) -> Result<PathBuf, LaunchErrorKind> {
     let found = fs::metadata(program).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => Problem::Missing,
-        _ => Problem::Unreachable(error.to_string()),
+        io::ErrorKind::NotFound => LaunchErrorKind::Missing,
+        _ => LaunchErrorKind::Os(error.to_string()),
     })?;
     if found.is_dir() {
-        return Err(Problem::Directory);
+        return Err(LaunchErrorKind::Directory);
     }
     if found.permissions().mode() & 0o111 == 0 {
-        return Err(Problem::NotExecutable);
+        return Err(LaunchErrorKind::NotExecutable);
     }
-    absolute(program).map_err(|error| Problem::Unreachable(error.to_string()))
+    absolute(program).map_err(|error| LaunchErrorKind::Os(error.to_string()))
 }
 
 /// The language and the full path of a script that cannot be executed itself, because it lacks the permission or a
@@ -123,16 +125,17 @@ fn plain_script(program: &Path) -> Option<(Language, String)> {
     if !program.is_file() {
         return None;
     }
-    let mut beginning = Vec::new();
+
+    let mut partial_line = Vec::new();
     fs::File::open(program)
         .ok()?
         .take(512)
-        .read_to_end(&mut beginning)
+        .read_to_end(&mut partial_line)
         .ok()?;
-    let language = match shebang(&String::from_utf8_lossy(&beginning)) {
-        _ if !is_text(&beginning) => return None,
+    let language = match shebang(&String::from_utf8_lossy(&partial_line)) {
+        _ if !is_text(&partial_line) => return None,
         Some(_) if executable(program).is_ok() => return None,
-        Some(line) => Language::of_interpreter(command_words(line).next()?)?,
+        Some(line) => Language::of_interpreter(command_args(line).next()?)?,
         None => Language::of_extension(program)?,
     };
     Some((
@@ -147,7 +150,7 @@ fn on_path(program: &Path) -> Option<PathBuf> {
         return None;
     }
     let folders = std::env::var_os("PATH")?;
-    std::env::split_paths(&folders).find_map(|folder| executable(&folder.join(program)).ok())
+    std::env::split_paths(&folders).find_map(|directory| executable(&directory.join(program)).ok())
 }
 
 fn is_plain_name(program: &Path) -> bool {
@@ -168,7 +171,7 @@ fn is_go_source(path: &Path) -> bool {
 /// Converts an argument for a node that runs in another folder. An argument that looks like a path, with a dot or a
 /// slash, and names an existing file becomes a full path. The same applies to the part of an option after `=`. Plain
 /// words are kept, even if a file of that name exists.
-fn located(argument: String) -> String {
+fn absolute_argument(argument: String) -> String {
     let start = match argument.split_once('=') {
         Some((option, _)) if option.starts_with('-') => option.len() + 1,
         _ => 0,
@@ -208,12 +211,12 @@ pub struct LaunchError {
     /// The program as it was given.
     pub program: PathBuf,
     /// The reason.
-    pub problem: Problem,
+    pub kind: LaunchErrorKind,
 }
 
 /// The reasons why a program cannot be started.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Problem {
+pub enum LaunchErrorKind {
     /// There is no such file.
     Missing,
     /// It is a directory.
@@ -227,13 +230,13 @@ pub enum Problem {
     /// It is a script for this interpreter, which is not on the PATH.
     NotInstalled(&'static str),
     /// Any other error, as reported by the operating system.
-    Unreachable(String),
+    Os(String),
 }
 
 impl fmt::Display for LaunchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let program = self.program.display();
-        if self.problem == Problem::Missing
+        if self.kind == LaunchErrorKind::Missing
             && let Some((command, arguments)) = self.program.to_string_lossy().split_once(' ')
             && Launch::new(Path::new(command), Vec::new()).is_ok()
         {
@@ -242,15 +245,18 @@ impl fmt::Display for LaunchError {
                 "there is no program `{program}`; for arguments, write --bin {command} -- {arguments}"
             );
         }
-        match &self.problem {
-            Problem::Missing if is_plain_name(&self.program) => {
+
+        match &self.kind {
+            LaunchErrorKind::Missing if is_plain_name(&self.program) => {
                 write!(
                     f,
                     "program `{program}` was not found in this directory or on the PATH"
                 )
             }
-            Problem::Missing => write!(f, "there is no file `{program}`"),
-            Problem::Directory | Problem::NotExecutable | Problem::NotAProgram
+            LaunchErrorKind::Missing => write!(f, "there is no file `{program}`"),
+            LaunchErrorKind::Directory
+            | LaunchErrorKind::NotExecutable
+            | LaunchErrorKind::NotAProgram
                 if is_go_source(&self.program) =>
             {
                 write!(
@@ -258,24 +264,24 @@ impl fmt::Display for LaunchError {
                     "`{program}` is Go source: name the result of `go build`, or add --virtual"
                 )
             }
-            Problem::Directory => write!(f, "`{program}` is a directory, not a program"),
-            Problem::NotExecutable => {
+            LaunchErrorKind::Directory => write!(f, "`{program}` is a directory, not a program"),
+            LaunchErrorKind::NotExecutable => {
                 write!(f, "`{program}` is not executable (try: chmod +x {program})")
             }
-            Problem::NotAProgram => write!(
+            LaunchErrorKind::NotAProgram => write!(
                 f,
                 "`{program}` is not a program (a script needs a first line such as #!/usr/bin/env python3)"
             ),
-            Problem::NoInterpreter => {
+            LaunchErrorKind::NoInterpreter => {
                 write!(
                     f,
                     "`{program}` cannot be started: the interpreter in its first line does not exist"
                 )
             }
-            Problem::NotInstalled(name) => {
+            LaunchErrorKind::NotInstalled(name) => {
                 write!(f, "`{program}` needs `{name}`, which is not on the PATH")
             }
-            Problem::Unreachable(error) => write!(f, "`{program}` cannot be started: {error}"),
+            LaunchErrorKind::Os(error) => write!(f, "`{program}` cannot be started: {error}"),
         }
     }
 }
@@ -302,12 +308,12 @@ mod tests {
             ("", String::new()),
         ];
         for (argument, expected) in cases {
-            assert_eq!(located(argument.to_owned()), expected);
+            assert_eq!(absolute_argument(argument.to_owned()), expected);
         }
     }
 
     #[test]
-    fn a_command_line_in_place_of_a_program_is_told_the_right_form() {
+    fn a_command_line_in_place_of_a_program_gets_a_hint() {
         let message = |program| {
             Launch::new(Path::new(program), Vec::new())
                 .unwrap_err()
@@ -322,8 +328,8 @@ mod tests {
 
     #[test]
     fn a_script_needs_neither_an_execute_bit_nor_a_shebang() {
-        let folder = std::env::temp_dir().join(format!("quipu-scripts-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
+        let directory = std::env::temp_dir().join(format!("quipu-scripts-{}", std::process::id()));
+        fs::create_dir_all(&directory).unwrap();
         let cases = [
             ("plain.py", "pass", 0o644, Some("python3")),
             ("executable.mjs", "", 0o755, Some("node")),
@@ -333,13 +339,13 @@ mod tests {
             ("binary.py", "\0", 0o755, None),
         ];
         for (name, text, mode, expected) in cases {
-            let path = folder.join(name);
+            let path = directory.join(name);
             fs::write(&path, text).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
             let interpreter = match Launch::new(&path, Vec::new()) {
                 Ok(launch) if launch.arguments == [path.to_string_lossy()] => launch.program,
                 Err(LaunchError {
-                    problem: Problem::NotInstalled(name),
+                    kind: LaunchErrorKind::NotInstalled(name),
                     ..
                 }) => name.into(),
                 _ => PathBuf::new(),
@@ -350,11 +356,11 @@ mod tests {
                 "{name}"
             );
         }
-        fs::remove_dir_all(folder).unwrap();
+        fs::remove_dir_all(directory).unwrap();
     }
 
     #[test]
-    fn go_source_is_told_how_to_run() {
+    fn go_source_gets_a_hint() {
         for program in [
             "src/world/lockstep/runtime/tests",
             "src/world/lockstep/runtime/tests/clocks.go",
@@ -370,7 +376,7 @@ mod tests {
     fn a_plain_name_is_looked_for_here_first_and_then_on_the_path() {
         assert_eq!(
             executable(Path::new("Cargo.toml")),
-            Err(Problem::NotExecutable)
+            Err(LaunchErrorKind::NotExecutable)
         );
         let shell = Launch::new(Path::new("sh"), Vec::new()).unwrap();
         assert!(
@@ -378,17 +384,13 @@ mod tests {
             "{shell:?}"
         );
         assert_eq!(
-            Launch::new(Path::new("./sh"), Vec::new())
-                .unwrap_err()
-                .problem,
-            Problem::Missing
+            Launch::new(Path::new("./sh"), Vec::new()).unwrap_err().kind,
+            LaunchErrorKind::Missing
         );
         // A folder of that name is not a program, and does not hide one on the PATH.
         assert_eq!(
-            Launch::new(Path::new("src"), Vec::new())
-                .unwrap_err()
-                .problem,
-            Problem::Directory
+            Launch::new(Path::new("src"), Vec::new()).unwrap_err().kind,
+            LaunchErrorKind::Directory
         );
     }
 }

@@ -6,14 +6,14 @@ use crate::history::{Mistake, MistakeKind};
 use crate::words::printable;
 
 /// Maximum number of examples per node and kind.
-const EXAMPLES_MAX: usize = 5;
+const MAX_EXAMPLES: usize = 5;
 
 /// Maximum length of quoted text, in characters.
 const QUOTED_CHARS: usize = 300;
 
 /// All mistakes of a run so far.
 #[derive(Debug, Default)]
-pub(crate) struct MistakeBook {
+pub(crate) struct MistakeLog {
     entries: BTreeMap<(u16, MistakeKind), Entry>,
 }
 
@@ -23,12 +23,17 @@ struct Entry {
     examples: Vec<String>,
 }
 
-impl MistakeBook {
+impl MistakeLog {
     /// Counts a mistake. `example` is called only if its text is kept.
-    pub(crate) fn note(&mut self, node: u16, kind: MistakeKind, example: impl FnOnce() -> String) {
+    pub(crate) fn record(
+        &mut self,
+        node: u16,
+        kind: MistakeKind,
+        example: impl FnOnce() -> String,
+    ) {
         let entry = self.entries.entry((node, kind)).or_default();
         entry.count += 1;
-        if entry.examples.len() < EXAMPLES_MAX {
+        if entry.examples.len() < MAX_EXAMPLES {
             entry.examples.push(example());
         }
     }
@@ -73,14 +78,14 @@ mod tests {
 
     #[test]
     fn every_mistake_is_counted_and_the_first_examples_are_kept() {
-        let mut book = MistakeBook::default();
+        let mut log = MistakeLog::default();
         for number in 0..100 {
-            book.note(1, MistakeKind::Garbage, || format!("line {number}"));
+            log.record(1, MistakeKind::Garbage, || format!("line {number}"));
         }
-        book.note(0, MistakeKind::Exited, || "exit status: 1".into());
-        let list = book.list();
+        log.record(0, MistakeKind::Exited, || "exit status: 1".into());
+        let list = log.list();
         assert_eq!((&*list[0].node, list[0].count), ("n0", 1));
-        assert_eq!((list[1].count, list[1].examples.len()), (100, EXAMPLES_MAX));
+        assert_eq!((list[1].count, list[1].examples.len()), (100, MAX_EXAMPLES));
         assert_eq!(
             list[1].to_string(),
             "n1 printed a line on stdout that is not a JSON object (100 times): line 0"

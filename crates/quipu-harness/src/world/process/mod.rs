@@ -2,7 +2,7 @@
 //!
 //! One loop makes all decisions ([`ProcessWorld`]); threads only move bytes (`children`). Messages from nodes are
 //! checked as strictly as in Maelstrom. Where Maelstrom stops listening to a node, this world names and counts the
-//! mistake and goes on ([`crate::history::MistakeKind`]).
+//! mistake and continues ([`crate::history::MistakeKind`]).
 //!
 //! Each node runs in its own folder, which serves as its disk: it is kept when the node is killed and restarted. Disk
 //! failures are not simulated: everything that a process wrote to a file is there after a crash.
@@ -11,21 +11,22 @@ mod budget;
 pub(crate) mod children;
 mod clients;
 pub(crate) mod clock;
-pub(crate) mod folders;
+pub(crate) mod directories;
 pub(crate) mod group;
 pub(super) mod language;
 mod launch;
 pub(crate) mod mistakes;
 mod names;
-pub(crate) mod place;
+
 mod replies;
 mod routing;
 pub(crate) mod scheduler;
+pub(crate) mod slot;
 mod start;
 pub(crate) mod tail;
 mod world;
 
-pub use launch::{Launch, LaunchError, Problem};
-pub use names::{BadName, NodeNames};
+pub use launch::{Launch, LaunchError, LaunchErrorKind};
+pub use names::{NameError, NodeNames};
 pub use start::{ProcessConfig, StartError};
 pub use world::ProcessWorld;

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::fmt;
 
 use quipu_node::{NodeId, Request};
 use quipu_sim::Endpoint;
@@ -14,32 +13,32 @@ use quipu_sim::Endpoint;
 pub struct NodeNames(Vec<String>);
 
 /// A name that a node cannot have.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BadName(String);
-
-impl fmt::Display for BadName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NameError {
+    /// The name is empty.
+    #[error("a node has an empty name")]
+    Empty,
+    /// The name is that of a client or a service.
+    #[error("`{0}` is the name of a client or a service")]
+    Reserved(String),
+    /// The name occurs twice.
+    #[error("two nodes are called `{0}`")]
+    Duplicate(String),
 }
-
-impl std::error::Error for BadName {}
 
 impl NodeNames {
     /// Checks the names. None may be empty, occur twice, or be that of a client or a service.
-    pub fn new(names: Vec<String>) -> Result<Self, BadName> {
+    pub fn new(names: Vec<String>) -> Result<Self, NameError> {
         let mut seen = BTreeSet::new();
         for name in &names {
             if name.is_empty() {
-                return Err(BadName("a node has an empty name".into()));
+                return Err(NameError::Empty);
             }
             if matches!(name.parse(), Ok(Endpoint::Client(_) | Endpoint::Service(_))) {
-                return Err(BadName(format!(
-                    "`{name}` is the name of a client or a service"
-                )));
+                return Err(NameError::Reserved(name.clone()));
             }
             if !seen.insert(name.as_str()) {
-                return Err(BadName(format!("two nodes are called `{name}`")));
+                return Err(NameError::Duplicate(name.clone()));
             }
         }
         Ok(Self(names))
@@ -97,7 +96,8 @@ mod tests {
 
     #[test]
     fn given_names_replace_the_numbers() {
-        let (plain, given) = (NodeNames::default(), names(&["n1", "beta"]).unwrap());
+        let plain = NodeNames::default();
+        let given = names(&["n1", "beta"]).unwrap();
         assert_eq!(
             (plain.of(Endpoint::Node(1)), plain.find("n1")),
             ("n1".into(), Some(Endpoint::Node(1)))

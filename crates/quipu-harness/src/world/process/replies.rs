@@ -4,24 +4,34 @@ use quipu_maelstrom::{Body, ReplyShape, check_reply, in_reply_to, parse_body};
 use quipu_node::{Reply, Time, Value};
 use quipu_sim::{Endpoint, Envelope};
 
-use super::clients::Open;
+use super::clients::PendingRequest;
 use super::mistakes::quoted;
-use super::routing::Letter;
+use super::routing::Payload;
 use super::world::ProcessWorld;
-use crate::history::MistakeKind;
+use crate::history::{MistakeKind, ReplyError};
 use crate::world::Arrival;
 
 impl ProcessWorld {
-    pub(super) fn hand_to_client(&mut self, now: Time, client: u32, envelope: &Envelope<Letter>) {
+    pub(super) fn deliver_to_client(
+        &mut self,
+        now: Time,
+        client: u32,
+        envelope: &Envelope<Payload>,
+    ) {
         let text = &envelope.payload.body;
         let body = parse_body(text);
         let Some(open) = self.clients.take(client, in_reply_to(text)) else {
-            return self.take_unmatched(client, envelope, &body.unwrap_or_default());
+            return self.on_unmatched_reply(client, envelope, &body.unwrap_or_default());
         };
+
         let reply = match &body {
-            Ok(body) => check_reply(open.shape, body).map_err(|malformed| malformed.to_string()),
-            Err(why) => Err(format!("cannot be read: {why}: {text}")),
+            Ok(body) => check_reply(open.shape, body).map_err(ReplyError::Malformed),
+            Err(reason) => Err(ReplyError::Unreadable {
+                reason: reason.clone(),
+                body: text.to_string(),
+            }),
         };
+
         if open.shape == ReplyShape::Init {
             self.clients.close(client, now);
             if matches!(reply, Ok(Reply::Custom { .. })) {
@@ -29,22 +39,24 @@ impl ProcessWorld {
             } else {
                 let example = || format!("answered init with {}", quoted(text));
                 self.mistakes
-                    .note(open.node, MistakeKind::NoInitOk, example);
+                    .record(open.node, MistakeKind::NoInitOk, example);
                 self.give_up_init(open.node);
             }
             return;
         }
-        if let Err(problem) = &reply {
+
+        if let Err(error) = &reply {
             let example = || {
                 format!(
                     "the answer to {open} of {}: {}",
                     envelope.to,
-                    quoted(problem)
+                    quoted(&error.to_string())
                 )
             };
             self.mistakes
-                .note(open.node, MistakeKind::MalformedReply, example);
+                .record(open.node, MistakeKind::MalformedReply, example);
         }
+
         self.arrivals.push_back(Arrival {
             client,
             node: open.node,
@@ -54,8 +66,8 @@ impl ProcessWorld {
     }
 
     /// Ignores a reply that its client is not waiting for, as Maelstrom does. If it cannot answer any request so far,
-    /// it is a mistake, and the client waits in vain.
-    fn take_unmatched(&mut self, client: u32, envelope: &Envelope<Letter>, body: &Body) {
+    /// it is a mistake, and the client times out.
+    fn on_unmatched_reply(&mut self, client: u32, envelope: &Envelope<Payload>, body: &Body) {
         let in_reply_to = body.get("in_reply_to");
         let earlier = in_reply_to
             .and_then(Value::as_int)
@@ -68,13 +80,14 @@ impl ProcessWorld {
         if is_late {
             return;
         }
-        let problem = mismatch(open, in_reply_to);
+
+        let detail = mismatch(open, in_reply_to);
         let kind = body
             .get("type")
             .map_or_else(|| "a reply".into(), Value::to_string);
         let is_init = open.shape == ReplyShape::Init;
         let example = format!(
-            "sent {} {problem} (asked by {}: {open})",
+            "sent {} {detail} (asked by {}: {open})",
             quoted(&kind),
             envelope.to
         );
@@ -83,26 +96,27 @@ impl ProcessWorld {
             open.instead = Some(example);
             return;
         }
+
         self.mistakes
-            .note(node, MistakeKind::UnmatchedReply, || example);
+            .record(node, MistakeKind::UnmatchedReply, || example);
         if is_init {
             self.give_up_init(node);
         }
     }
 
     /// Reports the reply that a client got instead of the one that it is still waiting for.
-    pub(super) fn note_vain_wait(&mut self, client: u32) {
+    pub(super) fn record_unmatched_reply(&mut self, client: u32) {
         if let Some(open) = self.clients.waiting(client)
             && let Some(example) = open.instead.take()
         {
             self.mistakes
-                .note(open.node, MistakeKind::UnmatchedReply, || example);
+                .record(open.node, MistakeKind::UnmatchedReply, || example);
         }
     }
 }
 
-/// The problem with the `in_reply_to` of a reply that does not match its client's current request.
-fn mismatch(open: &Open, in_reply_to: Option<&Value>) -> String {
+/// Describes the `in_reply_to` of a reply that does not match its client's current request.
+fn mismatch(open: &PendingRequest, in_reply_to: Option<&Value>) -> String {
     in_reply_to.map_or_else(
         || "without in_reply_to".into(),
         |other| {

@@ -21,13 +21,13 @@ use crate::world::{World, label};
 /// Partitions, latency and counts depend on the actual sender. The receiver sees the name that the sender gave, as in
 /// Maelstrom, where a node may forward a client's request under the client's name.
 #[derive(Clone, Debug)]
-pub(super) struct Letter {
+pub(super) struct Payload {
     src: Endpoint,
     pub(super) body: Arc<str>,
 }
 
 /// The reason why a line is not delivered.
-enum Refusal {
+enum Rejection {
     /// A mistake, with a description.
     Mistake(MistakeKind, String),
     /// The harness had paused the node while its client waited, so the late reply is no mistake.
@@ -36,14 +36,15 @@ enum Refusal {
 
 impl ProcessWorld {
     /// Checks a line of a node's stdout and sends its message.
-    pub(super) fn take_line(&mut self, node: u16, life: usize, text: &str) {
-        let state = &mut self.nodes[usize::from(node)].lives[life];
+    pub(super) fn on_line(&mut self, node: u16, incarnation: usize, text: &str) {
+        let state = &mut self.nodes[usize::from(node)].incarnations[incarnation];
         state.lines += 1;
-        if state.deaf {
+        if state.is_ignored {
             return;
         }
+
         let number = state.lines;
-        let example = |problem: &str| {
+        let example = |detail: &str| {
             let shown = quoted(text);
             // An empty line cannot be shown.
             let shown = if shown.is_empty() {
@@ -51,92 +52,98 @@ impl ProcessWorld {
             } else {
                 format!(": {shown}")
             };
-            format!("line {number} of its stdout: {problem}{shown}")
+            format!("line {number} of its stdout: {detail}{shown}")
         };
+
         if !text.trim_start().starts_with('{') {
-            // The problem is determined only if it will be reported, because there may be millions of these lines.
-            let problem = || {
+            // The error is determined only if it will be reported, because there may be millions of these lines.
+            let detail = || {
                 parse_raw_line(text)
                     .err()
                     .map_or_else(String::new, |error| error.to_string())
             };
-            let told = || example(&format!("{}{}", problem(), hint(text)));
-            return self.refuse(node, life, MistakeKind::Garbage, told);
+            let describe = || example(&format!("{}{}", detail(), hint(text)));
+            return self.reject(node, incarnation, MistakeKind::Garbage, describe);
         }
-        match self.address(node, text) {
-            Ok((to, letter)) => {
+
+        match self.parse_envelope(node, text) {
+            Ok((to, payload)) => {
                 let me = Endpoint::Node(node);
-                if letter.src != me {
+                if payload.src != me {
                     let swapped = if to == me {
                         "; are src and dest swapped?"
                     } else {
                         ""
                     };
                     let names = &self.config.names;
-                    let (src, me) = (names.of(letter.src), names.of(me));
-                    let problem = format!("its `src` is {src} instead of {me}{swapped}");
+                    let src = names.of(payload.src);
+                    let me = names.of(me);
+                    let detail = format!("its `src` is {src} instead of {me}{swapped}");
                     self.mistakes
-                        .note(node, MistakeKind::WrongSource, || example(&problem));
+                        .record(node, MistakeKind::WrongSource, || example(&detail));
                 }
+
                 let now = self.now();
                 if to.is_client()
                     || self
                         .budget
-                        .spend(node, letter.body.len(), now.since(Time::ZERO))
+                        .spend(node, payload.body.len(), now.since(Time::ZERO))
                 {
-                    self.post(now, me, to, letter);
+                    self.post(now, me, to, payload);
                 } else {
-                    let problem =
+                    let detail =
                         || format!("the limit was reached after {:.1} s", now.as_secs_f64());
                     self.mistakes
-                        .note(node, MistakeKind::Flood, || example(&problem()));
+                        .record(node, MistakeKind::Flood, || example(&detail()));
                 }
             }
-            Err(Refusal::Mistake(kind, problem)) => {
-                self.refuse(node, life, kind, || example(&problem));
+            Err(Rejection::Mistake(kind, detail)) => {
+                self.reject(node, incarnation, kind, || example(&detail));
             }
-            Err(Refusal::Excused) => {}
+            Err(Rejection::Excused) => {}
         }
     }
 
     /// Records a line that is not delivered.
-    fn refuse(
+    fn reject(
         &mut self,
         node: u16,
-        life: usize,
+        incarnation: usize,
         kind: MistakeKind,
         example: impl FnOnce() -> String,
     ) {
-        self.mistakes.note(node, kind, example);
-        self.nodes[usize::from(node)].lives[life].deaf = self.config.like_maelstrom;
+        self.mistakes.record(node, kind, example);
+        self.nodes[usize::from(node)].incarnations[incarnation].is_ignored =
+            self.config.like_maelstrom;
         self.give_up_init(node);
     }
 
     /// The receiver of a line's message, or the reason why it is not delivered.
-    fn address(&self, node: u16, line: &str) -> Result<(Endpoint, Letter), Refusal> {
+    fn parse_envelope(&self, node: u16, line: &str) -> Result<(Endpoint, Payload), Rejection> {
         let message = parse_raw_line(line).map_err(|error| match error {
             LineError::Empty | LineError::NotJson { .. } | LineError::NotAnObject { .. } => {
-                Refusal::Mistake(MistakeKind::Garbage, format!("{error}{}", hint(line)))
+                Rejection::Mistake(MistakeKind::Garbage, format!("{error}{}", hint(line)))
             }
             LineError::Missing { .. }
             | LineError::ExtraKey { .. }
             | LineError::WrongType { .. } => {
-                Refusal::Mistake(MistakeKind::MalformedMessage, error.to_string())
+                Rejection::Mistake(MistakeKind::MalformedMessage, error.to_string())
             }
         })?;
+
         let src = self.find(&message.src).ok_or_else(|| {
-            let problem = format!("its `src`, {}, is unknown", quoted(&message.src));
-            Refusal::Mistake(MistakeKind::MalformedMessage, problem)
+            let detail = format!("its `src`, {}, is unknown", quoted(&message.src));
+            Rejection::Mistake(MistakeKind::MalformedMessage, detail)
         })?;
         match self.find(&message.dest) {
             Some(to) => Ok((
                 to,
-                Letter {
+                Payload {
                     src,
                     body: message.body.into(),
                 },
             )),
-            None => Err(self.nowhere(node, &message.dest, &message.body)),
+            None => Err(self.unknown_destination(node, &message.dest, &message.body)),
         }
     }
 
@@ -152,7 +159,7 @@ impl ProcessWorld {
     }
 
     /// The reason why a destination does not exist.
-    fn nowhere(&self, node: u16, dest: &str, body: &str) -> Refusal {
+    fn unknown_destination(&self, node: u16, dest: &str, body: &str) -> Rejection {
         let client = match dest.parse() {
             Ok(Endpoint::Client(client)) => Some(client),
             _ => None,
@@ -164,27 +171,29 @@ impl ProcessWorld {
             let is_init_ok =
                 |body: Body| body.get("type").and_then(Value::as_text) == Some("init_ok");
             if has_left && parse_body(body).is_ok_and(is_init_ok) {
-                let problem = format!(
+                let detail = format!(
                     "{dest} already had its init_ok; if a library answers init, your handler must not reply too"
                 );
-                return Refusal::Mistake(MistakeKind::SecondInitOk, problem);
+                return Rejection::Mistake(MistakeKind::SecondInitOk, detail);
             }
-            let problem = match client {
+
+            let detail = match client {
                 Some(_) if has_left => format!("{dest} has left the network"),
                 _ => format!("{} is unknown", quoted(dest)),
             };
-            return Refusal::Mistake(MistakeKind::UnknownDestination, problem);
+            return Rejection::Mistake(MistakeKind::UnknownDestination, detail);
         };
+
         let open = &gone.open;
         if self.nodes[usize::from(node)].was_paused_since(open.asked) {
-            return Refusal::Excused;
+            return Rejection::Excused;
         }
         let late = self.now().since(open.asked).as_secs_f64();
         let waited = gone.closed.since(open.asked).as_secs_f64();
-        let problem = format!(
+        let detail = format!(
             "answers {open} of {dest} {late:.3} s after it was asked; the client had given up after {waited:.3} s"
         );
-        Refusal::Mistake(MistakeKind::LateReply, problem)
+        Rejection::Mistake(MistakeKind::LateReply, detail)
     }
 
     /// Sends a message from the harness itself.
@@ -197,23 +206,24 @@ impl ProcessWorld {
             now,
             from,
             to,
-            Letter {
+            Payload {
                 src: from,
                 body: body.into(),
             },
         );
     }
 
-    fn post(&mut self, now: Time, from: Endpoint, to: Endpoint, letter: Letter) {
-        let copy = self.config.trace.then(|| Arc::clone(&letter.body));
-        let id = self.network.send(now, from, to, letter);
+    fn post(&mut self, now: Time, from: Endpoint, to: Endpoint, payload: Payload) {
+        let copy = self.config.trace.then(|| Arc::clone(&payload.body));
+        let id = self.network.send(now, from, to, payload);
         if let Some(body) = copy {
             self.bodies.keep(
                 id,
                 &body,
                 matches!((from, to), (Endpoint::Node(_), Endpoint::Node(_))),
             );
-            let (kind, label) = (TraceKind::Sent, label(from, to, &body));
+            let kind = TraceKind::Sent;
+            let label = label(from, to, &body);
             self.trace.push(TraceEvent {
                 at: now,
                 id,
@@ -225,7 +235,7 @@ impl ProcessWorld {
         }
     }
 
-    pub(super) fn take_passage(&mut self, now: Time, passage: Passage<Letter>) {
+    pub(super) fn on_passage(&mut self, now: Time, passage: Passage<Payload>) {
         match passage {
             Passage::Delivered(envelope) => {
                 let kind = if envelope.copy {
@@ -233,36 +243,36 @@ impl ProcessWorld {
                 } else {
                     TraceKind::Received
                 };
-                self.passed(now, &envelope, kind);
+                self.trace_passage(now, &envelope, kind);
                 match envelope.to {
-                    Endpoint::Node(node) => self.hand_to_node(now, node, &envelope),
-                    Endpoint::Service(service) => self.hand_to_service(now, service, &envelope),
-                    Endpoint::Client(client) => self.hand_to_client(now, client, &envelope),
+                    Endpoint::Node(node) => self.deliver_to_node(now, node, &envelope),
+                    Endpoint::Service(service) => self.deliver_to_service(now, service, &envelope),
+                    Endpoint::Client(client) => self.deliver_to_client(now, client, &envelope),
                 }
             }
             Passage::Lost { envelope, cause } => {
-                self.passed(now, &envelope, TraceKind::Lost(cause));
+                self.trace_passage(now, &envelope, TraceKind::Lost(cause));
             }
         }
     }
 
-    fn hand_to_node(&mut self, now: Time, node: u16, envelope: &Envelope<Letter>) {
+    fn deliver_to_node(&mut self, now: Time, node: u16, envelope: &Envelope<Payload>) {
         let initialising = self.initialising.contains_key(&node);
-        let Some(place) = self.nodes.get_mut(usize::from(node)) else {
+        let Some(slot) = self.nodes.get_mut(usize::from(node)) else {
             return;
         };
-        let (Some(process), Some(current)) = (&place.process, place.lives.last_mut()) else {
+        let (Some(process), Some(current)) = (&slot.process, slot.incarnations.last_mut()) else {
             return;
         };
+
         if envelope.from.is_client() && !initialising {
-            current.first_asked = if current.asked == 0 {
-                now
-            } else {
-                current.first_asked
-            };
+            if current.asked == 0 {
+                current.first_asked = now;
+            }
             current.asked += 1;
         }
-        let Letter { src, body } = &envelope.payload;
+
+        let Payload { src, body } = &envelope.payload;
         let mut line = Vec::with_capacity(body.len() + 64);
         let names = &self.config.names;
         write_raw_line(
@@ -275,7 +285,7 @@ impl ProcessWorld {
         process.write(line);
     }
 
-    fn hand_to_service(&mut self, now: Time, service: Service, envelope: &Envelope<Letter>) {
+    fn deliver_to_service(&mut self, now: Time, service: Service, envelope: &Envelope<Payload>) {
         let text = &envelope.payload.body;
         let body = parse_body(text);
         let request = body
@@ -284,36 +294,37 @@ impl ProcessWorld {
             .and_then(|body| decode_kv_request(service, body));
         let (Ok(body), Some(request)) = (&body, request) else {
             if let Endpoint::Node(node) = envelope.from {
-                let why = body
+                let reason = body
                     .err()
-                    .map_or_else(String::new, |why| format!(" ({why})"));
+                    .map_or_else(String::new, |reason| format!(" ({reason})"));
                 let example = || {
                     format!(
-                        "{service} never answers such a request{why}: {}",
+                        "{service} never answers such a request{reason}: {}",
                         quoted(text)
                     )
                 };
                 self.mistakes
-                    .note(node, MistakeKind::UnknownServiceRequest, example);
+                    .record(node, MistakeKind::UnknownServiceRequest, example);
             }
             return;
         };
+
         let served = self
             .services
             .handle(service, envelope.from, &request, Intent::Unknown);
         let from = Endpoint::Service(service);
         if let Some(observation) = served.observation {
             let label = observation.to_string();
-            let (at, id, to) = (now, envelope.id, envelope.from);
             self.trace.push(TraceEvent {
-                at,
-                id,
+                at: now,
+                id: envelope.id,
                 from,
-                to,
+                to: envelope.from,
                 kind: TraceKind::Observed(observation),
                 label,
             });
         }
+
         if let Some(answer) = served.answer {
             let in_reply_to = body.get("msg_id").unwrap_or(&Value::Null);
             self.send(
@@ -325,7 +336,7 @@ impl ProcessWorld {
         }
     }
 
-    fn passed(&mut self, at: Time, envelope: &Envelope<Letter>, kind: TraceKind) {
+    fn trace_passage(&mut self, at: Time, envelope: &Envelope<Payload>, kind: TraceKind) {
         if self.config.trace {
             let &Envelope { id, from, to, .. } = envelope;
             let label = label(from, to, &envelope.payload.body);

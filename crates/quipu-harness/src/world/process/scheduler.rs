@@ -14,20 +14,20 @@ use quipu_node::Time;
 use super::children::{ChildEvent, ChildProcess};
 use super::clock::Clock;
 use super::launch::{Launch, LaunchError};
-use super::place::Place;
+use super::slot::NodeSlot;
 use super::tail::Tail;
 
 /// Maximum number of queued events from children. When the queue is full, the reading threads wait, and finally the
 /// children. It is small, so that a node that floods its stdout does not delay the others.
-pub(super) const EVENTS_WAITING_MAX: usize = 16;
+pub(super) const MAX_QUEUED_EVENTS: usize = 16;
 
 /// The clock of a world, and the source of its processes.
 pub(crate) trait Scheduler: Debug {
     /// The current time.
     fn now(&self) -> Time;
 
-    /// Starts a node's process and puts it into `place`.
-    fn start(&mut self, start: NodeStart, place: &mut Place) -> Result<(), LaunchError>;
+    /// Starts a node's process and puts it into `slot`.
+    fn start(&mut self, start: NodeStart, slot: &mut NodeSlot) -> Result<(), LaunchError>;
 
     /// Lets the processes run until one has an event, but not beyond `until`.
     fn next_event(&mut self, until: Time) -> Option<ChildEvent>;
@@ -38,7 +38,7 @@ pub(crate) trait Scheduler: Debug {
 pub(crate) struct NodeStart {
     pub(crate) node: u16,
     /// The number of the node's start, from 0.
-    pub(crate) life: usize,
+    pub(crate) incarnation: usize,
     /// The node's working directory.
     pub(crate) directory: PathBuf,
     /// The file for its stderr.
@@ -80,7 +80,7 @@ pub(super) struct RealTime {
 
 impl RealTime {
     pub(super) fn new(launch: Launch) -> Self {
-        let (sender, events) = sync_channel(EVENTS_WAITING_MAX);
+        let (sender, events) = sync_channel(MAX_QUEUED_EVENTS);
         Self {
             launch,
             clock: Clock::start(),
@@ -95,17 +95,17 @@ impl Scheduler for RealTime {
         self.clock.now()
     }
 
-    fn start(&mut self, start: NodeStart, place: &mut Place) -> Result<(), LaunchError> {
+    fn start(&mut self, start: NodeStart, slot: &mut NodeSlot) -> Result<(), LaunchError> {
         let NodeStart {
             node,
-            life,
+            incarnation,
             directory,
             log,
             echo,
         } = start;
         let child = self.launch.start(&directory, &[])?;
-        place.begin(
-            ChildProcess::new(child, node, life, log, echo, &self.sender),
+        slot.begin(
+            ChildProcess::new(child, node, incarnation, log, echo, &self.sender),
             self.now(),
         );
         Ok(())

@@ -9,7 +9,7 @@ use quipu_sim::{NetworkConfig, SeqKvModel};
 
 use super::launch::{Launch, LaunchError};
 use super::names::NodeNames;
-use crate::history::{LastWords, Mistake};
+use crate::history::{Mistake, StderrTail};
 
 /// A cluster of child processes that run the same program. `P` is the program: a [`Launch`] in real time.
 #[derive(Clone, Debug)]
@@ -80,7 +80,7 @@ pub enum StartError {
         /// All mistakes of nodes so far. At least one node did not answer `init`, gave a wrong answer, or exited.
         mistakes: Vec<Mistake>,
         /// The last lines on stderr of nodes that had not exited.
-        last_words: Vec<LastWords>,
+        stderr_tails: Vec<StderrTail>,
     },
 }
 
@@ -100,16 +100,19 @@ impl fmt::Display for StartError {
             }
             Self::NoInitOk {
                 mistakes,
-                last_words,
+                stderr_tails,
             } => {
                 let mut lines: Vec<String> = mistakes.iter().map(ToString::to_string).collect();
-                if mistakes.iter().any(|mistake| mistake.kind.deafens()) {
+                if mistakes
+                    .iter()
+                    .any(|mistake| mistake.kind.makes_maelstrom_ignore_node())
+                {
                     lines.push(
                         "Maelstrom ignores the node after such a line, including its init_ok"
                             .into(),
                     );
                 }
-                lines.extend(last_words.iter().map(ToString::to_string));
+                lines.extend(stderr_tails.iter().map(ToString::to_string));
                 f.write_str(&lines.join("\n"))
             }
         }

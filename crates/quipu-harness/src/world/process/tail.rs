@@ -1,4 +1,4 @@
-//! The lines of a process on stderr that tell why it failed.
+//! The lines of a process on stderr that explain why it failed.
 //!
 //! Most programs put the reason last. Others put it first and a long stack trace after it, so the first lines of the last
 //! report are kept too.
@@ -10,16 +10,16 @@ use std::time::Duration;
 use quipu_node::Time;
 
 /// Maximum number of lines returned.
-const SHOWN_MAX: usize = 20;
+const MAX_SHOWN_LINES: usize = 20;
 
 /// The number of these lines that begin the last report, if it is longer.
-const BEGINNING: usize = 8;
+const HEAD_LINES: usize = 8;
 
 /// Maximum number of lines kept. A stack trace may have hundreds.
-const KEPT_MAX: usize = 1000;
+const MAX_KEPT_LINES: usize = 1000;
 
 /// Maximum length of a line. The log has them in full.
-const LINE_CHARS: usize = 300;
+const MAX_LINE_CHARS: usize = 300;
 
 /// A pause after which a new report begins.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -60,28 +60,29 @@ struct Line {
 }
 
 impl Tail {
-    /// Returns the lines that tell most. Waits up to 300 ms for the end of the stream, which may come shortly after the
-    /// end of the process.
+    /// Returns the most informative lines. Waits up to 300 ms for the end of the stream, which may come shortly
+    /// after the end of the process.
     pub(crate) fn lines(&self) -> Vec<String> {
         let wait = Duration::from_millis(300);
         let state = self
             .closed
             .wait_timeout_while(self.lock(), wait, |state| !state.closed);
         let (state, _) = state.unwrap_or_else(PoisonError::into_inner);
-        telling(&state.lines)
+        excerpt(&state.lines)
     }
 
     pub(crate) fn push(&self, line: &str, now: Time) {
         let mut state = self.lock();
-        if state.lines.len() == KEPT_MAX {
+        if state.lines.len() == MAX_KEPT_LINES {
             state.lines.pop_front();
         }
+
         let is_after_pause = state
             .written
             .is_none_or(|written| now.since(written) >= PAUSE);
         state.written = Some(now);
         state.lines.push_back(Line {
-            text: line.chars().take(LINE_CHARS).collect(),
+            text: line.chars().take(MAX_LINE_CHARS).collect(),
             is_after_pause,
         });
     }
@@ -97,12 +98,13 @@ impl Tail {
 }
 
 /// The last lines, and before them the first ones of the last report.
-fn telling(lines: &VecDeque<Line>) -> Vec<String> {
+fn excerpt(lines: &VecDeque<Line>) -> Vec<String> {
     let text = |line: &Line| line.text.clone();
-    let end = lines.len().saturating_sub(SHOWN_MAX);
+    let end = lines.len().saturating_sub(MAX_SHOWN_LINES);
     if end == 0 {
         return lines.iter().map(text).collect();
     }
+
     // The lines of a stack trace are indented.
     let is_report = |line: &Line| {
         !line.text.starts_with(char::is_whitespace)
@@ -110,11 +112,12 @@ fn telling(lines: &VecDeque<Line>) -> Vec<String> {
     };
     let begin = lines.iter().rposition(is_report);
     let begin = begin.or_else(|| lines.iter().rposition(|line| line.is_after_pause));
-    let last = lines.len() - (SHOWN_MAX - BEGINNING - 1);
-    match begin.filter(|begin| begin + BEGINNING < last) {
+
+    let last = lines.len() - (MAX_SHOWN_LINES - HEAD_LINES - 1);
+    match begin.filter(|begin| begin + HEAD_LINES < last) {
         Some(begin) => {
-            let left_out = last - begin - BEGINNING;
-            let first = lines.range(begin..begin + BEGINNING).map(text);
+            let left_out = last - begin - HEAD_LINES;
+            let first = lines.range(begin..begin + HEAD_LINES).map(text);
             let gap = format!("... {left_out} more lines ...");
             first
                 .chain([gap])
@@ -165,11 +168,11 @@ mod tests {
         assert_eq!((&*lines[0], &*lines[1]), (panic, "no such key"));
         assert_eq!(
             (&*lines[8], lines.len()),
-            ("... 183 more lines ...", SHOWN_MAX)
+            ("... 183 more lines ...", MAX_SHOWN_LINES)
         );
         assert_eq!(lines[19], "  199: frame");
 
-        // Without a known first line, a pause tells where the report begins.
+        // Without a known first line, a pause marks where the report begins.
         let lines = shown(
             log(30)
                 .chain(reason(""))

@@ -12,26 +12,26 @@ use quipu_sim::{Endpoint, Fault, Network, NetworkStats, Services, TraceEvent, Tr
 
 use super::budget::Budget;
 use super::children::{ChildEvent, ChildEventKind};
-use super::clients::{Clients, Open};
-use super::folders;
-use super::mistakes::{MistakeBook, quoted};
-use super::place::{Exit, Place};
-use super::routing::Letter;
-use super::scheduler::{EVENTS_WAITING_MAX, NodeStart, RealTime, Scheduler};
+use super::clients::{Clients, PendingRequest};
+use super::directories;
+use super::mistakes::{MistakeLog, quoted};
+use super::routing::Payload;
+use super::scheduler::{MAX_QUEUED_EVENTS, NodeStart, RealTime, Scheduler};
+use super::slot::{Exit, NodeSlot};
 use super::start::{ProcessConfig, StartError};
-use crate::history::{Bodies, LastWords, Mistake, MistakeKind};
+use crate::history::{Bodies, Mistake, MistakeKind, StderrTail};
 use crate::world::{Arrival, World};
 
 /// Time for which the nodes' output is still read after a failed start, because it may explain the failure.
-const LAST_WORDS: Duration = Duration::from_millis(100);
+const DRAIN_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
 /// A cluster of child processes. They are killed when this value is dropped.
 #[derive(Debug)]
 pub struct ProcessWorld {
     pub(super) config: ProcessConfig<()>,
     scheduler: Box<dyn Scheduler>,
-    pub(super) nodes: Vec<Place>,
-    pub(super) network: Network<Letter>,
+    pub(super) nodes: Vec<NodeSlot>,
+    pub(super) network: Network<Payload>,
     pub(super) services: Services,
     pub(super) clients: Clients,
     /// Nodes that have not answered `init` yet, with their deadlines.
@@ -39,10 +39,10 @@ pub struct ProcessWorld {
     /// True if a node made a mistake after which its `init_ok` cannot be accepted.
     pub(super) init_failed: bool,
     pub(super) arrivals: VecDeque<Arrival>,
-    pub(super) mistakes: MistakeBook,
+    pub(super) mistakes: MistakeLog,
     pub(super) budget: Budget,
     exits: Vec<Exit>,
-    last_words: Vec<LastWords>,
+    stderr_tails: Vec<StderrTail>,
     pub(super) trace: Vec<TraceEvent>,
     pub(super) bodies: Bodies,
 }
@@ -66,8 +66,11 @@ impl ProcessWorld {
         let network = Network::new(config.network.clone(), rng.fork());
         let mut services = Services::new(config.seq_kv, rng.fork());
         services.set_observing(config.trace);
+
         let mut world = Self {
-            nodes: (0..config.node_count).map(|_| Place::default()).collect(),
+            nodes: (0..config.node_count)
+                .map(|_| NodeSlot::default())
+                .collect(),
             budget: Budget::new(config.node_count),
             config,
             scheduler,
@@ -77,12 +80,13 @@ impl ProcessWorld {
             initialising: BTreeMap::new(),
             init_failed: false,
             arrivals: VecDeque::new(),
-            mistakes: MistakeBook::default(),
+            mistakes: MistakeLog::default(),
             exits: Vec::new(),
-            last_words: Vec::new(),
+            stderr_tails: Vec::new(),
             trace: Vec::new(),
             bodies: Bodies::default(),
         };
+
         for node in 0..world.config.node_count {
             world.start_node(node)?;
         }
@@ -107,56 +111,62 @@ impl ProcessWorld {
                 .min()
                 .copied()
                 .unwrap_or_default();
-            self.turn(until);
+            self.poll(until);
         }
+
         if !failed(self) {
             return Ok(());
         }
-        let until = self.scheduler.now() + LAST_WORDS;
+
+        let until = self.scheduler.now() + DRAIN_AFTER_FAILURE;
         while self.scheduler.now() < until {
-            self.turn(until);
+            self.poll(until);
         }
         self.stop_all();
         Err(StartError::NoInitOk {
             mistakes: self.mistakes.list(),
-            last_words: self.take_last_words(),
+            stderr_tails: self.take_stderr_tails(),
         })
     }
 
     fn start_node(&mut self, node: u16) -> Result<(), StartError> {
         let name = Endpoint::Node(node).to_string();
-        let life = self.nodes[usize::from(node)].lives.len();
+        let incarnation = self.nodes[usize::from(node)].incarnations.len();
         let unwritable = |path| |error| StartError::Unwritable { path, error };
-        let mut folder = self.config.folders.join(&name);
-        if life == 0 {
-            folder = folders::make(&self.config.folders, &name).map_err(unwritable(folder))?;
+
+        let mut directory = self.config.folders.join(&name);
+        if incarnation == 0 {
+            directory =
+                directories::create(&self.config.folders, &name).map_err(unwritable(directory))?;
         }
         let path = self.config.logs.join(format!("{name}.log"));
-        let log = folders::open_log(&path, life).map_err(unwritable(path))?;
+        let log = directories::open_log(&path, incarnation).map_err(unwritable(path))?;
         let echo = self.config.echo_stderr.then_some(name);
+
         let start = NodeStart {
             node,
-            life,
-            directory: folder,
+            incarnation,
+            directory,
             log,
             echo,
         };
         self.scheduler
             .start(start, &mut self.nodes[usize::from(node)])?;
-        self.send_init(node, self.scheduler.now(), life);
+        self.send_init(node, self.scheduler.now(), incarnation);
         Ok(())
     }
 
     /// Sends `init` to a node. As in Maelstrom, client i initializes node i.
-    fn send_init(&mut self, node: u16, now: Time, life: usize) {
+    fn send_init(&mut self, node: u16, now: Time, incarnation: usize) {
         let client = u32::from(node);
-        let msg_id = i64::try_from(life + 1).unwrap_or(i64::MAX);
+        let msg_id = i64::try_from(incarnation + 1).unwrap_or(i64::MAX);
         let name = |node| NodeId::new(self.config.names.of(Endpoint::Node(node)));
         let init = Init {
             node: name(node),
             nodes: (0..self.config.node_count).map(name).collect(),
         };
-        let open = Open {
+
+        let open = PendingRequest {
             node,
             msg_id,
             shape: ReplyShape::Init,
@@ -176,17 +186,18 @@ impl ProcessWorld {
     }
 
     /// Handles everything that is due. If nothing is, waits for one event, but not longer than `until`.
-    fn turn(&mut self, until: Time) {
+    fn poll(&mut self, until: Time) {
         let now = self.scheduler.now();
         self.expire_inits(now);
         let mut idle = now < until;
         while let Some(passage) = self.network.poll(now) {
-            self.take_passage(now, passage);
+            self.on_passage(now, passage);
             idle = false;
         }
         if !idle {
             return;
         }
+
         let inits = self.initialising.values().min().copied();
         let due = [Some(until), self.network.next_due(), inits]
             .into_iter()
@@ -194,7 +205,7 @@ impl ProcessWorld {
             .min()
             .unwrap_or(until);
         if let Some(event) = self.scheduler.next_event(due) {
-            self.take_event(event);
+            self.on_event(event);
         }
     }
 
@@ -204,11 +215,11 @@ impl ProcessWorld {
             .iter()
             .find(|(_, deadline)| **deadline <= now)
         {
-            let why = self.nodes[usize::from(node)].lives.last();
-            let why = why.map_or_else(String::new, |life| {
-                life.why_no_init_ok(self.config.init_within)
+            let reason = self.nodes[usize::from(node)].incarnations.last();
+            let reason = reason.map_or_else(String::new, |incarnation| {
+                incarnation.init_timeout_reason(self.config.init_within)
             });
-            self.mistakes.note(node, MistakeKind::NoInitOk, || why);
+            self.mistakes.record(node, MistakeKind::NoInitOk, || reason);
             self.give_up_init(node);
         }
     }
@@ -220,44 +231,49 @@ impl ProcessWorld {
         }
     }
 
-    fn take_event(&mut self, event: ChildEvent) {
-        let ChildEvent { node, life, kind } = event;
+    fn on_event(&mut self, event: ChildEvent) {
+        let ChildEvent {
+            node,
+            incarnation,
+            kind,
+        } = event;
         match kind {
             ChildEventKind::Lines(bytes) => {
-                self.nodes[usize::from(node)].lives[life].beginning = None;
+                self.nodes[usize::from(node)].incarnations[incarnation].partial_line = None;
                 let bytes = bytes.strip_suffix(b"\n").unwrap_or(&bytes);
                 for line in bytes.split(|byte| *byte == b'\n') {
-                    self.take_line(node, life, &String::from_utf8_lossy(line));
+                    self.on_line(node, incarnation, &String::from_utf8_lossy(line));
                 }
             }
-            ChildEventKind::Beginning(text) => {
-                self.nodes[usize::from(node)].lives[life].beginning =
+            ChildEventKind::PartialLine(text) => {
+                self.nodes[usize::from(node)].incarnations[incarnation].partial_line =
                     Some((text, self.scheduler.now()));
             }
             // An incomplete line from a killed node is not a mistake.
             ChildEventKind::LastLine(line) => {
-                if !self.nodes[usize::from(node)].lives[life].killed {
-                    self.take_line(node, life, &String::from_utf8_lossy(&line));
+                if !self.nodes[usize::from(node)].incarnations[incarnation].killed {
+                    self.on_line(node, incarnation, &String::from_utf8_lossy(&line));
                 }
             }
-            ChildEventKind::Ended => self.take_end(node, life),
+            ChildEventKind::Ended => self.on_exit(node, incarnation),
         }
     }
 
     /// Handles the end of a process. If it was not killed, this is recorded as an exit.
-    fn take_end(&mut self, node: u16, life: usize) {
+    fn on_exit(&mut self, node: u16, incarnation: usize) {
         let now = self.scheduler.now();
-        let place = &mut self.nodes[usize::from(node)];
-        if place.lives[life].killed || place.lives.len() != life + 1 {
+        let slot = &mut self.nodes[usize::from(node)];
+        if slot.incarnations[incarnation].killed || slot.incarnations.len() != incarnation + 1 {
             return;
         }
-        let Some(exit) = place.take_exit(node, now) else {
+        let Some(exit) = slot.take_exit(node, now) else {
             return;
         };
+
         self.exits.push(exit);
         self.initialising.remove(&node);
         self.network.set_down(node, true);
-        self.happened(now, node, TraceKind::Crashed, "exited by itself");
+        self.trace_node_event(now, node, TraceKind::Crashed, "exited by itself");
     }
 
     fn kill_node(&mut self, node: u16) {
@@ -267,21 +283,21 @@ impl ProcessWorld {
         }
         self.initialising.remove(&node);
         self.network.set_down(node, true);
-        self.happened(now, node, TraceKind::Crashed, "killed");
+        self.trace_node_event(now, node, TraceKind::Crashed, "killed");
     }
 
     /// Kills a node's process. Returns false if there was none, or if it had just ended by itself.
     fn stop_node(&mut self, node: u16) -> bool {
-        let place = &mut self.nodes[usize::from(node)];
-        let Some(process) = &place.process else {
+        let slot = &mut self.nodes[usize::from(node)];
+        let Some(process) = &slot.process else {
             return false;
         };
         if process.has_ended() {
-            let life = place.lives.len() - 1;
-            self.take_end(node, life);
+            let incarnation = slot.incarnations.len() - 1;
+            self.on_exit(node, incarnation);
             return false;
         }
-        place.kill();
+        slot.kill();
         true
     }
 
@@ -289,8 +305,9 @@ impl ProcessWorld {
         if self.nodes[usize::from(node)].process.is_some() {
             return;
         }
+
         self.network.set_down(node, false);
-        self.happened(
+        self.trace_node_event(
             self.scheduler.now(),
             node,
             TraceKind::Restarted,
@@ -299,7 +316,7 @@ impl ProcessWorld {
         if let Err(error) = self.start_node(node) {
             // The program was started before. If it has disappeared meanwhile, the node stays down.
             self.network.set_down(node, true);
-            self.mistakes.note(node, MistakeKind::NoInitOk, || {
+            self.mistakes.record(node, MistakeKind::NoInitOk, || {
                 format!("the restart failed: {error}")
             });
         }
@@ -308,62 +325,68 @@ impl ProcessWorld {
     fn set_paused(&mut self, node: u16, paused: bool) {
         let now = self.scheduler.now();
         if self.nodes[usize::from(node)].set_paused(paused, now) {
-            let (kind, word) = if paused {
+            let (kind, label) = if paused {
                 (TraceKind::Paused, "paused")
             } else {
                 (TraceKind::Resumed, "resumed")
             };
-            self.happened(now, node, kind, word);
+            self.trace_node_event(now, node, kind, label);
         }
     }
 
     /// Kills all nodes, and records the mistakes that are known only at the end.
     fn stop_all(&mut self) {
         // The number of events is limited, because a node that floods its stdout always has another one.
-        for _ in 0..EVENTS_WAITING_MAX {
+        for _ in 0..MAX_QUEUED_EVENTS {
             let Some(event) = self.scheduler.next_event(self.scheduler.now()) else {
                 break;
             };
-            self.take_event(event);
+            self.on_event(event);
         }
+
         let now = self.scheduler.now();
         for node in 0..self.config.node_count {
-            let place = &self.nodes[usize::from(node)];
-            let tail = place.process.as_ref().map(|process| process.tail());
-            let silence = place.lives.last().and_then(|life| life.silence(now));
+            let slot = &self.nodes[usize::from(node)];
+            let tail = slot.process.as_ref().map(|process| process.tail());
+            let silence = slot
+                .incarnations
+                .last()
+                .and_then(|incarnation| incarnation.silence(now));
             if !self.stop_node(node) {
                 continue;
             }
+
             if let Some(silence) = silence {
-                self.mistakes.note(node, MistakeKind::Silent, || silence);
+                self.mistakes.record(node, MistakeKind::Silent, || silence);
             }
             let lines = tail.map(|tail| tail.lines()).unwrap_or_default();
             let lines: Vec<String> = lines.iter().map(|line| quoted(line)).collect();
             if !lines.is_empty() {
-                self.last_words.push(LastWords {
+                self.stderr_tails.push(StderrTail {
                     node: Endpoint::Node(node).to_string(),
                     lines,
                 });
             }
         }
+
         for exit in std::mem::take(&mut self.exits) {
             self.mistakes
-                .note(exit.node, MistakeKind::Exited, || exit.to_string());
+                .record(exit.node, MistakeKind::Exited, || exit.to_string());
         }
         let names = (0..self.config.node_count).map(|node| Endpoint::Node(node).to_string());
-        folders::remove_empty(&self.config.folders, names);
+        directories::remove_empty(&self.config.folders, names);
     }
 
-    fn happened(&mut self, at: Time, node: u16, kind: TraceKind, word: &str) {
+    fn trace_node_event(&mut self, at: Time, node: u16, kind: TraceKind, label: &str) {
         if self.config.trace {
-            let place = Endpoint::Node(node);
+            let endpoint = Endpoint::Node(node);
             self.trace.push(TraceEvent {
                 at,
                 id: 0,
-                from: place,
-                to: place,
+                from: endpoint,
+                to: endpoint,
                 kind,
-                label: word.to_owned(),
+                label: label.to_owned(),
             });
         }
     }
@@ -383,7 +406,7 @@ impl World for ProcessWorld {
         shape: ReplyShape,
     ) {
         let now = self.scheduler.now();
-        let open = Open {
+        let open = PendingRequest {
             node,
             msg_id,
             shape,
@@ -391,7 +414,8 @@ impl World for ProcessWorld {
             asked: now,
             instead: None,
         };
-        self.note_vain_wait(client);
+
+        self.record_unmatched_reply(client);
         self.budget.add_request();
         self.clients.ask(client, open);
         let body = encode_request(&self.config.names.translated(request), msg_id);
@@ -399,7 +423,7 @@ impl World for ProcessWorld {
     }
 
     fn close_client(&mut self, client: u32) {
-        self.note_vain_wait(client);
+        self.record_unmatched_reply(client);
         self.clients.close(client, self.scheduler.now());
     }
 
@@ -409,7 +433,7 @@ impl World for ProcessWorld {
             if let Some(arrival) = self.arrivals.pop_front() {
                 return Some(arrival);
             }
-            self.turn(until);
+            self.poll(until);
             if self.arrivals.is_empty() && self.scheduler.now() >= until {
                 return None;
             }
@@ -430,6 +454,7 @@ impl World for ProcessWorld {
                 label,
             });
         }
+
         match fault {
             Fault::Partition(partition) => {
                 for (receiver, sender) in partition.cuts() {
@@ -457,9 +482,11 @@ impl World for ProcessWorld {
     }
 
     fn erase_disk(&mut self, node: u16) {
-        if let Err(error) = folders::make(&self.config.folders, &Endpoint::Node(node).to_string()) {
-            let problem = || format!("its directory could not be emptied for the restart: {error}");
-            self.mistakes.note(node, MistakeKind::NoInitOk, problem);
+        if let Err(error) =
+            directories::create(&self.config.folders, &Endpoint::Node(node).to_string())
+        {
+            let example = || format!("its directory could not be emptied for the restart: {error}");
+            self.mistakes.record(node, MistakeKind::NoInitOk, example);
         }
     }
 
@@ -467,11 +494,11 @@ impl World for ProcessWorld {
         !self.initialising.is_empty()
     }
 
-    fn has_unheard_node(&self) -> bool {
+    fn has_ignored_node(&self) -> bool {
         self.mistakes
             .list()
             .iter()
-            .any(|mistake| mistake.kind.deafens())
+            .any(|mistake| mistake.kind.makes_maelstrom_ignore_node())
     }
 
     fn network_stats(&self) -> NetworkStats {
@@ -491,7 +518,7 @@ impl World for ProcessWorld {
         self.mistakes.list()
     }
 
-    fn take_last_words(&mut self) -> Vec<LastWords> {
-        std::mem::take(&mut self.last_words)
+    fn take_stderr_tails(&mut self) -> Vec<StderrTail> {
+        std::mem::take(&mut self.stderr_tails)
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use redis::{Client, ConnectionAddr};
+use redis::{Client, ConnectionAddr, RedisError};
 
 /// The address of a server: `HOST:PORT`, or `redis://USER:PASSWORD@HOST:PORT`. Displays without the password.
 #[derive(Clone, Debug)]
@@ -19,10 +19,23 @@ impl Address {
     }
 }
 
-impl FromStr for Address {
-    type Err = String;
+/// Text that is not an [`Address`].
+#[derive(Debug, thiserror::Error)]
+pub enum AddressError {
+    /// The port is missing, or the scheme is not `redis`.
+    #[error("{USAGE}")]
+    Syntax,
+    /// The Redis client rejects the URL.
+    #[error("{0}; {USAGE}")]
+    Url(RedisError),
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+const USAGE: &str = "give HOST:PORT, or redis://:PASSWORD@HOST:PORT";
+
+impl FromStr for Address {
+    type Err = AddressError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let url = if text.contains("://") {
             text.to_owned()
         } else {
@@ -32,13 +45,13 @@ impl FromStr for Address {
             .rsplit(['@', '/'])
             .next()
             .is_some_and(|host| host.contains(':'));
-        let wanted = "give HOST:PORT, or redis://:PASSWORD@HOST:PORT";
         if !has_port || !url.starts_with("redis://") {
-            return Err(wanted.into());
+            return Err(AddressError::Syntax);
         }
+
         Client::open(url)
             .map(|client| Self { client })
-            .map_err(|error| format!("{error}; {wanted}"))
+            .map_err(AddressError::Url)
     }
 }
 
@@ -73,7 +86,7 @@ mod tests {
             "localhost:port",
             "redis://:sesame@localhost",
         ] {
-            let error = wrong.parse::<Address>().unwrap_err();
+            let error = wrong.parse::<Address>().unwrap_err().to_string();
             assert!(error.contains("HOST:PORT"), "{wrong}: {error}");
         }
     }

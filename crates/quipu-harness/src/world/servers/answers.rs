@@ -7,9 +7,11 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Answer as Found, ErrorKind, Reply, Value};
 use redis::{FromRedisValue, RedisError, Value as Answer};
 
+use crate::history::ReplyError;
+
 /// Translates the answer to a command. Acknowledgements do not name the changes that were made and removed.
-pub(super) fn reply(shape: ReplyShape, answer: Answer) -> Result<Reply, String> {
-    let read = match shape {
+pub(super) fn reply(shape: ReplyShape, answer: Answer) -> Result<Reply, ReplyError> {
+    match shape {
         ReplyShape::Echo => from(answer).map(|text: String| Reply::Echo(Value::text(text))),
         ReplyShape::Generate => from(answer).map(|id: i64| Reply::Id(id.into())),
         ReplyShape::Topology => Ok(Reply::TopologyOk),
@@ -30,14 +32,14 @@ pub(super) fn reply(shape: ReplyShape, answer: Answer) -> Result<Reply, String> 
             ))
         }),
         ReplyShape::ReadKey => value(answer).map(|value| Reply::Kv(Found::Value(value))),
-        other => Err(format!("no command is answered with {other:?}")),
-    };
-    read.map_err(|problem| format!("an answer of the wrong form: {problem}"))
+        other => Err(ReplyError::UnsupportedShape(other)),
+    }
 }
 
-/// Translates an answer that may be null: a number, a text, or the parts of one. `BRPOP` returns the key before the job, and
-/// a transaction that takes a lock its answer before the number of the holder. Null as the first part means failure.
-pub(super) fn value(answer: Answer) -> Result<Value, String> {
+/// Translates an answer that may be null: a number, a text, or an array whose last part is the value. `BRPOP`
+/// returns the key before the job, and a transaction that takes a lock returns the result of `SET` before the
+/// fencing token. Null as the first part means failure.
+pub(super) fn value(answer: Answer) -> Result<Value, ReplyError> {
     match answer {
         Answer::Nil => Ok(Value::Null),
         Answer::Array(parts) if parts.first() == Some(&Answer::Nil) => Ok(Value::Null),
@@ -48,7 +50,7 @@ pub(super) fn value(answer: Answer) -> Result<Value, String> {
 
 /// Error codes with which a server refuses a command before executing it. After any other error, the command may have
 /// been executed.
-const REFUSALS: [&str; 15] = [
+const DEFINITE_ERRORS: [&str; 15] = [
     "ASK",
     "BUSY",
     "CLUSTERDOWN",
@@ -66,19 +68,20 @@ const REFUSALS: [&str; 15] = [
     "WRONGTYPE",
 ];
 
-/// Translates an error. An error without a code does not come from the server: the connection broke, or the time was
-/// up.
+/// Translates an error. An error without a code does not come from the server: the connection broke, or timed out.
 pub(super) fn failure(error: &RedisError) -> Reply {
     let kind = match error.code() {
-        Some(code) if REFUSALS.contains(&code) => ErrorKind::TemporarilyUnavailable,
+        Some(code) if DEFINITE_ERRORS.contains(&code) => ErrorKind::TemporarilyUnavailable,
         Some(_) => ErrorKind::Crash,
         None => ErrorKind::Timeout,
     };
     Reply::error(kind, error.to_string())
 }
 
-pub(super) fn from<T: FromRedisValue>(answer: Answer) -> Result<T, String> {
-    T::from_redis_value(answer).map_err(|error| error.to_string())
+pub(super) fn from<T: FromRedisValue>(answer: Answer) -> Result<T, ReplyError> {
+    T::from_redis_value(answer).map_err(|error| ReplyError::WrongType {
+        detail: error.to_string(),
+    })
 }
 
 pub(super) fn elements(all: Vec<String>) -> Arc<[Value]> {

@@ -9,43 +9,43 @@ use redis::{Connection, RedisResult, Value};
 use super::address::Address;
 use super::answers::{failure, reply};
 use super::commands::Translation;
-use super::registers::Interruption;
-use crate::history::CLIENT_TIMEOUT;
+use super::registers::OperationError;
+use crate::history::{CLIENT_TIMEOUT, ReplyError};
 use crate::world::Arrival;
 
 /// The commands of a request, and the number of its reply.
 #[derive(Debug)]
-pub(super) struct Question {
+pub(super) struct Call {
     pub(super) msg_id: i64,
     pub(super) translation: Translation,
 }
 
-/// A client of one server. After it is dropped, its thread answers the last question and ends.
+/// A client of one server. After it is dropped, its thread answers the last request and ends.
 #[derive(Debug)]
 pub(super) struct Client {
-    questions: Sender<Question>,
+    calls: Sender<Call>,
 }
 
 impl Client {
-    /// Starts a client. It connects when it has the first question.
+    /// Starts a client. It connects when it has the first request.
     pub(super) fn start(
         client: u32,
         node: u16,
         address: Address,
         answers: Sender<Arrival>,
     ) -> std::io::Result<Self> {
-        let (questions, asked) = channel();
+        let (calls, received) = channel();
         let name = format!("c{client} at n{node}");
         thread::Builder::new()
             .name(name)
-            .spawn(move || serve(client, node, &address, &asked, &answers))?;
-        Ok(Self { questions })
+            .spawn(move || serve(client, node, &address, &received, &answers))?;
+        Ok(Self { calls })
     }
 
-    /// Sends a question. Each question gets an answer, at the latest after the timeout.
-    pub(super) fn ask(&self, question: Question) {
+    /// Sends a request. Each request gets an answer, at the latest after the timeout.
+    pub(super) fn ask(&self, call: Call) {
         // The thread lives as long as this sender.
-        let _ = self.questions.send(question);
+        let _ = self.calls.send(call);
     }
 }
 
@@ -53,14 +53,14 @@ fn serve(
     client: u32,
     node: u16,
     address: &Address,
-    asked: &Receiver<Question>,
+    received: &Receiver<Call>,
     answers: &Sender<Arrival>,
 ) {
     let mut connection = None;
-    while let Ok(Question {
+    while let Ok(Call {
         msg_id,
         translation,
-    }) = asked.recv()
+    }) = received.recv()
     {
         let reply = ask(address, &mut connection, &translation);
         if answers
@@ -81,7 +81,7 @@ fn ask(
     address: &Address,
     connection: &mut Option<Connection>,
     translation: &Translation,
-) -> Result<Reply, String> {
+) -> Result<Reply, ReplyError> {
     let open = match connection {
         Some(open) => open,
         None => match connect(address) {
@@ -95,6 +95,7 @@ fn ask(
             }
         },
     };
+
     match translation {
         Translation::Commands(commands, shape) => {
             match commands
@@ -111,13 +112,11 @@ fn ask(
                 }
             }
         }
-        Translation::OnKeys(operation) => operation.run(open).or_else(|interruption| {
+        Translation::OnKeys(operation) => operation.run(open).or_else(|error| {
             *connection = None;
-            match interruption {
-                Interruption::Failed(error) => Ok(error),
-                Interruption::Malformed(problem) => {
-                    Err(format!("an answer of the wrong form: {problem}"))
-                }
+            match error {
+                OperationError::Failed(error) => Ok(error),
+                OperationError::Malformed(error) => Err(error),
             }
         }),
     }

@@ -1,4 +1,4 @@
-//! Servers for a person who tries them out.
+//! A cluster of servers for interactive use, without clients.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::mpsc::sync_channel;
@@ -8,14 +8,14 @@ use quipu_node::Rng;
 use super::start::{Sites, Start};
 use super::world::ServerError;
 use crate::world::process::clock::Clock;
-use crate::world::process::place::Place;
+use crate::world::process::slot::NodeSlot;
 
 /// Running servers, with a link between each two. Dropping it kills the servers.
 #[derive(Debug)]
 pub struct Cluster {
     clock: Clock,
     sites: Sites,
-    places: Vec<Place>,
+    slots: Vec<NodeSlot>,
 }
 
 impl Cluster {
@@ -29,16 +29,17 @@ impl Cluster {
         let mut rng = Rng::new(RandomState::new().hash_one("cluster"));
         // Nobody receives the events: `is_running` looks at the processes themselves.
         let (events, _) = sync_channel(1);
-        let places = names.iter().map(|_| Place::default()).collect();
+        let slots = names.iter().map(|_| NodeSlot::default()).collect();
         let sites = Sites::new(start, names, first_port, &mut rng, events)?;
         let clock = Clock::start();
+
         let mut cluster = Self {
             clock,
             sites,
-            places,
+            slots,
         };
-        for (site, place) in (0..).zip(&mut cluster.places) {
-            cluster.sites.start(site, place, clock.now())?;
+        for (site, slot) in (0..).zip(&mut cluster.slots) {
+            cluster.sites.start(site, slot, clock.now())?;
         }
         Ok(cluster)
     }
@@ -50,7 +51,7 @@ impl Cluster {
 
     /// Returns true if the process of a server runs.
     pub fn is_running(&self, site: u16) -> bool {
-        self.places[usize::from(site)]
+        self.slots[usize::from(site)]
             .process
             .as_ref()
             .is_some_and(|process| !process.has_ended())
@@ -61,19 +62,19 @@ impl Cluster {
         if self.is_running(site) {
             return Ok(());
         }
-        let place = &mut self.places[usize::from(site)];
-        place.kill();
-        self.sites.start(site, place, self.clock.now())
+        let slot = &mut self.slots[usize::from(site)];
+        slot.kill();
+        self.sites.start(site, slot, self.clock.now())
     }
 
     /// Kills one server with `SIGKILL`.
     pub fn kill_site(&mut self, site: u16) {
-        self.places[usize::from(site)].kill();
+        self.slots[usize::from(site)].kill();
     }
 
     /// Kills all servers.
     pub fn kill(&mut self) {
-        self.places.iter_mut().for_each(Place::kill);
+        self.slots.iter_mut().for_each(NodeSlot::kill);
     }
 
     /// Cuts the link between two servers, or heals it.

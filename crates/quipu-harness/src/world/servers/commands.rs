@@ -49,7 +49,7 @@ pub fn serves(workload: Workload) -> bool {
     !commands(workload).is_empty()
 }
 
-/// Stands for the key of a run in [`commands`].
+/// A placeholder for the key of a run in [`commands`].
 const KEY: &str = "KEY";
 
 /// The time in seconds that a worker waits for a job.
@@ -146,7 +146,8 @@ fn recipe(kind: &str, fields: &Value, key: &str, fence: &Cmd) -> Option<Vec<Cmd>
             .unwrap_or_default()
     };
     let own = format!("{key}:{}", field("worker"));
-    let command = |words: &[&str]| cmd(words[0]).arg(&words[1..]).take();
+    let command = |args: &[&str]| cmd(args[0]).arg(&args[1..]).take();
+
     Some(match kind {
         "enqueue" => vec![command(&["LPUSH", key, &field("job")])],
         "dequeue" => vec![command(&["BRPOP", key, WAIT])],
@@ -179,12 +180,12 @@ pub(super) fn fences(key: &str) -> [Cmd; 2] {
 
 /// All commands of a workload, for a trial on an unused key. The last one removes the key.
 pub(super) fn trial(workload: Workload, key: &str) -> Vec<Cmd> {
-    let command = |words: &&[&str]| {
-        let words: Vec<_> = words
+    let command = |args: &&[&str]| {
+        let args: Vec<_> = args
             .iter()
-            .map(|word| if *word == KEY { key } else { word })
+            .map(|arg| if *arg == KEY { key } else { arg })
             .collect();
-        cmd(words[0]).arg(&words[1..]).take()
+        cmd(args[0]).arg(&args[1..]).take()
     };
     commands(workload)
         .iter()

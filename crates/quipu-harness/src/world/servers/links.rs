@@ -1,6 +1,6 @@
 //! Links between sites that can be cut and delayed: proxies on loopback.
 //!
-//! Each pair of sites has a proxy. Servers that tell each other addresses, as Redis Sentinels do, need one address for all
+//! Each pair of sites has a proxy. Servers that exchange addresses, as Redis Sentinels do, need one address for all
 //! their clients instead. Such a shared proxy recognizes the sending site by the source address of the connection.
 //!
 //! A blocked direction behaves like a TCP connection without packets: the proxy holds bytes, new connections and closes,
@@ -55,7 +55,7 @@ struct State {
     closed: BTreeSet<(u16, u16)>,
     /// The one-way latency of all links, and the generator for its draws.
     latency: Option<(Latency, Rng)>,
-    is_over: bool,
+    is_shut_down: bool,
 }
 
 /// The bytes of one read, and the time at which they arrive. An empty chunk is the end of the connection.
@@ -66,7 +66,7 @@ struct Chunk {
 
 /// One direction of a link.
 #[derive(Clone, Copy, Debug)]
-struct Way {
+struct Direction {
     sender: u16,
     receiver: u16,
 }
@@ -87,23 +87,25 @@ impl Links {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let own = listener.local_addr()?.port();
         self.ports.push(own);
+
         let cuts = Arc::clone(&self.cuts);
         thread::spawn(move || {
             for connection in listener.incoming() {
-                if cuts.lock().is_over {
+                if cuts.lock().is_shut_down {
                     return;
                 }
-                let (Ok(connection), cuts) = (connection, Arc::clone(&cuts)) else {
+                let Ok(connection) = connection else {
                     continue;
                 };
+                let cuts = Arc::clone(&cuts);
                 let sender = client
                     .or_else(|| source_site(&connection))
                     .unwrap_or(server);
-                let out = Way {
+                let out = Direction {
                     sender,
                     receiver: server,
                 };
-                thread::spawn(move || carry(&connection, port, out, &cuts));
+                thread::spawn(move || proxy(&connection, port, out, &cuts));
             }
         });
         Ok(own)
@@ -140,7 +142,7 @@ impl Links {
 
 impl Drop for Links {
     fn drop(&mut self) {
-        self.cuts.lock().is_over = true;
+        self.cuts.lock().is_shut_down = true;
         self.cuts.changed.notify_all();
         // Wakes the listeners. If the connection fails, the listener has ended.
         self.ports
@@ -151,17 +153,23 @@ impl Drop for Links {
 
 impl Cuts {
     /// Waits while this direction is blocked. Returns false if the link is closed.
-    fn pass(&self, way: Way) -> bool {
+    fn wait_until_open(&self, direction: Direction) -> bool {
         let is_cut = |state: &mut State| {
-            !state.is_over && state.blocked.contains(&(way.receiver, way.sender))
+            !state.is_shut_down
+                && state
+                    .blocked
+                    .contains(&(direction.receiver, direction.sender))
         };
         let state = self.changed.wait_while(self.lock(), is_cut);
         let state = state.unwrap_or_else(PoisonError::into_inner);
-        !state.is_over && !state.closed.contains(&(way.receiver, way.sender))
+        !state.is_shut_down
+            && !state
+                .closed
+                .contains(&(direction.receiver, direction.sender))
     }
 
-    fn draw_latency(&self, way: Way) -> Duration {
-        if way.sender == way.receiver {
+    fn draw_latency(&self, direction: Direction) -> Duration {
+        if direction.sender == direction.receiver {
             return Duration::ZERO;
         }
         self.lock()
@@ -193,16 +201,17 @@ fn source_site(connection: &TcpStream) -> Option<u16> {
 }
 
 /// Connects the client to the server on `port`, and copies bytes in both directions until both are closed.
-fn carry(client: &TcpStream, port: u16, out: Way, cuts: &Cuts) {
-    if !cuts.pass(out) {
+fn proxy(client: &TcpStream, port: u16, out: Direction, cuts: &Cuts) {
+    if !cuts.wait_until_open(out) {
         return;
     }
     // If the server does not accept, the client's connection is closed.
     let Ok(server) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else {
         return;
     };
+
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
-    let back = Way {
+    let back = Direction {
         sender: out.receiver,
         receiver: out.sender,
     };
@@ -214,13 +223,14 @@ fn carry(client: &TcpStream, port: u16, out: Way, cuts: &Cuts) {
 
 /// Copies one direction of a connection. Each chunk of bytes is delayed, and none overtakes another.
 #[expect(clippy::disallowed_methods, reason = "this world runs in real time")]
-fn copy(from: &TcpStream, mut to: &TcpStream, way: Way, cuts: &Cuts) {
+fn copy(from: &TcpStream, mut to: &TcpStream, direction: Direction, cuts: &Cuts) {
     let (in_transit, arriving) = sync_channel(CHUNKS_IN_TRANSIT);
     thread::scope(|scope| {
-        scope.spawn(move || receive(from, &in_transit, way, cuts));
+        scope.spawn(move || receive(from, &in_transit, direction, cuts));
         for Chunk { due, bytes } in arriving {
             thread::sleep(due.since(cuts.clock.now()));
-            if !cuts.pass(way) || bytes.is_empty() || to.write_all(&bytes).is_err() {
+            if !cuts.wait_until_open(direction) || bytes.is_empty() || to.write_all(&bytes).is_err()
+            {
                 break;
             }
         }
@@ -230,7 +240,12 @@ fn copy(from: &TcpStream, mut to: &TcpStream, way: Way, cuts: &Cuts) {
 }
 
 /// Reads a connection up to its end, and draws the latency of each chunk.
-fn receive(mut from: &TcpStream, in_transit: &SyncSender<Chunk>, way: Way, cuts: &Cuts) {
+fn receive(
+    mut from: &TcpStream,
+    in_transit: &SyncSender<Chunk>,
+    direction: Direction,
+    cuts: &Cuts,
+) {
     let mut buffer = vec![0; 1 << 16];
     loop {
         let count = match from.read(&mut buffer) {
@@ -239,7 +254,7 @@ fn receive(mut from: &TcpStream, in_transit: &SyncSender<Chunk>, way: Way, cuts:
             Err(_) => 0,
         };
         let chunk = Chunk {
-            due: cuts.clock.now() + cuts.draw_latency(way),
+            due: cuts.clock.now() + cuts.draw_latency(direction),
             bytes: buffer[..count].to_vec(),
         };
         if in_transit.send(chunk).is_err() || count == 0 {
@@ -273,7 +288,8 @@ mod tests {
         let mut client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
         let (mut server, _) = listener.accept().unwrap();
 
-        let (clock, mut byte) = (Clock::start(), [0]);
+        let clock = Clock::start();
+        let mut byte = [0];
         let begin = clock.now();
         client.write_all(b"a").unwrap();
         server.read_exact(&mut byte).unwrap();

@@ -3,7 +3,7 @@
 //! Each client has its own connection and its own thread. `commands.rs` and `registers.rs` translate requests into Redis
 //! commands, and `answers.rs` translates answers into replies. No other module knows a command.
 //!
-//! Servers that already run can only be asked. Servers that this world starts ([`Start`]) can also be killed, paused
+//! Servers that already run can only be sent requests. Servers that this world starts ([`Start`]) can also be killed, paused
 //! and partitioned: they reach their peers through proxies (`links.rs`), which also add latency.
 //!
 //! A [`Cluster`] has no clients of its own: a person starts and stops its sites, and cuts links one by one.
@@ -21,8 +21,8 @@ mod registers;
 mod start;
 mod world;
 
-pub use address::Address;
+pub use address::{Address, AddressError};
 pub use cluster::Cluster;
 pub use commands::serves;
 pub use start::Start;
-pub use world::{ServerConfig, ServerError, ServerWorld};
+pub use world::{NotReadyReason, ServerConfig, ServerError, ServerWorld};

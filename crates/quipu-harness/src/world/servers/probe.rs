@@ -13,11 +13,11 @@ use crate::history::Workload;
 #[derive(Clone, Debug)]
 pub struct ProbeError {
     address: String,
-    problem: Problem,
+    kind: ProbeErrorKind,
 }
 
 #[derive(Clone, Debug)]
-enum Problem {
+enum ProbeErrorKind {
     Unreachable(String),
     Loading,
     NoPassword,
@@ -28,54 +28,60 @@ enum Problem {
 
 impl ProbeError {
     /// True if the server may still be starting.
-    pub(super) const fn may_pass(&self) -> bool {
-        matches!(self.problem, Problem::Unreachable(_) | Problem::Loading)
+    pub(super) const fn is_transient(&self) -> bool {
+        matches!(
+            self.kind,
+            ProbeErrorKind::Unreachable(_) | ProbeErrorKind::Loading
+        )
     }
 }
 
 impl fmt::Display for ProbeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let address = &self.address;
-        match &self.problem {
-            Problem::Unreachable(why) => {
+        match &self.kind {
+            ProbeErrorKind::Unreachable(reason) => {
                 write!(
                     f,
-                    "{address} cannot be reached ({why}): does a server listen there?"
+                    "{address} cannot be reached ({reason}): does a server listen there?"
                 )
             }
-            Problem::Loading => write!(f, "{address} is still loading its data: try again later"),
-            Problem::NoPassword => {
+            ProbeErrorKind::Loading => {
+                write!(f, "{address} is still loading its data: try again later")
+            }
+            ProbeErrorKind::NoPassword => {
                 write!(
                     f,
                     "{address} requires a password: give it as redis://:PASSWORD@{address}"
                 )
             }
-            Problem::WrongPassword => write!(f, "{address} refuses the password"),
-            Problem::UnknownCommand { name, workload } => {
+            ProbeErrorKind::WrongPassword => write!(f, "{address} refuses the password"),
+            ProbeErrorKind::UnknownCommand { name, workload } => {
                 write!(
                     f,
                     "{address} does not know the command {name}, which {workload} needs"
                 )
             }
-            Problem::Other(why) => write!(f, "{address} cannot be tested: {why}"),
+            ProbeErrorKind::Other(reason) => write!(f, "{address} cannot be tested: {reason}"),
         }
     }
 }
 
 /// Tries all commands of a workload on `key`, which must be unused. Read-only replicas are accepted.
 pub(super) fn probe(address: &Address, workload: Workload, key: &str) -> Result<(), ProbeError> {
-    let fail = |problem| ProbeError {
+    let fail = |kind| ProbeError {
         address: address.to_string(),
-        problem,
+        kind,
     };
     let mut connection = connect(address).map_err(|error| {
         let is_refused = error.kind() == redis::ErrorKind::AuthenticationFailed;
         fail(if is_refused {
-            Problem::WrongPassword
+            ProbeErrorKind::WrongPassword
         } else {
-            problem(&error)
+            classify(&error)
         })
     })?;
+
     for command in trial(workload, key) {
         match command.query::<Value>(&mut connection) {
             Err(error) if is_unknown_command(&error) => {
@@ -83,13 +89,13 @@ pub(super) fn probe(address: &Address, workload: Workload, key: &str) -> Result<
                     redis::Arg::Simple(name) => String::from_utf8_lossy(name).into_owned(),
                     _ => String::new(),
                 });
-                return Err(fail(Problem::UnknownCommand {
+                return Err(fail(ProbeErrorKind::UnknownCommand {
                     name: name.unwrap_or_default(),
                     workload,
                 }));
             }
             Err(error) if error.kind() != redis::ErrorKind::Server(ServerErrorKind::ReadOnly) => {
-                return Err(fail(problem(&error)));
+                return Err(fail(classify(&error)));
             }
             _ => {}
         }
@@ -111,6 +117,7 @@ pub(super) fn fence(address: &Address, key: &str) -> Cmd {
     }
 }
 
+/// Redis has no error code for an unknown command, so this matches the text of its message.
 fn is_unknown_command(error: &RedisError) -> bool {
     error.code() == Some("ERR")
         && error
@@ -118,11 +125,11 @@ fn is_unknown_command(error: &RedisError) -> bool {
             .is_some_and(|detail| detail.contains("unknown command"))
 }
 
-fn problem(error: &RedisError) -> Problem {
+fn classify(error: &RedisError) -> ProbeErrorKind {
     match error.code() {
-        Some("LOADING" | "MASTERDOWN") => Problem::Loading,
-        Some("NOAUTH") => Problem::NoPassword,
-        None if error.is_io_error() => Problem::Unreachable(error.to_string()),
-        _ => Problem::Other(error.to_string()),
+        Some("LOADING" | "MASTERDOWN") => ProbeErrorKind::Loading,
+        Some("NOAUTH") => ProbeErrorKind::NoPassword,
+        None if error.is_io_error() => ProbeErrorKind::Unreachable(error.to_string()),
+        _ => ProbeErrorKind::Other(error.to_string()),
     }
 }

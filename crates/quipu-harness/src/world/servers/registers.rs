@@ -6,6 +6,7 @@ use quipu_node::{Answer as Found, ErrorKind, KvRequest, MicroKind, MicroOperatio
 use redis::{Cmd, Connection, ConnectionLike, RedisError, Value as Answer, cmd};
 
 use super::answers::{elements, failure, from, value};
+use crate::history::ReplyError;
 
 /// Sets a key if it has the expected value. Returns the value that it had.
 pub(super) const SWAP: &str = "local old = redis.call('get', KEYS[1]) \
@@ -41,27 +42,27 @@ pub(super) struct Swap {
 
 /// The reason why an operation has no result. Its connection may be in a transaction, or may still get an answer.
 #[derive(Debug)]
-pub(super) enum Interruption {
+pub(super) enum OperationError {
     /// The server refused the operation, or its outcome is unknown. Holds the error for the history.
     Failed(Reply),
-    /// The answer had the wrong form.
-    Malformed(String),
+    /// The answer had the wrong format.
+    Malformed(ReplyError),
 }
 
-impl From<RedisError> for Interruption {
+impl From<RedisError> for OperationError {
     fn from(error: RedisError) -> Self {
         Self::Failed(failure(&error))
     }
 }
 
-impl From<String> for Interruption {
-    fn from(problem: String) -> Self {
-        Self::Malformed(problem)
+impl From<ReplyError> for OperationError {
+    fn from(error: ReplyError) -> Self {
+        Self::Malformed(error)
     }
 }
 
 impl KeyOperation {
-    /// Translates an operation on a register. Compare-and-sets alternate between both forms, by the `number` of the
+    /// Translates an operation on a register. Compare-and-sets alternate between a script and `WATCH`, by the `number` of the
     /// request, so that they compete for the same key.
     pub(super) fn on_register(request: &KvRequest, prefix: &str, number: i64) -> Option<Self> {
         let named = |key: &Value| format!("{prefix}:{key}");
@@ -117,7 +118,7 @@ impl KeyOperation {
     }
 
     /// Runs the operation on a connection.
-    pub(super) fn run(&self, connection: &mut Connection) -> Result<Reply, Interruption> {
+    pub(super) fn run(&self, connection: &mut Connection) -> Result<Reply, OperationError> {
         match self {
             Self::Read { key } => Ok(Reply::Kv(Found::Value(value(
                 cmd("GET").arg(key).query(connection)?,
@@ -143,7 +144,7 @@ impl KeyOperation {
 }
 
 impl Swap {
-    fn run_script(&self, connection: &mut Connection) -> Result<Reply, Interruption> {
+    fn run_script(&self, connection: &mut Connection) -> Result<Reply, OperationError> {
         let values = [self.from.to_string(), self.to.to_string()];
         let old = value(
             cmd("EVAL")
@@ -153,22 +154,23 @@ impl Swap {
                 .arg(&values)
                 .query(connection)?,
         )?;
-        Ok(self.refusal(&old).unwrap_or(Reply::Kv(Found::Swapped)))
+        Ok(self.mismatch(&old).unwrap_or(Reply::Kv(Found::Swapped)))
     }
 
-    fn run_watched(&self, connection: &mut Connection) -> Result<Reply, Interruption> {
+    fn run_watched(&self, connection: &mut Connection) -> Result<Reply, OperationError> {
         prepare(connection, cmd("WATCH").arg(&self.key))?;
         let old = value(prepare(connection, cmd("GET").arg(&self.key))?)?;
-        if let Some(refusal) = self.refusal(&old) {
+        if let Some(mismatch) = self.mismatch(&old) {
             prepare(connection, &cmd("UNWATCH"))?;
-            return Ok(refusal);
+            return Ok(mismatch);
         }
+
         let write = cmd("SET").arg(&self.key).arg(self.to.to_string()).take();
         Ok(transact(connection, &[write])?.map_or_else(conflict, |_| Reply::Kv(Found::Swapped)))
     }
 
     /// Returns the error for a register whose value `old` is not the expected one.
-    fn refusal(&self, old: &Value) -> Option<Reply> {
+    fn mismatch(&self, old: &Value) -> Option<Reply> {
         match old {
             _ if *old == self.from => None,
             Value::Null => Some(Reply::error(
@@ -188,26 +190,27 @@ fn conflict() -> Reply {
 }
 
 /// Sends a command that precedes `EXEC`. Every failure is definite, even a timeout, because `EXEC` is then never sent.
-fn prepare(connection: &mut Connection, command: &Cmd) -> Result<Answer, Interruption> {
-    let refusal =
+fn prepare(connection: &mut Connection, command: &Cmd) -> Result<Answer, OperationError> {
+    let definite =
         |error: RedisError| Reply::error(ErrorKind::TemporarilyUnavailable, error.to_string());
     command
         .query(connection)
-        .map_err(|error| Interruption::Failed(refusal(error)))
+        .map_err(|error| OperationError::Failed(definite(error)))
 }
 
 /// Runs commands between `MULTI` and `EXEC`, and returns their answers. Returns `None` if a watched key has changed.
 fn transact(
     connection: &mut Connection,
     commands: &[Cmd],
-) -> Result<Option<Vec<Answer>>, Interruption> {
+) -> Result<Option<Vec<Answer>>, OperationError> {
     for command in [&cmd("MULTI")].into_iter().chain(commands) {
         prepare(connection, command)?;
     }
+
     let answer = match connection.req_command(&cmd("EXEC"))? {
         // Redis has no rollback, so the error of one command does not mean that the others did not run.
         answers @ Answer::Array(_) => answers.extract_error().map_err(|error| {
-            Interruption::Failed(Reply::error(ErrorKind::Crash, error.to_string()))
+            OperationError::Failed(Reply::error(ErrorKind::Crash, error.to_string()))
         })?,
         answer => answer.extract_error()?,
     };
@@ -218,14 +221,14 @@ fn transact(
 fn with_results(
     operations: &[MicroOperation],
     answers: Vec<Answer>,
-) -> Result<Arc<[MicroOperation]>, String> {
+) -> Result<Arc<[MicroOperation]>, ReplyError> {
     if answers.len() != operations.len() {
-        return Err(format!(
-            "EXEC returned {} answers for {} commands",
-            answers.len(),
-            operations.len()
-        ));
+        return Err(ReplyError::AnswerCount {
+            answers: answers.len(),
+            commands: operations.len(),
+        });
     }
+
     let complete = |(operation, answer): (&MicroOperation, Answer)| {
         let value = match (operation.kind, answer) {
             (MicroKind::Read, list @ Answer::Array(_)) => Value::List(elements(from(list)?)),

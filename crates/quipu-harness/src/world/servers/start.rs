@@ -11,12 +11,12 @@ use quipu_node::{Rng, Time};
 use super::links::{Links, source_address};
 use super::world::ServerError;
 use crate::world::process::children::{ChildEvent, ChildProcess};
-use crate::world::process::place::Place;
-use crate::world::process::{Launch, folders};
+use crate::world::process::slot::NodeSlot;
+use crate::world::process::{Launch, directories};
 
 /// The command that starts a server, and its folders.
 ///
-/// Environment variables tell each server its settings. `quipu serve` reads the same names, so it needs no flags:
+/// Environment variables pass each server its settings. `quipu serve` reads the same names, so it needs no flags:
 /// - `QUIPU_SITE`: the name; in tests n0, n1 and so on.
 /// - `QUIPU_PORT`: a free port to listen on.
 /// - `QUIPU_DATA`: its own data folder.
@@ -65,6 +65,7 @@ impl Sites {
     ) -> Result<Self, ServerError> {
         let script = format!("{PRELUDE}{}", start.command);
         let launch = Launch::new(Path::new("/bin/sh"), vec!["-c".into(), script])?;
+
         let mut ports = Vec::new();
         let mut links = Links::default();
         let mut variables = Vec::new();
@@ -77,22 +78,25 @@ impl Sites {
                 peers.push(format!("127.0.0.1:{link}"));
             }
             ports.push(port);
-            let folder = start.folders.join(&name);
-            let folder = folders::make(&start.folders, &name)
+
+            let directory = start.folders.join(&name);
+            let directory = directories::create(&start.folders, &name)
                 .and_then(fs::canonicalize)
                 .map_err(|error| ServerError::Unwritable {
-                    path: folder,
+                    path: directory,
                     error,
                 })?;
+
             variables.push(vec![
                 ("QUIPU_SITE", name),
                 ("QUIPU_PORT", port.to_string()),
-                ("QUIPU_DATA", folder.display().to_string()),
+                ("QUIPU_DATA", directory.display().to_string()),
                 ("QUIPU_PEER", peers.join(",")),
                 ("QUIPU_ANNOUNCE", "127.0.0.1:0".into()),
                 ("PATH", path()),
             ]);
         }
+
         add_sentinel_variables(&mut variables, &ports, &mut links, rng)
             .map_err(ServerError::NoPort)?;
         Ok(Self {
@@ -106,16 +110,21 @@ impl Sites {
     }
 
     /// Starts the server of a site, for the first time or again.
-    pub(super) fn start(&self, site: u16, place: &mut Place, now: Time) -> Result<(), ServerError> {
+    pub(super) fn start(
+        &self,
+        site: u16,
+        slot: &mut NodeSlot,
+        now: Time,
+    ) -> Result<(), ServerError> {
         let path = self.start.logs.join(format!("n{site}.log"));
-        let life = place.lives.len();
-        let log = folders::open_log(&path, life)
+        let incarnation = slot.incarnations.len();
+        let log = directories::open_log(&path, incarnation)
             .map_err(|error| ServerError::Unwritable { path, error })?;
         let child = self
             .launch
             .start(Path::new("."), &self.variables[usize::from(site)])?;
-        place.begin(
-            ChildProcess::new(child, site, life, log, None, &self.events),
+        slot.begin(
+            ChildProcess::new(child, site, incarnation, log, None, &self.events),
             now,
         );
         Ok(())
@@ -129,7 +138,9 @@ fn add_sentinel_variables(
     links: &mut Links,
     rng: &mut Rng,
 ) -> io::Result<()> {
-    let (mut taken, mut servers, mut sentinels) = (ports.to_vec(), Vec::new(), Vec::new());
+    let mut taken = ports.to_vec();
+    let mut servers = Vec::new();
+    let mut sentinels = Vec::new();
     for ((site, port), variables) in (0..).zip(ports).zip(&mut *variables) {
         let second = free_port(None, rng, &taken)?;
         taken.push(second);
@@ -138,6 +149,7 @@ fn add_sentinel_variables(
         variables.push(("SENTINEL_PORT", second.to_string()));
         variables.push(("SOURCE_ADDRESS", source_address(site).to_string()));
     }
+
     for variables in variables {
         variables.extend([
             ("SERVER_PROXIES", servers.join(" ")),

@@ -14,24 +14,24 @@ use quipu_sim::{Endpoint, Fault, MessageCounts, NetworkStats, TraceEvent, TraceK
 use redis::Cmd;
 
 use super::address::Address;
-use super::client::{Client, Question};
+use super::client::{Call, Client};
 use super::commands::Translation;
 use super::probe::{ProbeError, fence, probe};
 use super::start::{Sites, Start};
-use crate::history::{LastWords, Mistake, MistakeKind, Options, Workload};
+use crate::history::{Mistake, MistakeKind, Options, StderrTail, Workload};
 use crate::world::process::LaunchError;
 use crate::world::process::children::{ChildEvent, ChildEventKind};
 use crate::world::process::clock::Clock;
-use crate::world::process::mistakes::{MistakeBook, quoted};
-use crate::world::process::place::Place;
+use crate::world::process::mistakes::{MistakeLog, quoted};
+use crate::world::process::slot::NodeSlot;
 use crate::world::simulated::network_config;
 use crate::world::{Arrival, World};
 
 /// Time limit for a started server to answer.
-const START_WITHIN: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause between two checks of a starting server.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The servers of a test.
 #[derive(Clone, Debug)]
@@ -61,10 +61,21 @@ pub enum ServerError {
     /// A started server did not become ready.
     NotReady {
         /// The reason.
-        problem: String,
+        reason: NotReadyReason,
         /// Its last output.
-        last_words: Option<LastWords>,
+        stderr_tail: Option<StderrTail>,
     },
+}
+
+/// The reason why a started server did not become ready.
+#[derive(Debug, thiserror::Error)]
+pub enum NotReadyReason {
+    /// The process of this node ended.
+    #[error("n{0} ended while it was starting")]
+    Ended(u16),
+    /// The last probe failed.
+    #[error("{0}")]
+    Probe(ProbeError),
 }
 
 impl fmt::Display for ServerError {
@@ -77,13 +88,13 @@ impl fmt::Display for ServerError {
             Self::NoPort(error) => write!(f, "there is no free port on 127.0.0.1: {error}"),
             Self::Probe(error) => error.fmt(f),
             Self::NotReady {
-                problem,
-                last_words,
+                reason,
+                stderr_tail,
             } => {
-                f.write_str(problem)?;
-                last_words
+                write!(f, "{reason}")?;
+                stderr_tail
                     .as_ref()
-                    .map_or(Ok(()), |words| write!(f, "\n{words}"))
+                    .map_or(Ok(()), |lines| write!(f, "\n{lines}"))
             }
         }
     }
@@ -107,16 +118,16 @@ pub struct ServerWorld {
     fence: Cmd,
     addresses: Vec<Address>,
     /// The processes of the servers that this world started.
-    places: Vec<Place>,
+    slots: Vec<NodeSlot>,
     sites: Option<Sites>,
     ends: Receiver<ChildEvent>,
     clients: BTreeMap<u32, Client>,
     answers: Receiver<Arrival>,
-    tell: Sender<Arrival>,
+    answer_sender: Sender<Arrival>,
     messages: u64,
     trace: Vec<TraceEvent>,
-    mistakes: MistakeBook,
-    last_words: Vec<LastWords>,
+    mistakes: MistakeLog,
+    stderr_tails: Vec<StderrTail>,
 }
 
 impl ServerWorld {
@@ -125,13 +136,14 @@ impl ServerWorld {
         let workload = options.workload;
         let mut rng = Rng::new(RandomState::new().hash_one("servers"));
         let key = format!("quipu-test:{workload}:{:08x}", rng.below(1 << 32));
-        let (tell, answers) = channel();
-        let (tell_end, ends) = sync_channel(16);
+        let (answer_sender, answers) = channel();
+        let (end_sender, ends) = sync_channel(16);
+
         let (addresses, sites) = match config {
             ServerConfig::Running(addresses) => (addresses, None),
             ServerConfig::Start(start, count) => {
                 let names = (0..count).map(|node| format!("n{node}")).collect();
-                let sites = Sites::new(start, names, None, &mut rng, tell_end)?;
+                let sites = Sites::new(start, names, None, &mut rng, end_sender)?;
                 sites.links.set_latency(
                     network_config(options, Duration::ZERO).latency,
                     options.seed,
@@ -146,22 +158,24 @@ impl ServerWorld {
                 )
             }
         };
+
         let mut world = Self {
             clock: Clock::start(),
             fence: Cmd::new(),
             key,
-            places: addresses.iter().map(|_| Place::default()).collect(),
+            slots: addresses.iter().map(|_| NodeSlot::default()).collect(),
             addresses,
             sites,
             ends,
             clients: BTreeMap::new(),
             answers,
-            tell,
+            answer_sender,
             messages: 0,
             trace: Vec::new(),
-            mistakes: MistakeBook::default(),
-            last_words: Vec::new(),
+            mistakes: MistakeLog::default(),
+            stderr_tails: Vec::new(),
         };
+
         for node in 0..world.addresses.len() {
             world.make_ready(u16::try_from(node).unwrap_or(u16::MAX), workload)?;
         }
@@ -173,7 +187,7 @@ impl ServerWorld {
 
     fn make_ready(&mut self, node: u16, workload: Workload) -> Result<(), ServerError> {
         let index = usize::from(node);
-        let look = |world: &Self| {
+        let try_probe = |world: &Self| {
             probe(
                 &world.addresses[index],
                 workload,
@@ -181,25 +195,27 @@ impl ServerWorld {
             )
         };
         let Some(sites) = &self.sites else {
-            return look(self).map_err(ServerError::Probe);
+            return try_probe(self).map_err(ServerError::Probe);
         };
+
         let begin = self.clock.now();
-        sites.start(node, &mut self.places[index], begin)?;
+        sites.start(node, &mut self.slots[index], begin)?;
         loop {
-            let Err(error) = look(self) else {
+            let Err(error) = try_probe(self) else {
                 return Ok(());
             };
-            let ended = matches!(self.ends.recv_timeout(LOOK_EVERY), Ok(event) if is_end(&event));
-            if ended || !error.may_pass() || self.clock.now().since(begin) > START_WITHIN {
-                let problem = if ended {
-                    format!("n{node} ended while it was starting")
+            let ended =
+                matches!(self.ends.recv_timeout(PROBE_INTERVAL), Ok(event) if is_end(&event));
+            if ended || !error.is_transient() || self.clock.now().since(begin) > START_TIMEOUT {
+                let reason = if ended {
+                    NotReadyReason::Ended(node)
                 } else {
-                    error.to_string()
+                    NotReadyReason::Probe(error)
                 };
-                let last_words = end(node, &mut self.places[index]);
+                let stderr_tail = end(node, &mut self.slots[index]);
                 return Err(ServerError::NotReady {
-                    problem,
-                    last_words,
+                    reason,
+                    stderr_tail,
                 });
             }
         }
@@ -208,37 +224,41 @@ impl ServerWorld {
     /// Records servers that have exited by themselves.
     fn take_ends(&mut self) {
         while let Ok(event) = self.ends.try_recv() {
-            let place = &mut self.places[usize::from(event.node)];
-            if !is_end(&event) || place.lives.len() != event.life + 1 {
+            let slot = &mut self.slots[usize::from(event.node)];
+            if !is_end(&event) || slot.incarnations.len() != event.incarnation + 1 {
                 continue;
             }
             let now = self.clock.now();
-            if let Some(exit) = place.take_exit(event.node, now) {
+            if let Some(exit) = slot.take_exit(event.node, now) {
                 self.mistakes
-                    .note(event.node, MistakeKind::Exited, || exit.to_string());
-                self.happened(event.node, TraceKind::Crashed, "exited by itself");
+                    .record(event.node, MistakeKind::Exited, || exit.to_string());
+                self.trace_node_event(event.node, TraceKind::Crashed, "exited by itself");
             }
         }
     }
 
     fn kill(&mut self, node: u16) {
         self.take_ends();
-        let place = &mut self.places[usize::from(node)];
-        if place.process.is_some() {
-            place.kill();
-            self.happened(node, TraceKind::Crashed, "killed");
+        let slot = &mut self.slots[usize::from(node)];
+        if slot.process.is_some() {
+            slot.kill();
+            self.trace_node_event(node, TraceKind::Crashed, "killed");
         }
     }
 
     fn restart(&mut self, node: u16) {
-        let place = &mut self.places[usize::from(node)];
-        let Some(sites) = self.sites.as_ref().filter(|_| place.process.is_none()) else {
+        let slot = &mut self.slots[usize::from(node)];
+        let Some(sites) = &self.sites else {
             return;
         };
-        match sites.start(node, place, self.clock.now()) {
-            Ok(()) => self.happened(node, TraceKind::Restarted, "started again"),
+        if slot.process.is_some() {
+            return;
+        }
+
+        match sites.start(node, slot, self.clock.now()) {
+            Ok(()) => self.trace_node_event(node, TraceKind::Restarted, "started again"),
             Err(error) => {
-                self.mistakes.note(node, MistakeKind::Exited, || {
+                self.mistakes.record(node, MistakeKind::Exited, || {
                     format!("not started again: {error}")
                 });
             }
@@ -246,31 +266,33 @@ impl ServerWorld {
     }
 
     fn set_paused(&mut self, node: u16, paused: bool) {
-        if self.places[usize::from(node)].set_paused(paused, self.clock.now()) {
-            let (kind, word) = if paused {
+        if self.slots[usize::from(node)].set_paused(paused, self.clock.now()) {
+            let (kind, label) = if paused {
                 (TraceKind::Paused, "paused")
             } else {
                 (TraceKind::Resumed, "resumed")
             };
-            self.happened(node, kind, word);
+            self.trace_node_event(node, kind, label);
         }
     }
 
-    fn happened(&mut self, node: u16, kind: TraceKind, word: &str) {
-        let (at, place) = (self.clock.now(), Endpoint::Node(node));
+    fn trace_node_event(&mut self, node: u16, kind: TraceKind, label: &str) {
+        let at = self.clock.now();
+        let endpoint = Endpoint::Node(node);
         self.trace.push(TraceEvent {
             at,
             id: 0,
-            from: place,
-            to: place,
+            from: endpoint,
+            to: endpoint,
             kind,
-            label: word.to_owned(),
+            label: label.to_owned(),
         });
     }
 
     /// Records a message of a client. Its latency is unknown.
-    fn passed(&mut self, from: Endpoint, to: Endpoint, label: &str) {
-        let (at, id) = (self.clock.now(), self.messages);
+    fn trace_message(&mut self, from: Endpoint, to: Endpoint, label: &str) {
+        let at = self.clock.now();
+        let id = self.messages;
         self.messages += 1;
         for kind in [TraceKind::Sent, TraceKind::Received] {
             self.trace.push(TraceEvent {
@@ -290,8 +312,8 @@ impl World for ServerWorld {
         self.clock.now()
     }
 
-    /// Servers refuse commands before they execute them.
-    fn is_believed(&self) -> bool {
+    /// Servers return definite errors only before they execute a command.
+    fn has_definite_errors(&self) -> bool {
         true
     }
 
@@ -303,15 +325,16 @@ impl World for ServerWorld {
         request: &Request,
         shape: ReplyShape,
     ) {
-        self.passed(
+        self.trace_message(
             Endpoint::Client(client),
             Endpoint::Node(node),
             &request.to_string(),
         );
-        let refuse = |kind, problem: String| {
-            let reply = Ok(Reply::error(kind, problem));
+
+        let reject = |kind, text: String| {
+            let reply = Ok(Reply::error(kind, text));
             // This cannot fail, because this world keeps the receiver.
-            let _ = self.tell.send(Arrival {
+            let _ = self.answer_sender.send(Arrival {
                 client,
                 node,
                 msg_id,
@@ -320,19 +343,20 @@ impl World for ServerWorld {
         };
         let Some(translation) = Translation::new(request, msg_id, shape, &self.key, &self.fence)
         else {
-            return refuse(
+            return reject(
                 ErrorKind::NotSupported,
                 format!("no command does `{request}`"),
             );
         };
+
         if !self.clients.contains_key(&client) {
             let address = self.addresses[usize::from(node)].clone();
-            match Client::start(client, node, address, self.tell.clone()) {
+            match Client::start(client, node, address, self.answer_sender.clone()) {
                 Ok(new) => _ = self.clients.insert(client, new),
-                Err(error) => return refuse(ErrorKind::TemporarilyUnavailable, error.to_string()),
+                Err(error) => return reject(ErrorKind::TemporarilyUnavailable, error.to_string()),
             }
         }
-        self.clients[&client].ask(Question {
+        self.clients[&client].ask(Call {
             msg_id,
             translation,
         });
@@ -349,11 +373,12 @@ impl World for ServerWorld {
             .answers
             .recv_timeout(until.since(self.clock.now()))
             .ok()?;
+
         let label = arrival
             .reply
             .as_ref()
-            .map_or_else(Clone::clone, ToString::to_string);
-        self.passed(
+            .map_or_else(ToString::to_string, ToString::to_string);
+        self.trace_message(
             Endpoint::Node(arrival.node),
             Endpoint::Client(arrival.client),
             &label,
@@ -405,14 +430,14 @@ impl World for ServerWorld {
 
     fn finish(&mut self) -> Vec<Mistake> {
         self.take_ends();
-        for (node, place) in (0..).zip(&mut self.places) {
-            self.last_words.extend(end(node, place));
+        for (node, slot) in (0..).zip(&mut self.slots) {
+            self.stderr_tails.extend(end(node, slot));
         }
         self.mistakes.list()
     }
 
-    fn take_last_words(&mut self) -> Vec<LastWords> {
-        std::mem::take(&mut self.last_words)
+    fn take_stderr_tails(&mut self) -> Vec<StderrTail> {
+        std::mem::take(&mut self.stderr_tails)
     }
 }
 
@@ -421,11 +446,11 @@ const fn is_end(event: &ChildEvent) -> bool {
 }
 
 /// Kills a server and returns its last output.
-fn end(node: u16, place: &mut Place) -> Option<LastWords> {
-    let tail = place.process.as_ref()?.tail();
-    place.kill();
+fn end(node: u16, slot: &mut NodeSlot) -> Option<StderrTail> {
+    let tail = slot.process.as_ref()?.tail();
+    slot.kill();
     let lines: Vec<String> = tail.lines().iter().map(|line| quoted(line)).collect();
-    (!lines.is_empty()).then(|| LastWords {
+    (!lines.is_empty()).then(|| StderrTail {
         node: format!("n{node}"),
         lines,
     })

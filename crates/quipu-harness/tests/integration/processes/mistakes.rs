@@ -174,7 +174,7 @@ fn a_reply_of_the_wrong_form_reaches_the_client_as_such() {
         "main(lambda m: reply(m, {'type': 'read_ok', 'value': 1.0}))",
         1,
     );
-    let text = read(&mut world, 9, 0).reply.unwrap_err();
+    let text = read(&mut world, 9, 0).reply.unwrap_err().to_string();
     let expected = "`value` is not of the right type (integer): expected {type: \"read_ok\", value: integer}, got ";
     assert!(text.starts_with(expected), "{text}");
     let mistakes = world.finish();
@@ -207,7 +207,7 @@ fn a_reply_with_half_a_character_reaches_the_client_as_one_that_cannot_be_read()
         1,
     );
     world.request(9, 0, 1, &Request::Echo("hi".into()), ReplyShape::Echo);
-    let problem = next(&mut world).reply.unwrap_err();
+    let problem = next(&mut world).reply.unwrap_err().to_string();
     assert!(
         problem.contains("(half a character: a surrogate without its pair): {"),
         "{problem}"

@@ -463,15 +463,15 @@ fn other_texts_take_the_same_forms() {
     let text = "\u{feff}alpha\r\nbeta\n";
     for bytes in [text.into(), gzip(text.as_bytes()), tar(&[("nodes", text)])] {
         assert_eq!(
-            text_file::read(&folder.write("nodes", bytes)).as_deref(),
-            Ok("alpha\r\nbeta\n")
+            text_file::read(&folder.write("nodes", bytes)).unwrap(),
+            "alpha\r\nbeta\n"
         );
     }
     let fenced = folder.write("nodes.md", "The nodes:\n```\nalpha\n```\n");
-    assert_eq!(text_file::read(&fenced).as_deref(), Ok("\n\nalpha\n\n"));
+    assert_eq!(text_file::read(&fenced).unwrap(), "\n\nalpha\n\n");
     let several = text_file::read(&folder.zip("nodes.zip", &[("a", ""), ("b", "")]));
     assert_eq!(
-        several.unwrap_err(),
+        several.unwrap_err().to_string(),
         "it holds 2 files: unpack it, and name one"
     );
 }

@@ -32,15 +32,13 @@ impl Cache {
 
     /// Creates the subdirectory for a key, and returns its path.
     pub(super) fn directory(&self, kind: &str, key: u64) -> Result<PathBuf, RuntimeError> {
-        let missing =
-            || RuntimeError("there is no home directory for a cache; set XDG_CACHE_HOME".into());
         let directory = self
             .0
             .as_ref()
-            .ok_or_else(missing)?
+            .ok_or(RuntimeError::NoCacheDirectory)?
             .join(kind)
             .join(format!("{key:016x}"));
-        fs::create_dir_all(&directory).map_err(|error| unwritable(&directory, &error))?;
+        fs::create_dir_all(&directory).map_err(|error| unwritable(&directory, error))?;
         Ok(directory)
     }
 
@@ -50,6 +48,7 @@ impl Cache {
             key.rotate_left(7) ^ hash(text.as_bytes())
         });
         let directory = self.directory("hosts", key)?;
+
         for (name, text) in files {
             let path = directory.join(name);
             if fs::read(&path).ok().as_deref() != Some(text.as_bytes()) {
@@ -63,7 +62,7 @@ impl Cache {
 /// Replaces a file atomically.
 pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), RuntimeError> {
     let temporary = temporary(path);
-    fs::write(&temporary, bytes).map_err(|error| unwritable(path, &error))?;
+    fs::write(&temporary, bytes).map_err(|error| unwritable(path, error))?;
     publish(&temporary, path)
 }
 
@@ -79,14 +78,14 @@ pub(super) fn temporary(path: &Path) -> PathBuf {
 
 /// Gives a finished file its final name.
 pub(super) fn publish(temporary: &Path, path: &Path) -> Result<(), RuntimeError> {
-    fs::rename(temporary, path).map_err(|error| unwritable(path, &error))
+    fs::rename(temporary, path).map_err(|error| unwritable(path, error))
 }
 
-fn unwritable(path: &Path, error: &io::Error) -> RuntimeError {
-    RuntimeError(format!(
-        "{}; set XDG_CACHE_HOME to another directory",
-        RuntimeError::io("write", path, error)
-    ))
+fn unwritable(path: &Path, error: io::Error) -> RuntimeError {
+    RuntimeError::CacheUnwritable {
+        path: path.to_path_buf(),
+        error,
+    }
 }
 
 /// 64-bit FNV-1a. Saved runs contain this hash, so it must not change.

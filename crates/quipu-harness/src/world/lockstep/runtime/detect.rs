@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf, absolute};
 use super::go::Source;
 use super::{RuntimeError, native, read};
 use crate::world::process::Launch;
-use crate::world::process::language::{Language, command_words, file_name, is_text, shebang};
+use crate::world::process::language::{Language, command_args, file_name, is_text, shebang};
 
 /// The variable that tells a native program to speak the protocol. A binary that contains the name supports it.
 pub(super) const LOCK_STEP_VARIABLE: &str = "QUIPU_LOCK_STEP";
@@ -39,11 +39,12 @@ pub(super) enum Kind {
 pub(super) fn detect(
     program: &Path,
     arguments: &[String],
-    note: &mut dyn FnMut(&str),
+    report: &mut dyn FnMut(&str),
 ) -> Result<Kind, RuntimeError> {
     if let Some(kind) = interpreter_command(program, arguments)? {
         return Ok(kind);
     }
+
     let go = |source| Kind::Go {
         source,
         arguments: arguments.to_vec(),
@@ -51,15 +52,16 @@ pub(super) fn detect(
     let launch = Launch::new(program, arguments.to_vec());
     let path = match &launch {
         _ if program.is_file() => {
-            absolute(program).map_err(|error| RuntimeError::io("find", program, &error))?
+            absolute(program).map_err(|error| RuntimeError::io("find", program, error))?
         }
-        _ if program.is_dir() => return Source::of_path(program).map(go),
+        _ if program.is_dir() => return Source::from_path(program).map(go),
         Ok(launch) => launch.clone().into_parts().0,
         Err(error) => return Err(error.clone().into()),
     };
     if path.extension().is_some_and(|extension| extension == "go") || path.ends_with("go.mod") {
-        return Source::of_path(&path).map(go);
+        return Source::from_path(&path).map(go);
     }
+
     let bytes = read(&path)?;
     if bytes.starts_with(WASM_HEADER) {
         return Ok(Kind::Wasi(path));
@@ -74,25 +76,27 @@ pub(super) fn detect(
     if is_text(&bytes) {
         return script(program, path, &String::from_utf8_lossy(&bytes), arguments);
     }
+
     if find(&bytes, LOCK_STEP_VARIABLE.as_bytes()).is_some() {
         return Ok(Kind::Host(launch?));
     }
-    if let Some(source) = Source::of_binary(&path, &bytes, note) {
+    if let Some(source) = Source::from_binary(&path, &bytes, report) {
         return source.map(go);
     }
     native::check(&bytes)
-        .map_err(|obstacle| unsupported(program, obstacle.cause, obstacle.remedy))?;
+        .map_err(|obstacle| unsupported(program, obstacle.cause, obstacle.hint))?;
     Ok(Kind::Native(launch?))
 }
 
 const SUPPORTED: &str = "Virtual time runs Go source, JavaScript for Node, Python, a .wasm file for WASI, and on Linux \
                          a binary built from Rust, C or C++. Name one of these";
 
-fn unsupported(program: &Path, cause: &str, remedy: &str) -> RuntimeError {
-    let program = program.display();
-    RuntimeError(format!(
-        "`{program}` cannot run in virtual time: {cause}.\n{remedy}, or leave out --virtual."
-    ))
+fn unsupported(program: &Path, cause: &str, hint: &'static str) -> RuntimeError {
+    RuntimeError::Unsupported {
+        program: program.to_path_buf(),
+        cause: cause.to_owned(),
+        hint,
+    }
 }
 
 /// Recognizes `node x.js`, `python3 x.py`, `python3 -m x` and `go run x`.
@@ -102,10 +106,11 @@ fn interpreter_command(program: &Path, arguments: &[String]) -> Result<Option<Ki
         && run == "run"
     {
         return Ok(Some(Kind::Go {
-            source: Source::of_path(Path::new(package))?,
+            source: Source::from_path(Path::new(package))?,
             arguments: rest.to_vec(),
         }));
     }
+
     let Some(language) = Language::of_interpreter(&name) else {
         return Ok(None);
     };
@@ -118,6 +123,7 @@ fn interpreter_command(program: &Path, arguments: &[String]) -> Result<Option<Ki
     {
         return Ok(None);
     }
+
     check_options(program, language, &mut arguments.iter().map(String::as_str))?;
     Ok(Some(Kind::Script {
         language,
@@ -135,12 +141,12 @@ fn script(
 ) -> Result<Kind, RuntimeError> {
     let language = match shebang(text).map(|shebang| interpreter_line(shebang, text)) {
         Some(line) => {
-            let mut words = command_words(line);
-            let interpreter = words.next().unwrap_or_default();
+            let mut args = command_args(line);
+            let interpreter = args.next().unwrap_or_default();
             let cause = || format!("it is a script that runs `{interpreter}`");
             let language = Language::of_interpreter(interpreter)
                 .ok_or_else(|| unsupported(program, &cause(), SUPPORTED))?;
-            check_options(program, language, &mut words)?;
+            check_options(program, language, &mut args)?;
             language
         }
         None => Language::of_extension(&path).ok_or_else(|| {
@@ -151,6 +157,7 @@ fn script(
             )
         })?,
     };
+
     let launch = Launch::new(&path, arguments.to_vec())?;
     Ok(Kind::Script {
         language,
@@ -161,26 +168,29 @@ fn script(
 
 /// Returns the line that starts the interpreter: the shebang, or the last command of a shell script.
 fn interpreter_line<'a>(shebang: &'a str, text: &'a str) -> &'a str {
+    if !is_shell(shebang) {
+        return shebang;
+    }
     let is_command = |line: &&str| !line.is_empty() && !line.starts_with('#');
-    let last_command = text.lines().map(str::trim).rfind(is_command);
-    last_command
-        .filter(|_| is_shell(shebang))
+    text.lines()
+        .map(str::trim)
+        .rfind(is_command)
         .unwrap_or(shebang)
 }
 
 fn is_shell(shebang: &str) -> bool {
-    command_words(shebang)
+    command_args(shebang)
         .next()
-        .is_some_and(|word| matches!(file_name(word), "sh" | "bash" | "dash" | "zsh"))
+        .is_some_and(|arg| matches!(file_name(arg), "sh" | "bash" | "dash" | "zsh"))
 }
 
 /// Rejects the options with which Python would ignore the shim.
 fn check_options(
     program: &Path,
     language: Language,
-    words: &mut dyn Iterator<Item = &str>,
+    args: &mut dyn Iterator<Item = &str>,
 ) -> Result<(), RuntimeError> {
-    let mut options = words.take_while(|word| word.starts_with('-'));
+    let mut options = args.take_while(|arg| arg.starts_with('-'));
     let isolates = |option: &&str| {
         let flags = option
             .split(['W', 'X', 'c', 'm'])

@@ -15,7 +15,7 @@ use super::{RuntimeError, go_overlay, read, run, tool};
 const BUILD_INFO: &[u8] = b"\xff Go buildinf:";
 
 /// The first minor version of Go with the target `wasip1`.
-const MINOR_VERSION_MIN: u32 = 21;
+const MIN_MINOR_VERSION: u32 = 21;
 
 /// A build of an earlier version of the source is deleted after this time without use.
 const UNUSED_BUILD_LIFETIME: Duration = Duration::from_hours(24);
@@ -31,9 +31,9 @@ pub(super) struct Source {
 
 impl Source {
     /// Finds the program in a Go file, or in a directory and its subdirectories.
-    pub(super) fn of_path(path: &Path) -> Result<Self, RuntimeError> {
-        let full =
-            fs::canonicalize(path).map_err(|error| RuntimeError::io("find", path, &error))?;
+    pub(super) fn from_path(path: &Path) -> Result<Self, RuntimeError> {
+        let full = fs::canonicalize(path).map_err(|error| RuntimeError::io("find", path, error))?;
+
         let mut mains = Vec::new();
         if full.is_file() && is_main(&full) {
             mains.push(full.clone());
@@ -44,37 +44,31 @@ impl Source {
                 &mut mains,
             );
         }
-        let shown = path.display();
+
         match &mains[..] {
             [main] => Ok(Self {
                 main: main.clone(),
                 tags: String::new(),
             }),
-            [] => Err(RuntimeError(format!(
-                "`{shown}` contains no Go program (no `func main`). For another language, name the program's file."
-            ))),
+            [] => Err(RuntimeError::NoGoProgram(path.to_path_buf())),
             _ => {
                 let base = if full.is_dir() { path } else { parent(path) };
                 let root = if full.is_dir() { &full } else { parent(&full) };
-                let mut message =
-                    format!("`{shown}` contains several Go programs. Name one of them:");
-                for main in &mains {
-                    message += "\n    ";
-                    message += &base
-                        .join(main.strip_prefix(root).unwrap_or(main))
-                        .to_string_lossy();
-                }
-                Err(RuntimeError(message))
+                let shown = |main: &PathBuf| base.join(main.strip_prefix(root).unwrap_or(main));
+                Err(RuntimeError::SeveralGoPrograms {
+                    path: path.to_path_buf(),
+                    mains: mains.iter().map(shown).collect(),
+                })
             }
         }
     }
 
     /// Finds the source of a native binary, through the file names that Go records for stack traces. Returns
     /// `None` if the binary was not built by Go.
-    pub(super) fn of_binary(
+    pub(super) fn from_binary(
         path: &Path,
         bytes: &[u8],
-        note: &mut dyn FnMut(&str),
+        report: &mut dyn FnMut(&str),
     ) -> Option<Result<Self, RuntimeError>> {
         let build_info = &bytes[find(bytes, BUILD_INFO)?..];
         let names = bytes
@@ -85,18 +79,17 @@ impl Source {
             .map(Path::new)
             .find(|file| is_main(file))
         else {
-            return Some(Err(RuntimeError(format!(
-                "`{}` is a native Go binary, and its source was not found (moved, or built with -trimpath).\n\
-                 Virtual time builds the source for WASI, so give --bin the source directory.",
-                path.display()
-            ))));
+            return Some(Err(RuntimeError::GoSourceNotFound(path.to_path_buf())));
         };
+
         if modified(main) > modified(path) {
-            let (main, path) = (main.display(), path.display());
-            note(&format!(
+            let main = main.display();
+            let path = path.display();
+            report(&format!(
                 "warning: {main} is newer than {path}; virtual time runs the source"
             ));
         }
+
         let tags = build_setting(build_info, b"\nbuild\t-tags=").unwrap_or_default();
         Some(Ok(Self {
             main: main.to_path_buf(),
@@ -115,6 +108,7 @@ impl Source {
             .main
             .ancestors()
             .any(|directory| directory.join("go.mod").is_file());
+
         let mut targets = Vec::new();
         if is_in_module && files.len() == count {
             targets.push(vec![PathBuf::from(".")]);
@@ -196,21 +190,22 @@ fn modified(path: &Path) -> Option<SystemTime> {
 pub(super) fn build(
     cache: &Cache,
     source: &Source,
-    note: &mut dyn FnMut(&str),
+    report: &mut dyn FnMut(&str),
 ) -> Result<(PathBuf, String), RuntimeError> {
     let toolchain = Toolchain::find(cache, parent(&source.main))?;
-    let overlay = go_overlay::write(cache, &toolchain.root, &toolchain.version, note)?;
+    let overlay = go_overlay::write(cache, &toolchain.root, &toolchain.version, report)?;
     let directory = cache.directory(
         "go",
         cache::hash(source.main.as_os_str().as_encoded_bytes()),
     )?;
     let output = directory.join("latest");
+
     let remark = if output.exists() {
         ""
     } else {
         " (the first build can take a minute)"
     };
-    note(&format!(
+    report(&format!(
         "Building {} for WASI{remark}",
         source.main.display()
     ));
@@ -226,15 +221,14 @@ pub(super) fn build(
             .arg(&overlay);
         match run(command.arg("-o").arg(&output).args(target)) {
             Ok(_) => return Ok((keep(&output)?, toolchain.version)),
-            Err(printed) => first_error = first_error.or(Some(printed)),
+            Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Err(RuntimeError(format!(
-        "`{}` does not build for WASI (GOOS=wasip1 GOARCH=wasm go build):\n{}\n\
-         If it builds natively, it uses code that WASI lacks: replace that code, or leave out --virtual.",
-        source.main.display(),
-        first_error.unwrap_or_default()
-    )))
+
+    Err(RuntimeError::GoBuild {
+        main: source.main.clone(),
+        error: first_error.expect("there is always at least one target"),
+    })
 }
 
 /// Copies a module to a name that later builds leave alone, because a run starts hosts until it ends.
@@ -242,6 +236,7 @@ fn keep(output: &Path) -> Result<PathBuf, RuntimeError> {
     let bytes = read(output)?;
     let module = output.with_file_name(format!("{:016x}.wasm", cache::hash(&bytes)));
     cache::write(&module, &bytes)?;
+
     let expiry = modified(&module).and_then(|now| now.checked_sub(UNUSED_BUILD_LIFETIME));
     for old in entries(parent(output))
         .iter()
@@ -273,6 +268,7 @@ impl Toolchain {
         )?
         .into_parts()
         .0;
+
         let mut command = Command::new(&go);
         command.current_dir(directory).args([
             "env",
@@ -281,26 +277,25 @@ impl Toolchain {
             "GOROOT",
             "GOVERSION",
         ]);
-        let printed = run(&mut command)
-            .map_err(|printed| RuntimeError(format!("`go env` failed:\n{printed}")))?;
+        let printed = run(&mut command).map_err(RuntimeError::GoEnv)?;
         let mut lines = printed.lines();
         let [flags, modules, root, version] = [(); 4].map(|()| lines.next().unwrap_or_default());
+
         let version = version
             .split(' ')
             .next()
             .unwrap_or_default()
             .trim_start_matches("go");
-        let minor = version
-            .split(|letter: char| !letter.is_ascii_digit())
-            .nth(1);
+        let minor = version.split(|c: char| !c.is_ascii_digit()).nth(1);
         if minor
             .and_then(|minor| minor.parse::<u32>().ok())
-            .is_some_and(|minor| minor < MINOR_VERSION_MIN)
+            .is_some_and(|minor| minor < MIN_MINOR_VERSION)
         {
-            return Err(RuntimeError(format!(
-                "Go {version} cannot build for WASI; install Go 1.21 or later"
-            )));
+            return Err(RuntimeError::GoTooOld {
+                version: version.to_owned(),
+            });
         }
+
         let tags = flags
             .split(' ')
             .find_map(|flag| flag.strip_prefix("-tags="))
@@ -313,6 +308,7 @@ impl Toolchain {
             tags: tags.into(),
             is_downloaded,
         };
+
         if is_downloaded {
             // Go refuses overlays for files in its module cache, so use the toolchain under another name.
             toolchain.root = cache
@@ -322,7 +318,7 @@ impl Toolchain {
             if let Err(error) = std::os::unix::fs::symlink(root, &toolchain.root)
                 && !toolchain.root.exists()
             {
-                return Err(RuntimeError::io("create", &toolchain.root, &error));
+                return Err(RuntimeError::io("create", &toolchain.root, error));
             }
         }
         Ok(toolchain)

@@ -86,7 +86,10 @@ impl Patch {
     fn apply(&self, text: &str) -> Option<String> {
         let start = text.find(&format!("\n{}", self.line))? + 1;
         let end = start + text[start..].find('\n')?;
-        let (before, line, after) = (&text[..start], &text[start..end], &text[end..]);
+        let before = &text[..start];
+        let line = &text[start..end];
+        let after = &text[end..];
+
         match self.change {
             Change::Replace(new) => Some(format!("{before}{new}{after}")),
             Change::CallHost(statement, import) => line
@@ -101,7 +104,7 @@ pub(super) fn write(
     cache: &Cache,
     root: &Path,
     version: &str,
-    note: &mut dyn FnMut(&str),
+    report: &mut dyn FnMut(&str),
 ) -> Result<PathBuf, RuntimeError> {
     let mut replacements = Map::new();
     for patches in PATCHES.chunk_by(|a, b| a.file == b.file) {
@@ -111,7 +114,7 @@ pub(super) fn write(
             match (patch.apply(&text), patch.loss) {
                 (Some(patched), _) => text = patched,
                 (None, Some(loss)) => {
-                    note(&format!(
+                    report(&format!(
                         "warning: cannot patch {} of Go {version}, so {loss}",
                         patch.file
                     ));
@@ -119,6 +122,7 @@ pub(super) fn write(
                 (None, None) => {}
             }
         }
+
         if !text.is_empty() {
             let patched = cache.unpack(&[("patched.go", &text)])?.join("patched.go");
             replacements.insert(
@@ -127,6 +131,7 @@ pub(super) fn write(
             );
         }
     }
+
     let overlay = format!("{{\"Replace\":{}}}", Value::Object(replacements));
     Ok(cache
         .unpack(&[("overlay.json", &overlay)])?

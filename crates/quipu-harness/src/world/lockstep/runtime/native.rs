@@ -39,7 +39,7 @@ const PT_INTERP: usize = 3;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Obstacle {
     pub(super) cause: &'static str,
-    pub(super) remedy: &'static str,
+    pub(super) hint: &'static str,
 }
 
 /// Checks that the shim can be loaded into a binary on this machine.
@@ -47,39 +47,40 @@ pub(super) fn check(binary: &[u8]) -> Result<(), Obstacle> {
     check_on(OS, ARCH, binary)
 }
 
-fn check_on(system: &str, processor: &str, binary: &[u8]) -> Result<(), Obstacle> {
-    let refuse = |cause, remedy| Err(Obstacle { cause, remedy });
-    let machine = match (system, processor) {
+fn check_on(os: &str, arch: &str, binary: &[u8]) -> Result<(), Obstacle> {
+    let reject = |cause, hint| Err(Obstacle { cause, hint });
+    let machine = match (os, arch) {
         ("linux", "x86_64") => 62,
         ("linux", "aarch64") => 183,
         _ => {
-            return refuse(
+            return reject(
                 "it is a native binary, whose clock Quipu can replace only on Linux (x86-64 and ARM64)",
                 "Use a Linux container, or build a Rust node on the runtime of `quipu new`",
             );
         }
     };
     if !binary.starts_with(ELF_HEADER) || number(binary, 18, 2) != Some(machine) {
-        return refuse(
+        return reject(
             "it is not a native binary for this machine",
             "Build it here",
         );
     }
+
     let dynamically = "Link it dynamically with glibc (no -static, crt-static or musl target)";
     match dynamic_linker(binary) {
-        None => refuse(
+        None => reject(
             "it is linked statically, so Quipu cannot replace its clock and threads",
             dynamically,
         ),
         Some(linker) if find(linker, b"ld-linux").is_none() => {
-            refuse("it uses another C library than glibc", dynamically)
+            reject("it uses another C library than glibc", dynamically)
         }
         Some(_)
             if [b"__asan_init", b"__tsan_init"]
                 .iter()
                 .any(|name| find(binary, *name).is_some()) =>
         {
-            refuse(
+            reject(
                 "its sanitizer replaces the same functions as Quipu",
                 "Build it without -fsanitize",
             )
@@ -90,14 +91,15 @@ fn check_on(system: &str, processor: &str, binary: &[u8]) -> Result<(), Obstacle
 
 /// Returns the path of the dynamic linker that a 64-bit ELF file names.
 fn dynamic_linker(binary: &[u8]) -> Option<&[u8]> {
-    let (table, entry_size, count) = (
-        number(binary, 32, 8)?,
-        number(binary, 54, 2)?,
-        number(binary, 56, 2)?,
-    );
+    let table = number(binary, 32, 8)?;
+    let entry_size = number(binary, 54, 2)?;
+    let count = number(binary, 56, 2)?;
+
     let mut headers = (0..count).filter_map(|index| binary.get(table..)?.get(index * entry_size..));
     let header = headers.find(|header| number(header, 0, 4) == Some(PT_INTERP))?;
-    let (offset, size) = (number(header, 8, 8)?, number(header, 32, 8)?);
+
+    let offset = number(header, 8, 8)?;
+    let size = number(header, 32, 8)?;
     binary.get(offset..)?.get(..size)
 }
 
@@ -115,14 +117,12 @@ pub(super) struct Shim {
 }
 
 /// Compiles the shim, unless the cache has it.
-pub(super) fn build(cache: &Cache, note: &mut dyn FnMut(&str)) -> Result<Shim, RuntimeError> {
+pub(super) fn build(cache: &Cache, report: &mut dyn FnMut(&str)) -> Result<Shim, RuntimeError> {
     let directory = cache.unpack(FILES)?;
     if directory.to_string_lossy().contains([':', ';']) {
-        return Err(RuntimeError(format!(
-            "the dynamic linker cannot search `{}`; set XDG_CACHE_HOME to a path without `:` and `;`",
-            directory.display()
-        )));
+        return Err(RuntimeError::UnsearchableCache(directory));
     }
+
     let name = format!("quipu-shim-{ARCH}.so");
     let library = directory.join(&name);
     if library.is_file() {
@@ -131,7 +131,8 @@ pub(super) fn build(cache: &Cache, note: &mut dyn FnMut(&str)) -> Result<Shim, R
 
     let what = "a C compiler, which builds the shim for native programs, or leave out --virtual";
     let mut command = Command::new(tool("cc", what, &[])?.into_parts().0);
-    note("Compiling the shim for native programs (only once)");
+    report("Compiling the shim for native programs (only once)");
+
     let output = cache::temporary(&library);
     let sources = FILES
         .iter()
@@ -144,12 +145,8 @@ pub(super) fn build(cache: &Cache, note: &mut dyn FnMut(&str)) -> Result<Shim, R
         .arg("-ldl")
         .arg("-o")
         .arg(&output);
-    run(&mut command).map_err(|printed| {
-        RuntimeError(format!(
-            "`cc` cannot compile the shim for native programs:\n{printed}\n\
-             Install the headers of glibc 2.31 or later (libc6-dev, glibc-devel), or leave out --virtual."
-        ))
-    })?;
+    run(&mut command).map_err(RuntimeError::ShimBuild)?;
+
     cache::publish(&output, &library)?;
     Ok(Shim { directory, name })
 }
@@ -205,16 +202,17 @@ mod tests {
                 "sanitizer",
             ),
         ];
-        for (system, processor, binary, expected) in cases {
-            let obstacle = check_on(system, processor, &binary).unwrap_err();
+        for (os, arch, binary, expected) in cases {
+            let obstacle = check_on(os, arch, &binary).unwrap_err();
             assert!(obstacle.cause.contains(expected), "{obstacle:?}");
         }
     }
 
     #[test]
-    fn a_damaged_binary_causes_no_panic() {
+    fn a_corrupt_binary_causes_no_panic() {
         for seed in 0..2000 {
-            let (mut rng, mut binary) = (Rng::new(seed), elf(3, "ld-linux"));
+            let mut rng = Rng::new(seed);
+            let mut binary = elf(3, "ld-linux");
             let start = rng.index(120);
             binary[start..=start + rng.index(8)].fill(0xff);
             binary.truncate(rng.index(200));

@@ -87,8 +87,11 @@ impl Host {
     /// Returns the answers without `wait`, each line after its time in seconds.
     fn run(&mut self, seed: u64) -> String {
         const SECOND: u64 = 1_000_000_000;
-        let (mut transcript, mut now, mut input_at) = (String::new(), 0, Some(SECOND));
+        let mut transcript = String::new();
+        let mut now = 0;
+        let mut input_at = Some(SECOND);
         let mut command = format!("start {seed} 0 {}", self.directory.display());
+
         loop {
             writeln!(self.child.stdin.as_mut().unwrap(), "{command}").unwrap();
             let deadline = loop {
@@ -104,6 +107,7 @@ impl Host {
                     return transcript;
                 }
             };
+
             assert!(
                 deadline.is_none_or(|deadline| deadline > now),
                 "seed {seed}: {transcript}"
@@ -127,8 +131,10 @@ impl Drop for Host {
 
 /// Checks that a seed repeats, and that each line with `random` differs under another seed. Returns the other lines.
 fn check_seeds(mut run: impl FnMut(u64) -> String) -> String {
-    let (first, other) = (run(1), run(2));
+    let first = run(1);
+    let other = run(2);
     assert_eq!(first, run(1), "seed 1");
+
     let (random, fixed): (Vec<_>, Vec<_>) = first.lines().partition(|line| line.contains("random"));
     assert!(random.len() >= 3, "{first}");
     for line in random {
@@ -141,7 +147,7 @@ fn check_seeds(mut run: impl FnMut(u64) -> String) -> String {
 }
 
 #[test]
-fn a_program_that_cannot_be_simulated_gets_cause_and_cure() {
+fn the_error_for_an_unsupported_program_has_cause_and_hint() {
     let project = Project::new("refused");
     project.file("two/a/main.go", "package main\nfunc main() {}\n");
     project.file("two/b/main.go", "package main\nfunc main() {}\n");
@@ -177,6 +183,7 @@ fn a_program_that_cannot_be_simulated_gets_cause_and_cure() {
         ),
         (project.file("notes.txt", "hello"), "no known language"),
     ];
+
     for (program, expected) in cases {
         let error = project.prepare(&program, &[]).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
@@ -197,6 +204,7 @@ fn programs_are_recognized_however_they_are_named() {
     .concat();
     let script = project.file("node.py", "").to_string_lossy().into_owned();
     let python = project.executable("python3.12", b"\0");
+
     let cases = [
         (project.0.join("go"), vec![], "cmd/counter/main.go"),
         (project.file("go/go.mod", ""), vec![], "cmd/counter/main.go"),
@@ -227,6 +235,7 @@ fn programs_are_recognized_however_they_are_named() {
         (python.clone(), vec!["-u".to_owned(), script], "Python"),
         (python, vec!["-m".to_owned(), "Echo".to_owned()], "Python"),
     ];
+
     for (program, arguments, expected) in cases {
         let kind = format!("{:?}", detect::detect(&program, &arguments, &mut |_| {}));
         assert!(
@@ -279,9 +288,11 @@ fn an_unknown_version_of_go_loses_patches_with_a_warning() {
         "src/net/net_fake.go",
         "package net\nfunc socket(family int) error {\n}\n",
     );
+
     let mut notes = String::new();
     let cache = Cache(Some(project.0.join("cache")));
-    let overlay = go_overlay::write(&cache, &project.0, "1.99", &mut |note| notes += note).unwrap();
+    let overlay =
+        go_overlay::write(&cache, &project.0, "1.99", &mut |report| notes += report).unwrap();
     assert!(
         notes.contains("Go 1.99, so all seeds run goroutines in the same order"),
         "{notes}"

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::TASK;
+use super::error::SourceError;
 use crate::packed::{Archive, Content, unpack};
-use crate::text_file;
+use crate::text_file::{self, FileError};
 
 /// The names of history files in the folder of a run, the best first.
-const FILES: [&str; 3] = ["history.jsonl", "history.edn", "history.txt"];
+pub(super) const FILES: [&str; 3] = ["history.jsonl", "history.edn", "history.txt"];
 
 /// Packed histories keep their names.
 const PACKED: &str = ".gz";
@@ -19,13 +21,13 @@ const BY_KEY: &str = "independent";
 /// The folder with the results of a later analysis, below the folder of a run.
 const ANALYSIS: &str = "analysis";
 
-/// The files below a folder among which a history is searched.
-const SEARCHED_MAX: usize = 10_000;
+/// The maximum number of files that are searched for a history.
+const MAX_SEARCHED_FILES: usize = 10_000;
 
 /// A history, and the files beside it.
 #[derive(Debug)]
-pub(super) struct Place {
-    /// The file on the disk, for messages and for the place of the results.
+pub(super) struct Source {
+    /// The file on disk. Error messages name it, and results are written beside it.
     pub(super) file: PathBuf,
     /// Its text.
     pub(super) text: String,
@@ -37,28 +39,31 @@ pub(super) struct Place {
     archive: Option<(Archive, PathBuf)>,
 }
 
-impl Place {
-    /// Finds and reads the history. The error names the file and the problem.
-    pub(super) fn find(path: &Path) -> Result<Self, (PathBuf, String)> {
+impl Source {
+    /// Finds and reads the history.
+    pub(super) fn find(path: &Path) -> Result<Self, FileError> {
+        let fail = |error| FileError::new(TASK, path, error);
         if path.is_dir() {
-            let file = in_folder(path).map_err(|problem| (path.to_path_buf(), problem))?;
-            return Self::read(&file, None).map_err(|problem| (file, problem));
+            let file = find_in_directory(path).map_err(fail)?;
+            return Self::read(&file, None).map_err(|error| FileError::new(TASK, &file, error));
         }
+
         // `runs.zip/a/history.edn` names a file in an archive.
-        let archive = path
-            .ancestors()
-            .skip(1)
-            .find(|path| path.is_file())
-            .filter(|_| !path.exists());
+        let archive = if path.exists() {
+            None
+        } else {
+            path.ancestors().skip(1).find(|path| path.is_file())
+        };
         let inner = archive.and_then(|archive| path.strip_prefix(archive).ok());
-        Self::read(archive.unwrap_or(path), inner).map_err(|problem| (path.to_path_buf(), problem))
+        Self::read(archive.unwrap_or(path), inner).map_err(fail)
     }
 
-    fn read(file: &Path, inner: Option<&Path>) -> Result<Self, String> {
-        let bytes = text_file::read_bytes(file).map_err(|error| error.to_string())?;
-        let content = unpack(bytes).map_err(|error| error.to_string())?;
+    /// Reads `file`. If it is an archive, `inner` is the path of a history or a directory within it.
+    fn read(file: &Path, inner: Option<&Path>) -> Result<Self, SourceError> {
+        let bytes = text_file::read_bytes(file)?;
+        let content = unpack(bytes)?;
         let (read, inner, archive) = match content {
-            Content::File(_) if inner.is_some() => return Err("it is not an archive".into()),
+            Content::File(_) if inner.is_some() => return Err(SourceError::NotAnArchive),
             Content::File(read) => (read, None, None),
             Content::Archive(mut archive) => {
                 let wanted = inner
@@ -71,31 +76,29 @@ impl Place {
                     .filter(|name| Path::new(name).starts_with(&wanted));
                 let names: Vec<_> = names.cloned().collect();
                 if names.is_empty() && inner.is_some() {
-                    return Err("the archive has no such file".into());
+                    return Err(SourceError::NotInArchive);
                 }
-                let name = chosen(&names, file)?;
-                let read = archive.read(&name).ok_or("the archive has no such file")?;
-                (
-                    read.map_err(|error| error.to_string())?,
-                    Some(name),
-                    Some(archive),
-                )
+                let name = choose_history(&names, file)?;
+                let read = archive.read(&name).ok_or(SourceError::NotInArchive)?;
+                (read?, Some(name), Some(archive))
             }
         };
+
         // Results are written beside the history, and those of a pipe into the current folder.
         let is_pipe = !file.is_file()
             || ["/dev/fd", "/dev/stdin", "/proc"]
                 .iter()
-                .any(|place| file.starts_with(place));
+                .any(|prefix| file.starts_with(prefix));
         let file = if is_pipe {
             PathBuf::from("stdin")
         } else {
             file.to_path_buf()
         };
-        let whole = file.canonicalize().unwrap_or_else(|_| file.clone());
-        let path = inner.map_or_else(|| whole.clone(), |inner| whole.join(inner));
+
+        let container = file.canonicalize().unwrap_or_else(|_| file.clone());
+        let path = inner.map_or_else(|| container.clone(), |inner| container.join(inner));
         let is_cut_off = read.is_cut_off;
-        let archive = archive.map(|archive| (archive, whole));
+        let archive = archive.map(|archive| (archive, container));
         Ok(Self {
             file,
             text: text_of(read.bytes)?,
@@ -108,12 +111,16 @@ impl Place {
     /// The text of a file in the folder of the run.
     pub(super) fn beside(&mut self, name: &str) -> Option<Vec<u8>> {
         let own = self.path.parent()?.to_path_buf();
-        let folders = [own.clone(), self.run().to_path_buf()];
-        folders.iter().find_map(|folder| {
-            let path = folder.join(name);
+        let directories = [own.clone(), self.run().to_path_buf()];
+        directories.iter().find_map(|directory| {
+            let path = directory.join(name);
             match &mut self.archive {
-                Some((archive, whole)) => {
-                    let name = path.strip_prefix(whole).ok()?.to_str()?.replace('\\', "/");
+                Some((archive, container)) => {
+                    let name = path
+                        .strip_prefix(container)
+                        .ok()?
+                        .to_str()?
+                        .replace('\\', "/");
                     Some(archive.read(&name)?.ok()?.bytes)
                 }
                 None => fs::read(path).ok(),
@@ -133,59 +140,64 @@ impl Place {
 
     /// The key, if this is Jepsen's history of a single key: `independent/KEY/history.edn`.
     pub(super) fn key(&self) -> Option<&str> {
-        let folder = self.path.parent()?;
-        (folder.parent()?.file_name()? == BY_KEY).then(|| folder.file_name()?.to_str())?
+        let directory = self.path.parent()?;
+        if directory.parent()?.file_name()? != BY_KEY {
+            return None;
+        }
+        directory.file_name()?.to_str()
     }
 }
 
 /// The text of a history. A character that was cut off at its end is left out, like the event that contains it.
-fn text_of(mut bytes: Vec<u8>) -> Result<String, String> {
+fn text_of(mut bytes: Vec<u8>) -> Result<String, SourceError> {
     if bytes.starts_with(b"JEPSEN") {
-        return Err(
-            "this is Jepsen's binary form of a test: give the `history.edn` beside it".into(),
-        );
+        return Err(SourceError::JepsenBinary);
     }
+
     text_file::remove_cut_character(&mut bytes);
-    text_file::decode(bytes)
-        .map(text_file::without_fence)
-        .map_err(|error| error.to_string())
+    let text = text_file::decode(bytes)?;
+    Ok(text_file::without_fence(text))
 }
 
 /// The history in a folder, or that of its latest run.
-fn in_folder(folder: &Path) -> Result<PathBuf, String> {
-    let history = |folder: &Path| {
+fn find_in_directory(directory: &Path) -> Result<PathBuf, SourceError> {
+    let history = |directory: &Path| {
         let names = FILES
             .iter()
             .flat_map(|name| [(*name).to_owned(), format!("{name}{PACKED}")]);
         names
-            .map(|name| folder.join(name))
+            .map(|name| directory.join(name))
             .find(|file| file.is_file())
     };
-    if let Some(file) = history(folder).or_else(|| history(&folder.join("latest"))) {
+    if let Some(file) = history(directory).or_else(|| history(&directory.join("latest"))) {
         return Ok(file);
     }
+
     let mut names = Vec::new();
-    let mut folders = vec![folder.to_path_buf()];
-    while let Some(next) = folders.pop().filter(|_| names.len() < SEARCHED_MAX) {
+    let mut directories = vec![directory.to_path_buf()];
+    while let Some(next) = directories.pop()
+        && names.len() < MAX_SEARCHED_FILES
+    {
         let entries = fs::read_dir(&next).into_iter().flatten().flatten();
         for entry in entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_symlink()))
         {
             let path = entry.path();
             if path.is_dir() {
-                folders.push(path);
-            } else if let Some(name) = path.strip_prefix(folder).ok().and_then(Path::to_str) {
+                directories.push(path);
+            } else if let Some(name) = path.strip_prefix(directory).ok().and_then(Path::to_str) {
                 names.push(name.to_owned());
             }
         }
     }
+
     let names: Vec<_> = names
         .into_iter()
         .filter(|name| rank(name).is_some())
         .collect();
     if names.is_empty() {
-        return Err(format!("the directory has none of {}", FILES.join(", ")));
+        return Err(SourceError::NotInDirectory);
     }
-    chosen(&names, folder).map(|name| folder.join(name))
+    choose_history(&names, directory).map(|name| directory.join(name))
 }
 
 /// The position of a file's name in [`FILES`].
@@ -195,46 +207,50 @@ fn rank(path: &str) -> Option<usize> {
     FILES.iter().position(|known| *known == name)
 }
 
-/// The only history among some files. If there are several, the error lists them.
-fn chosen(names: &[String], whole: &Path) -> Result<String, String> {
+/// Picks the only history among the files of the directory or archive `container`.
+fn choose_history(names: &[String], container: &Path) -> Result<String, SourceError> {
     if let [name] = names {
         return Ok(name.clone());
     }
-    let folder = |name: &str| {
+
+    let directory = |name: &str| {
         name.rsplit_once('/')
-            .map_or("", |(folder, _)| folder)
+            .map_or("", |(directory, _)| directory)
             .to_owned()
     };
     let mut best: BTreeMap<String, &String> = BTreeMap::new();
     for name in names.iter().filter(|name| rank(name).is_some()) {
-        let known = best.entry(folder(name)).or_insert(name);
+        let known = best.entry(directory(name)).or_insert(name);
         if rank(name) < rank(known) {
             *known = name;
         }
     }
+
     // The history of a run contains those of its keys, and an analysis has it once more.
     let runs: Vec<String> = best.keys().cloned().collect();
-    let is_within = |folder: &String, inner: &str| {
-        let run = folder
+    let is_within = |directory: &String, inner: &str| {
+        let run = directory
             .split_once(inner)
             .map(|(run, _)| run.trim_end_matches('/'));
         run.is_some_and(|run| runs.iter().any(|known| known == run))
     };
     let mut best: Vec<_> = best.into_iter().collect();
-    best.retain(|(folder, _)| {
+    best.retain(|(directory, _)| {
         ![BY_KEY, ANALYSIS]
             .iter()
-            .any(|inner| is_within(folder, inner))
+            .any(|inner| is_within(directory, inner))
     });
+
     // An archive of a store may contain runs a second time, under the names of links.
-    let is_link = |folder: &String| {
-        folder
+    let is_link = |directory: &String| {
+        directory
             .split('/')
             .any(|name| ["latest", "current"].contains(&name))
     };
-    if !best.iter().all(|(folder, _)| is_link(folder)) {
-        best.retain(|(folder, _)| !is_link(folder));
+    if !best.iter().all(|(directory, _)| is_link(directory)) {
+        best.retain(|(directory, _)| !is_link(directory));
     }
+
     let mut found: Vec<&String> = best.into_iter().map(|(_, name)| name).collect();
     if found.is_empty() {
         // Histories may have any names.
@@ -246,33 +262,16 @@ fn chosen(names: &[String], whole: &Path) -> Result<String, String> {
         };
         found = names.iter().filter(is_history).collect();
     }
+
     match &*found {
-        [] => Err("it contains no history".into()),
+        [] => Err(SourceError::NoHistory),
         [name] => Ok((*name).clone()),
-        [first, ..] => {
-            let listed: Vec<&str> = found
-                .iter()
-                .take(LISTED_MAX)
-                .map(|name| name.as_str())
-                .collect();
-            let more = found.len().saturating_sub(LISTED_MAX);
-            let more = if more > 0 {
-                format!(" and {more} more")
-            } else {
-                String::new()
-            };
-            Err(format!(
-                "it contains {} histories: {}{more}; name one, for example {}",
-                found.len(),
-                listed.join(", "),
-                whole.join(first).display()
-            ))
-        }
+        [first, ..] => Err(SourceError::Ambiguous {
+            example: container.join(first),
+            names: found.into_iter().cloned().collect(),
+        }),
     }
 }
-
-/// The number of histories that a message lists.
-const LISTED_MAX: usize = 20;
 
 #[cfg(test)]
 mod tests {
@@ -287,12 +286,12 @@ mod tests {
         ];
         let names = names.map(str::to_owned);
         assert_eq!(
-            chosen(&names, Path::new("store.zip")).as_deref(),
-            Ok("echo/1/history.jsonl")
+            choose_history(&names, Path::new("store.zip")).unwrap(),
+            "echo/1/history.jsonl"
         );
         assert_eq!(
-            chosen(&names[1..2], Path::new("store.zip")).as_deref(),
-            Ok(&*names[1])
+            choose_history(&names[1..2], Path::new("store.zip")).unwrap(),
+            names[1]
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Small numbers for requests and answers. There are only a few different ones, but they are compared millions of
+//! Interns keys and values as small numbers. There are only a few different ones, but they are compared millions of
 //! times.
 
 use std::collections::BTreeMap;
@@ -12,20 +12,20 @@ use super::Unsearchable;
 pub(super) struct ValueId(u16);
 
 /// The maximum number of keys, over all nodes.
-pub(super) const KEYS_MAX: usize = 8;
+pub(super) const MAX_KEYS: usize = 8;
 
 /// A state of the store: the value of each key, if it exists.
-pub(super) type Map = [Option<ValueId>; KEYS_MAX];
+pub(super) type Map = [Option<ValueId>; MAX_KEYS];
 
 /// A request to the key-value store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Asked {
+pub(super) struct KvCall {
     pub(super) key: u8,
-    pub(super) what: What,
+    pub(super) operation: KvOperation,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum What {
+pub(super) enum KvOperation {
     Read,
     Write(ValueId),
     Swap {
@@ -37,7 +37,7 @@ pub(super) enum What {
 
 /// A service's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Said {
+pub(super) enum KvResult {
     Value(ValueId),
     Written,
     Swapped,
@@ -46,64 +46,65 @@ pub(super) enum Said {
     Timestamp(u8),
 }
 
-impl Asked {
+impl KvCall {
     /// Executes the request on a key with the value `held`. Returns the answer and the new value.
-    pub(super) fn judge(self, held: Option<ValueId>) -> (Said, Option<ValueId>) {
-        match (self.what, held) {
-            (What::Read, Some(value)) => (Said::Value(value), held),
-            (What::Write(value), _) => (Said::Written, Some(value)),
-            (What::Swap { from, to, .. }, Some(value)) if value == from => {
-                (Said::Swapped, Some(to))
+    pub(super) fn execute(self, held: Option<ValueId>) -> (KvResult, Option<ValueId>) {
+        match (self.operation, held) {
+            (KvOperation::Read, Some(value)) => (KvResult::Value(value), held),
+            (KvOperation::Write(value), _) => (KvResult::Written, Some(value)),
+            (KvOperation::Swap { from, to, .. }, Some(value)) if value == from => {
+                (KvResult::Swapped, Some(to))
             }
-            (What::Swap { .. }, Some(_)) => (Said::Refused, held),
+            (KvOperation::Swap { .. }, Some(_)) => (KvResult::Refused, held),
             (
-                What::Swap {
+                KvOperation::Swap {
                     to, create: true, ..
                 },
                 None,
-            ) => (Said::Swapped, Some(to)),
-            (What::Read | What::Swap { .. }, None) => (Said::NoSuchKey, None),
+            ) => (KvResult::Swapped, Some(to)),
+            (KvOperation::Read | KvOperation::Swap { .. }, None) => (KvResult::NoSuchKey, None),
         }
     }
 
     /// Returns true for an unconditional write.
     pub(super) const fn is_write(self) -> bool {
-        matches!(self.what, What::Write(_))
+        matches!(self.operation, KvOperation::Write(_))
     }
 
     /// The value that the request tries to write.
     pub(super) const fn puts(self) -> Option<ValueId> {
-        match self.what {
-            What::Read => None,
-            What::Write(value) | What::Swap { to: value, .. } => Some(value),
+        match self.operation {
+            KvOperation::Read => None,
+            KvOperation::Write(value) | KvOperation::Swap { to: value, .. } => Some(value),
         }
     }
 }
 
 /// The keys and values that have occurred so far, with their numbers.
 #[derive(Debug, Default)]
-pub(super) struct Words {
+pub(super) struct Interner {
     keys: Vec<Value>,
     values: Vec<Value>,
     numbers: BTreeMap<Value, ValueId>,
 }
 
-impl Words {
+impl Interner {
     /// Converts a request to numbers.
-    pub(super) fn asked(&mut self, request: &KvRequest) -> Result<Asked, Unsearchable> {
-        let (key, what) = match request {
-            KvRequest::Read { key } => (key, What::Read),
-            KvRequest::Write { key, value } => (key, What::Write(self.value(value)?)),
+    pub(super) fn asked(&mut self, request: &KvRequest) -> Result<KvCall, Unsearchable> {
+        let (key, operation) = match request {
+            KvRequest::Read { key } => (key, KvOperation::Read),
+            KvRequest::Write { key, value } => (key, KvOperation::Write(self.value(value)?)),
             KvRequest::CompareAndSwap {
                 key,
                 from,
                 to,
                 create_if_not_exists,
             } => {
-                let (from, to) = (self.value(from)?, self.value(to)?);
+                let from = self.value(from)?;
+                let to = self.value(to)?;
                 (
                     key,
-                    What::Swap {
+                    KvOperation::Swap {
                         from,
                         to,
                         create: *create_if_not_exists,
@@ -112,9 +113,9 @@ impl Words {
             }
             KvRequest::Timestamp => return Err(Unsearchable::OtherService),
         };
-        Ok(Asked {
+        Ok(KvCall {
             key: self.key(key)?,
-            what,
+            operation,
         })
     }
 
@@ -122,7 +123,7 @@ impl Words {
     pub(super) fn map_of(&mut self, value: Option<i64>) -> Result<Map, Unsearchable> {
         Ok([value
             .map(|value| self.value(&Value::from(value)))
-            .transpose()?; KEYS_MAX])
+            .transpose()?; MAX_KEYS])
     }
 
     fn key(&mut self, key: &Value) -> Result<u8, Unsearchable> {
@@ -136,7 +137,7 @@ impl Words {
         }
         let number = u8::try_from(index)
             .ok()
-            .filter(|number| usize::from(*number) < KEYS_MAX);
+            .filter(|number| usize::from(*number) < MAX_KEYS);
         number.ok_or(Unsearchable::TooManyKeys)
     }
 
@@ -152,40 +153,40 @@ impl Words {
     }
 
     /// Converts an answer to the form that a node receives.
-    pub(super) fn answer(&self, said: Said) -> Result<Answer, KvError> {
-        match said {
-            Said::Value(value) => Ok(Answer::Value(self.spelt(value).clone())),
-            Said::Written => Ok(Answer::Written),
-            Said::Swapped => Ok(Answer::Swapped),
-            Said::Timestamp(timestamp) => Ok(Answer::Timestamp(timestamp.into())),
-            Said::NoSuchKey => Err(KvError::KeyDoesNotExist),
-            Said::Refused => Err(KvError::PreconditionFailed),
+    pub(super) fn answer(&self, result: KvResult) -> Result<Answer, KvError> {
+        match result {
+            KvResult::Value(value) => Ok(Answer::Value(self.resolve(value).clone())),
+            KvResult::Written => Ok(Answer::Written),
+            KvResult::Swapped => Ok(Answer::Swapped),
+            KvResult::Timestamp(timestamp) => Ok(Answer::Timestamp(timestamp.into())),
+            KvResult::NoSuchKey => Err(KvError::KeyDoesNotExist),
+            KvResult::Refused => Err(KvError::PreconditionFailed),
         }
     }
 
     /// Converts a request back to its original form.
-    pub(super) fn request(&self, asked: Asked) -> KvRequest {
-        let key = self.key_spelt(asked.key).clone();
-        match asked.what {
-            What::Read => KvRequest::Read { key },
-            What::Write(value) => KvRequest::Write {
+    pub(super) fn request(&self, asked: KvCall) -> KvRequest {
+        let key = self.resolve_key(asked.key).clone();
+        match asked.operation {
+            KvOperation::Read => KvRequest::Read { key },
+            KvOperation::Write(value) => KvRequest::Write {
                 key,
-                value: self.spelt(value).clone(),
+                value: self.resolve(value).clone(),
             },
-            What::Swap { from, to, create } => KvRequest::CompareAndSwap {
+            KvOperation::Swap { from, to, create } => KvRequest::CompareAndSwap {
                 key,
-                from: self.spelt(from).clone(),
-                to: self.spelt(to).clone(),
+                from: self.resolve(from).clone(),
+                to: self.resolve(to).clone(),
                 create_if_not_exists: create,
             },
         }
     }
 
-    pub(super) fn spelt(&self, value: ValueId) -> &Value {
+    pub(super) fn resolve(&self, value: ValueId) -> &Value {
         &self.values[usize::from(value.0)]
     }
 
-    pub(super) fn key_spelt(&self, key: u8) -> &Value {
+    pub(super) fn resolve_key(&self, key: u8) -> &Value {
         &self.keys[usize::from(key)]
     }
 }

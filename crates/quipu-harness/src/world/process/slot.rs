@@ -1,4 +1,4 @@
-//! The state of a node: its current process and its lives so far.
+//! The state of a node: its current process and its incarnations so far.
 
 use std::fmt;
 use std::process::ExitStatus;
@@ -12,32 +12,36 @@ use super::scheduler::Process;
 use super::tail::Tail;
 use crate::words::counted;
 
-/// The state of a node: its current process, if one is running, and its lives so far.
+/// The state of a node: its current process, if one is running, and its incarnations so far.
 #[derive(Debug, Default)]
-pub(crate) struct Place {
+pub(crate) struct NodeSlot {
     pub(crate) process: Option<Box<dyn Process>>,
     pub(crate) paused: bool,
     /// The end of its last pause.
     pub(super) resumed: Option<Time>,
-    pub(crate) lives: Vec<Life>,
+    pub(crate) incarnations: Vec<Incarnation>,
 }
 
-impl Place {
-    /// Begins a new life with a process that was just started.
+impl NodeSlot {
+    /// Begins a new incarnation with a process that was just started.
     pub(crate) fn begin(&mut self, process: impl Process + 'static, now: Time) {
         self.process = Some(Box::new(process));
         self.paused = false;
-        self.lives.push(Life {
+        self.incarnations.push(Incarnation {
             began: now,
-            ..Life::default()
+            ..Incarnation::default()
         });
     }
 
     /// Pauses or resumes the process. Returns false if there is none, or if nothing changes.
     pub(crate) fn set_paused(&mut self, paused: bool, now: Time) -> bool {
-        let Some(process) = self.process.as_ref().filter(|_| self.paused != paused) else {
+        let Some(process) = &self.process else {
             return false;
         };
+        if self.paused == paused {
+            return false;
+        }
+
         self.paused = paused;
         process.set_paused(paused);
         if !paused {
@@ -51,19 +55,19 @@ impl Place {
         if let Some(mut process) = self.process.take() {
             process.end();
         }
-        if let Some(life) = self.lives.last_mut() {
-            life.killed = true;
+        if let Some(incarnation) = self.incarnations.last_mut() {
+            incarnation.killed = true;
         }
     }
 
     /// Removes a process that has ended by itself.
     pub(crate) fn take_exit(&mut self, node: u16, now: Time) -> Option<Exit> {
-        let lived = now.since(self.lives.last()?.began);
+        let uptime = now.since(self.incarnations.last()?.began);
         let mut process = self.process.take()?;
         Some(Exit {
             node,
             status: process.end(),
-            lived,
+            uptime,
             tail: process.tail(),
         })
     }
@@ -76,28 +80,28 @@ impl Place {
 
 /// One start of a node.
 #[derive(Debug, Default)]
-pub(crate) struct Life {
+pub(crate) struct Incarnation {
     pub(crate) began: Time,
     /// Number of lines on stdout so far.
     pub(super) lines: u64,
     /// The beginning of a line that has not arrived as a whole, and the time of its arrival.
-    pub(super) beginning: Option<(Vec<u8>, Time)>,
+    pub(super) partial_line: Option<(Vec<u8>, Time)>,
     /// Number of client requests so far, not counting `init`, and the arrival of the first.
     pub(super) asked: u64,
     pub(super) first_asked: Time,
     /// True if its output is ignored, as in Maelstrom.
-    pub(super) deaf: bool,
+    pub(super) is_ignored: bool,
     pub(crate) killed: bool,
 }
 
-/// If a node that was asked prints nothing for this long, it may not flush its output.
+/// A node that prints nothing for this long after a request probably does not flush its output.
 const SILENCE: Duration = Duration::from_secs(1);
 
-impl Life {
+impl Incarnation {
     /// The probable reason why `init` had no answer in time.
-    pub(super) fn why_no_init_ok(&self, within: Duration) -> String {
+    pub(super) fn init_timeout_reason(&self, within: Duration) -> String {
         let within = within.as_secs_f64();
-        match &self.beginning {
+        match &self.partial_line {
             _ if self.lines > 0 => format!("no answer to init within {within} s"),
             Some((text, _)) => {
                 let text = quoted(&String::from_utf8_lossy(text));
@@ -115,7 +119,8 @@ impl Life {
         if self.asked == 0 || now.since(self.first_asked) <= SILENCE {
             return None;
         }
-        if let Some((text, at)) = &self.beginning {
+
+        if let Some((text, at)) = &self.partial_line {
             let text = quoted(&String::from_utf8_lossy(text));
             return (now.since(*at) > SILENCE).then(|| {
                 format!(
@@ -123,6 +128,7 @@ impl Life {
                 )
             });
         }
+
         let requests = counted(self.asked, "request");
         (self.lines == 1).then(|| {
             format!(
@@ -137,7 +143,7 @@ impl Life {
 pub(crate) struct Exit {
     pub(crate) node: u16,
     pub(super) status: Option<ExitStatus>,
-    pub(super) lived: Duration,
+    pub(super) uptime: Duration,
     pub(super) tail: Arc<Tail>,
 }
 
@@ -148,7 +154,8 @@ impl fmt::Display for Exit {
             Some(status) => status.fmt(f)?,
             None => f.write_str("unknown status")?,
         }
-        write!(f, " after {:.1} s", self.lived.as_secs_f64())?;
+        write!(f, " after {:.1} s", self.uptime.as_secs_f64())?;
+
         let lines = self.tail.lines();
         if lines.is_empty() {
             return f.write_str("; nothing on stderr");

@@ -1,20 +1,20 @@
-//! Tells an execution as a story, in the same words as the stories of simulated runs.
+//! Describes an execution as a story, in the same wording as the stories of simulated runs.
 
 use std::fmt::Display;
 
 use quipu_node::{KvRequest, Service};
 use quipu_sim::{Endpoint, StoreChange};
 
-use super::actors::Ask;
+use super::actors::Rpc;
 use super::definition::{Operation, explanation};
-use super::store::Question;
-use super::words::{Said, ValueId};
+use super::interner::{KvResult, ValueId};
+use super::store::RpcId;
 use super::world::{Global, Step, World};
 use super::{Counterexample, Rule, Unsearchable};
-use crate::cause::story::place;
+use crate::cause::story::describe_state;
 
 /// Describes an execution that violates the property.
-pub(super) fn tell(
+pub(super) fn counterexample(
     world: &mut World<'_, '_>,
     path: &[Step],
     complaint: String,
@@ -29,26 +29,29 @@ pub(super) fn tell(
             .map(|(_, after)| after);
         states.push(after.expect("the path was made of possible steps"));
     }
+
     let end = states[states.len() - 1];
-    let teller = Teller {
+    let narrator = Narrator {
         world,
         end,
         order: order(world, &end),
     };
+
     let mut story = Vec::new();
-    let mut told = Vec::new();
+    let mut described = Vec::new();
     for (step, pair) in path.iter().zip(states.windows(2)) {
-        story.extend(teller.sentence(*step, &pair[0], &told));
-        story.extend(teller.replies(step.node(), &pair[0], &pair[1]));
+        story.extend(narrator.sentence(*step, &pair[0], &described));
+        story.extend(narrator.replies(step.node(), &pair[0], &pair[1]));
         if let Step::Answer(question, _) = step {
-            told.push(*question);
+            described.push(*question);
         }
     }
+
     let operations = world.locals(&end).iter().map(|local| local.invoked).sum();
-    let order = teller
+    let order = narrator
         .order
         .iter()
-        .map(|operation| teller.line(*operation))
+        .map(|operation| narrator.line(*operation))
         .collect();
     Ok(Counterexample {
         operations,
@@ -62,22 +65,22 @@ pub(super) fn tell(
 /// The order that explains the answers at the end. It is needed only with [`Rule::Definition`].
 fn order(world: &World<'_, '_>, end: &Global) -> Vec<Operation> {
     let locals = world.locals(end);
-    let sessions: Vec<&[Ask]> = locals.iter().map(|local| local.asks.as_slice()).collect();
+    let sessions: Vec<&[Rpc]> = locals.iter().map(|local| local.rpcs.as_slice()).collect();
     match world.rule {
         Rule::Definition => explanation(&sessions, &world.held).unwrap_or_default(),
         Rule::Maelstrom => Vec::new(),
     }
 }
 
-struct Teller<'t, 'w, 'a> {
+struct Narrator<'t, 'w, 'a> {
     world: &'t World<'w, 'a>,
     end: Global,
     order: Vec<Operation>,
 }
 
-impl Teller<'_, '_, '_> {
+impl Narrator<'_, '_, '_> {
     /// Describes a step. Returns `None` if another sentence already covers it.
-    fn sentence(&self, step: Step, before: &Global, told: &[Question]) -> Option<String> {
+    fn sentence(&self, step: Step, before: &Global, described: &[RpcId]) -> Option<String> {
         let node = step.node();
         Some(match step {
             Step::Request(_) => {
@@ -85,29 +88,29 @@ impl Teller<'_, '_, '_> {
                 let operation = self.world.program.clients[usize::from(node)][index];
                 format!("c{node} asks n{node}: {}", operation.request())
             }
-            Step::CarryOut(question, said, state) | Step::Serve(question, said, state) => {
+            Step::Execute(question, result, state) | Step::Serve(question, result, state) => {
                 let (service, _) = self.question(question);
                 let from = if service == Service::SeqKv {
                     self.state_of(before, state)
                 } else {
                     String::new()
                 };
-                let heard = self.is_awaited(before, question);
-                self.exchange(question, said, &from, heard)
+                let is_awaited = self.is_awaited(before, question);
+                self.exchange(question, result, &from, is_awaited)
             }
-            Step::Answer(question, said) => {
-                if self.world.store(before).has_carried_out(question) {
+            Step::Answer(question, result) => {
+                if self.world.store(before).has_executed(question) {
                     return None;
                 }
-                let from = self.place_in_order(question, told);
-                self.exchange(question, said, &from, true)
+                let from = self.position_in_order(question, described);
+                self.exchange(question, result, &from, true)
             }
             Step::GiveUp(question) => {
                 let (service, request) = self.question(question);
                 format!("n{node} asked {service}: {request}, and gives up waiting for the answer")
             }
             Step::Timer(_) => format!("a timer fires on n{node}"),
-            Step::Hear(_, from, message) => {
+            Step::Receive(_, from, message) => {
                 format!(
                     "n{from} sends n{node}: {}",
                     self.world.actors.message(message)
@@ -116,14 +119,14 @@ impl Teller<'_, '_, '_> {
         })
     }
 
-    fn exchange(&self, question: Question, said: Said, from: &str, heard: bool) -> String {
+    fn exchange(&self, question: RpcId, result: KvResult, from: &str, is_awaited: bool) -> String {
         let (service, request) = self.question(question);
-        let answer = match self.world.actors.words.answer(said) {
+        let answer = match self.world.actors.interner.answer(result) {
             Ok(answer) => answer.to_string(),
             Err(error) => format!("error: {error}"),
         };
         let node = question.0;
-        if heard {
+        if is_awaited {
             format!("n{node} asks {service}: {request}; the answer is {answer}{from}")
         } else {
             format!(
@@ -134,8 +137,8 @@ impl Teller<'_, '_, '_> {
 
     /// Describes the answers that a node gave to its client in a step.
     fn replies(&self, node: u8, before: &Global, after: &Global) -> Vec<String> {
-        let (before, after) = (self.world.locals(before), self.world.locals(after));
-        let (before, after) = (before[usize::from(node)], after[usize::from(node)]);
+        let before = self.world.locals(before)[usize::from(node)];
+        let after = self.world.locals(after)[usize::from(node)];
         let known = |index: usize| before.replies.get(index).is_some_and(Option::is_some);
         let new = after
             .replies
@@ -146,24 +149,24 @@ impl Teller<'_, '_, '_> {
             .collect()
     }
 
-    fn ask(&self, question: Question) -> &Ask {
+    fn ask(&self, question: RpcId) -> &Rpc {
         let local = self
             .world
             .actors
             .local(self.end.locals[usize::from(question.0)]);
-        &local.asks[usize::from(question.1)]
+        &local.rpcs[usize::from(question.1)]
     }
 
-    fn question(&self, question: Question) -> (Service, KvRequest) {
+    fn question(&self, question: RpcId) -> (Service, KvRequest) {
         match self.ask(question).asked {
-            Some(asked) => (Service::SeqKv, self.world.actors.words.request(asked)),
+            Some(asked) => (Service::SeqKv, self.world.actors.interner.request(asked)),
             None => (Service::LinTso, KvRequest::Timestamp),
         }
     }
 
-    fn is_awaited(&self, before: &Global, (node, index): Question) -> bool {
+    fn is_awaited(&self, before: &Global, (node, index): RpcId) -> bool {
         let local = self.world.actors.local(before.locals[usize::from(node)]);
-        local.asks[usize::from(index)].is_open()
+        local.rpcs[usize::from(index)].is_open()
     }
 
     /// Names the state of Maelstrom's store that an answer comes from.
@@ -177,58 +180,68 @@ impl Teller<'_, '_, '_> {
         let missed = self
             .changes(changes)
             .split_off(usize::from(state.min(newest)));
-        place(state.into(), newest.max(state).into(), &missed)
+        describe_state(state.into(), newest.max(state).into(), &missed)
     }
 
-    /// Describes the position of an answer in the explaining order, by the changes told so far that it lacks.
-    fn place_in_order(&self, question: Question, told: &[Question]) -> String {
+    /// Describes the position of an answer in the explaining order, by the changes described so far that it lacks.
+    fn position_in_order(&self, question: RpcId, described: &[RpcId]) -> String {
         let is_this = |operation: &Operation| same(*operation, question);
         let Some(here) = self.order.iter().position(is_this) else {
             return String::new();
         };
+
         let mut map = self.world.held;
-        let (mut changes, mut behind) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut behind = Vec::new();
         let mut picked = 0;
         for (index, operation) in self.order.iter().enumerate() {
             let local = self.world.actors.local(self.end.locals[operation.0]);
-            let Some(asked) = local.asks[operation.1].asked else {
+            let Some(asked) = local.rpcs[operation.1].asked else {
                 continue;
             };
             let held = &mut map[usize::from(asked.key)];
-            let (_, put) = asked.judge(*held);
-            let Some(to) = put.filter(|_| put != *held) else {
+            let (_, put) = asked.execute(*held);
+            let Some(to) = put else {
                 continue;
             };
+            if put == *held {
+                continue;
+            }
             *held = put;
-            let is_told = index == here || told.iter().any(|told| same(*operation, *told));
-            picked += u64::from(is_told && index <= here);
-            behind.push(is_told && index > here);
+
+            let is_described = index == here
+                || described
+                    .iter()
+                    .any(|described| same(*operation, *described));
+            picked += u64::from(is_described && index <= here);
+            behind.push(is_described && index > here);
             changes.push((operation.0, asked.key, to));
         }
+
         let all = self.changes(changes.into_iter()).into_iter().zip(behind);
         let missed: Vec<StoreChange> = all
             .filter(|(_, behind)| *behind)
             .map(|(change, _)| change)
             .collect();
         let newest = picked + missed.len() as u64;
-        place(picked, newest, &missed)
+        describe_state(picked, newest, &missed)
     }
 
     /// Converts changes and adds the previous value of each.
     fn changes(&self, changes: impl Iterator<Item = (usize, u8, ValueId)>) -> Vec<StoreChange> {
-        let words = &self.world.actors.words;
+        let interner = &self.world.actors.interner;
         let mut held = self
             .world
             .held
-            .map(|held| held.map(|held| words.spelt(held).clone()));
+            .map(|held| held.map(|held| interner.resolve(held).clone()));
         let change = |(state, (by, key, to)): (u64, (usize, u8, ValueId))| {
-            let to = words.spelt(to).clone();
+            let to = interner.resolve(to).clone();
             let by = Endpoint::Node(u16::try_from(by).unwrap_or_default());
             let from = held[usize::from(key)].replace(to.clone());
             StoreChange {
                 state,
                 by,
-                key: words.key_spelt(key).clone(),
+                key: interner.resolve_key(key).clone(),
                 from,
                 to,
             }
@@ -243,9 +256,9 @@ impl Teller<'_, '_, '_> {
             u8::try_from(index).unwrap_or_default(),
         );
         let (_, request) = self.question(question);
-        let answer: Box<dyn Display> = match self.ask(question).said() {
+        let answer: Box<dyn Display> = match self.ask(question).result() {
             None => Box::new("not answered (yet)"),
-            Some(said) => match self.world.actors.words.answer(said) {
+            Some(result) => match self.world.actors.interner.answer(result) {
                 Ok(answer) => Box::new(answer),
                 Err(error) => Box::new(error),
             },
@@ -254,6 +267,6 @@ impl Teller<'_, '_, '_> {
     }
 }
 
-fn same(operation: Operation, question: Question) -> bool {
+fn same(operation: Operation, question: RpcId) -> bool {
     operation == (usize::from(question.0), usize::from(question.1))
 }

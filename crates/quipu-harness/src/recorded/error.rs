@@ -1,0 +1,157 @@
+//! The reasons why a history cannot be found, parsed or interpreted.
+
+use std::io;
+use std::path::PathBuf;
+
+use quipu_maelstrom::to_json;
+use quipu_node::Value;
+
+use super::source::FILES;
+use crate::history::{OptionError, Workload};
+use crate::packed::UnpackError;
+use crate::text_file::NotText;
+
+/// The maximum number of histories that a message lists.
+const MAX_LISTED: usize = 20;
+
+/// A path that does not lead to the text of exactly one history.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SourceError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Unpack(#[from] UnpackError),
+    #[error(transparent)]
+    NotText(#[from] NotText),
+    #[error("this is Jepsen's binary form of a test: give the `history.edn` beside it")]
+    JepsenBinary,
+    #[error("it is not an archive")]
+    NotAnArchive,
+    #[error("the archive has no such file")]
+    NotInArchive,
+    #[error("the directory has none of {}", FILES.join(", "))]
+    NotInDirectory,
+    #[error("it contains no history")]
+    NoHistory,
+    #[error(
+        "it contains {} histories: {}; name one, for example {}",
+        names.len(),
+        abbreviated(names),
+        example.display()
+    )]
+    Ambiguous {
+        names: Vec<String>,
+        example: PathBuf,
+    },
+}
+
+fn abbreviated(names: &[String]) -> String {
+    if names.len() <= MAX_LISTED {
+        return names.join(", ");
+    }
+    let (listed, rest) = names.split_at(MAX_LISTED);
+    format!("{} and {} more", listed.join(", "), rest.len())
+}
+
+/// A text that is not a valid history.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HistoryError {
+    #[error(transparent)]
+    Parse(#[from] ParseError),
+    #[error("line {line}: {error}")]
+    Pairing { line: usize, error: PairingError },
+    #[error(transparent)]
+    Options(#[from] OptionError),
+    #[error("the history has no events")]
+    NoEvents,
+    #[error("the history does not show its workload: name it with --workload")]
+    UnknownWorkload,
+}
+
+/// A syntax error and its position. Lines and columns count from 1.
+#[derive(Debug, thiserror::Error)]
+#[error("line {line}{}: {error}", column.map_or_else(String::new, |column| format!(", column {column}")))]
+pub(super) struct ParseError {
+    pub(super) line: usize,
+    pub(super) column: Option<usize>,
+    pub(super) error: SyntaxError,
+}
+
+impl ParseError {
+    /// Creates an error without a column.
+    pub(super) const fn new(line: usize, error: SyntaxError) -> Self {
+        Self {
+            line,
+            column: None,
+            error,
+        }
+    }
+}
+
+/// Text that is not an event.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SyntaxError {
+    #[error("the file ends within a value")]
+    UnexpectedEnd,
+    #[error("this event has no end")]
+    UnterminatedEvent,
+    #[error("the value is nested too deeply")]
+    TooDeep,
+    #[error("`{0}` does not match")]
+    UnmatchedDelimiter(char),
+    #[error("a map has a key twice")]
+    DuplicateKey,
+    #[error("a set has an element twice")]
+    DuplicateElement,
+    #[error("this is not EDN")]
+    NotEdn,
+    #[error("{}", without_position(.0))]
+    Json(serde_json::Error),
+    #[error("this is not an event of a history in EDN, JSON or the form of `history.txt`")]
+    NotAnEvent,
+    #[error("an event needs {0}")]
+    MissingField(&'static str),
+}
+
+impl From<serde_json::Error> for SyntaxError {
+    fn from(error: serde_json::Error) -> Self {
+        if error.is_eof() {
+            Self::UnexpectedEnd
+        } else {
+            Self::Json(error)
+        }
+    }
+}
+
+/// The message of a JSON error without its position, which is relative to one value instead of the file.
+fn without_position(error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    message
+        .split(" at line ")
+        .next()
+        .unwrap_or_default()
+        .to_owned()
+}
+
+/// An event that does not begin or end an operation of the workload.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PairingError {
+    #[error("{workload} has no operation `{function}` with {}", to_json(argument))]
+    UnknownOperation {
+        workload: Workload,
+        function: String,
+        argument: Value,
+    },
+    #[error("process {process} begins an operation before its last one ended")]
+    StillOpen { process: u32 },
+    #[error("process {process} ends an operation that never began")]
+    NeverBegan { process: u32 },
+    #[error("process {process} began `{began}`, not `{ended}`")]
+    OtherFunction {
+        process: u32,
+        began: &'static str,
+        ended: String,
+    },
+    #[error("`{function}` cannot return {}", to_json(result))]
+    InvalidResult { function: String, result: Value },
+}

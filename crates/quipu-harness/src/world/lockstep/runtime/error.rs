@@ -1,0 +1,137 @@
+//! The reasons why a program cannot be prepared for virtual time.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::world::process::LaunchError;
+
+/// The reason why a program cannot be prepared for virtual time. The message includes a hint, and may have several
+/// lines.
+#[derive(Debug, thiserror::Error)]
+pub enum RuntimeError {
+    /// The program cannot be started.
+    #[error(transparent)]
+    Launch(#[from] LaunchError),
+    /// A file operation failed.
+    #[error("cannot {verb} `{}`: {error}", path.display())]
+    Io {
+        /// The operation, such as `read`.
+        verb: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The error of the operating system.
+        error: io::Error,
+    },
+    /// No host can run this kind of program.
+    #[error("`{}` cannot run in virtual time: {cause}.\n{hint}, or leave out --virtual.", program.display())]
+    Unsupported {
+        /// The program as the user named it.
+        program: PathBuf,
+        /// A clause about the program.
+        cause: String,
+        /// The change that would make it run.
+        hint: &'static str,
+    },
+    /// A compiler or an interpreter is not installed.
+    #[error("`{name}` is not on the PATH; install {what}")]
+    MissingTool {
+        /// The name of its executable.
+        name: &'static str,
+        /// The software to install, and its purpose.
+        what: &'static str,
+    },
+
+    /// The user has no cache directory.
+    #[error("there is no home directory for a cache; set XDG_CACHE_HOME")]
+    NoCacheDirectory,
+    /// A file in the cache cannot be written.
+    #[error("cannot write `{}`: {error}; set XDG_CACHE_HOME to another directory", path.display())]
+    CacheUnwritable {
+        /// The file or directory.
+        path: PathBuf,
+        /// The error of the operating system.
+        error: io::Error,
+    },
+    /// The path of this cache directory contains a separator of `LD_LIBRARY_PATH`.
+    #[error("the dynamic linker cannot search `{}`; set XDG_CACHE_HOME to a path without `:` and `;`", .0.display())]
+    UnsearchableCache(PathBuf),
+    /// The shim for native programs does not compile.
+    #[error(
+        "`cc` cannot compile the shim for native programs:\n{0}\n\
+         Install the headers of glibc 2.31 or later (libc6-dev, glibc-devel), or leave out --virtual."
+    )]
+    ShimBuild(CommandError),
+
+    /// This path contains no Go program.
+    #[error("`{}` contains no Go program (no `func main`). For another language, name the program's file.", .0.display())]
+    NoGoProgram(PathBuf),
+    /// A path contains several Go programs.
+    #[error("`{}` contains several Go programs. Name one of them:{}", path.display(), indented_lines(mains))]
+    SeveralGoPrograms {
+        /// The path as the user named it.
+        path: PathBuf,
+        /// The files with `func main`.
+        mains: Vec<PathBuf>,
+    },
+    /// The source of this Go binary was not found.
+    #[error(
+        "`{}` is a native Go binary, and its source was not found (moved, or built with -trimpath).\n\
+         Virtual time builds the source for WASI, so give --bin the source directory.",
+        .0.display()
+    )]
+    GoSourceNotFound(PathBuf),
+    /// `go env` failed.
+    #[error("`go env` failed:\n{0}")]
+    GoEnv(CommandError),
+    /// The installed Go has no target for WASI.
+    #[error("Go {version} cannot build for WASI; install Go 1.21 or later")]
+    GoTooOld {
+        /// The installed version.
+        version: String,
+    },
+    /// A Go program does not compile.
+    #[error(
+        "`{}` does not build for WASI (GOOS=wasip1 GOARCH=wasm go build):\n{error}\n\
+         If it builds natively, it uses code that WASI lacks: replace that code, or leave out --virtual.",
+        main.display()
+    )]
+    GoBuild {
+        /// The file with `func main`.
+        main: PathBuf,
+        /// The error of the first attempt.
+        error: CommandError,
+    },
+}
+
+impl RuntimeError {
+    pub(super) fn io(verb: &'static str, path: &Path, error: io::Error) -> Self {
+        Self::Io {
+            verb,
+            path: path.to_path_buf(),
+            error,
+        }
+    }
+}
+
+fn indented_lines(paths: &[PathBuf]) -> String {
+    let mut lines = String::new();
+    for path in paths {
+        lines += "\n    ";
+        lines += &path.to_string_lossy();
+    }
+    lines
+}
+
+/// The failure of a build tool.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandError {
+    /// The tool cannot be started.
+    #[error(transparent)]
+    Spawn(#[from] io::Error),
+    /// The tool exited with an error status.
+    #[error("{stderr}")]
+    Failed {
+        /// Its output on stderr.
+        stderr: String,
+    },
+}
