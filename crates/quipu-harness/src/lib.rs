@@ -37,7 +37,7 @@
 //! | [`cause`] | the verdict on a run, the causes of a failure, and its story |
 //! | [`run`] | one run, many seeds, a failing run made shorter, a saved run repeated, every short execution |
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
-//! | [`report`] | summary, page, results, and the folder with all of them |
+//! | [`report`] | summary, page, results, and the directory with all of them |
 //!
 //! The files beside the layers are helpers that know no layer: [`packed`] unpacks and [`text_file`] decodes what users
 //! name, [`statistics`] has quantiles, [`zipf`] popular keys, and [`words`] plurals.

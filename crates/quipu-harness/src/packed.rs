@@ -123,7 +123,7 @@ fn read_limited(mut reader: impl Read, size: Option<u64>, limit: u64) -> Result<
 /// An archive of files.
 #[derive(Debug)]
 pub struct Archive {
-    /// The names of its files, with `/` between folders.
+    /// The names of its files, with `/` between directories.
     names: Vec<String>,
     packed: Packed,
 }
@@ -181,7 +181,7 @@ impl Archive {
         })
     }
 
-    /// The names of its files, with `/` between folders.
+    /// The names of its files, with `/` between directories.
     pub fn names(&self) -> &[String] {
         &self.names
     }

@@ -1,7 +1,8 @@
 //! Contradictions between nodes that keep their data apart: one answered without knowing what another had acknowledged.
 //!
-//! If no chain of messages leads from a change to an answer, the answer cannot take the change into account, whatever the
-//! program does. If there is one, the node may still have answered from its own memory, which is a possible cause.
+//! If no path of messages leads from a change to an answer, the answer cannot take the change into account, whatever
+//! the program does. If there is one, the node may still have answered from its own memory, which is a possible
+//! cause.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -9,14 +10,14 @@ use std::collections::BTreeSet;
 use quipu_node::{MicroKind, Time, Value};
 use quipu_sim::{Endpoint, LossCause};
 
-use super::flow::{Reach, why};
+use super::flow::{Reach, loss_reason};
 use super::timeline::Timeline;
 use super::{Cause, CauseKind};
 use crate::history::{Action, Operation};
 use crate::words::printable;
 
 /// Maximum number of operations examined. The first contradictions usually have the same cause as the others.
-const OPERATIONS_MAX: usize = 16;
+const MAX_OPERATIONS: usize = 16;
 
 /// Maximum length of an operation in a sentence, in characters.
 const ACTION_CHARS: usize = 80;
@@ -38,11 +39,12 @@ pub(super) fn of_separate_nodes(
     lesson: &'static str,
 ) -> Option<Cause> {
     let history = &timeline.run.history;
-    let operations: BTreeSet<usize> = operations.into_iter().take(OPERATIONS_MAX).collect();
+    let operations: BTreeSet<usize> = operations.into_iter().take(MAX_OPERATIONS).collect();
     let answered: Vec<Answered> = operations
         .into_iter()
         .filter_map(|operation| Answered::of(timeline, operation))
         .collect();
+
     let changes = || {
         answered
             .iter()
@@ -52,7 +54,8 @@ pub(super) fn of_separate_nodes(
     let before = |later: &Answered| {
         let later = *later;
         changes().copied().filter(move |earlier| {
-            let (one, other) = (&history[earlier.operation], &history[later.operation]);
+            let one = &history[earlier.operation];
+            let other = &history[later.operation];
             earlier.operation != later.operation
                 && earlier.received < later.replied
                 && share_key(&one.action, &other.action)
@@ -61,6 +64,7 @@ pub(super) fn of_separate_nodes(
     // A write replaces whatever there is, so it need not know anything.
     let sees =
         |later: &&Answered| !matches!(history[later.operation].action, Action::WriteKey { .. });
+
     for later in answered.iter().filter(sees) {
         let reach = Reach::back_from(timeline, later.node, later.replied);
         let mut unknown = before(later).filter(|it| !reach.covers(timeline, it.node, it.received));
@@ -68,6 +72,7 @@ pub(super) fn of_separate_nodes(
             return Some(without_knowing(timeline, &earlier, later, lesson));
         }
     }
+
     answered
         .iter()
         .filter(sees)
@@ -118,7 +123,8 @@ fn without_knowing(
     later: &Answered,
     lesson: &'static str,
 ) -> Cause {
-    let (from, to) = (earlier.node, later.node);
+    let from = earlier.node;
+    let to = later.node;
     let sent = || {
         timeline.passages.iter().filter(|(_, it)| {
             it.from == Endpoint::Node(from) && !it.to.is_client() && it.sent < later.replied
@@ -130,7 +136,8 @@ fn without_knowing(
     let lost: Option<(u64, LossCause)> = sent()
         .filter(|(_, it)| it.sent > earlier.received && it.received.is_empty())
         .find_map(|(id, it)| Some((*id, it.lost?)));
-    let (kind, why) = if let Some(crash) = crash {
+
+    let (kind, reason) = if let Some(crash) = crash {
         let seconds = timeline.seconds(earlier.received, crash);
         (
             CauseKind::Forgotten,
@@ -141,7 +148,7 @@ fn without_knowing(
             CauseKind::MessageLost,
             format!(
                 "a message that n{from} sent after that was lost ({})",
-                why(cause)
+                loss_reason(cause)
             ),
         )
     } else if sent().next().is_none() {
@@ -155,14 +162,15 @@ fn without_knowing(
             format!("no message that n{from} sent after that had reached n{to}"),
         )
     };
+
     let lesson = if kind == CauseKind::Forgotten {
         "amnesia"
     } else {
         lesson
     };
     let sentence = format!(
-        "{}: {why}",
-        told(timeline, earlier, later, "without knowing")
+        "{}: {reason}",
+        describe_pair(timeline, earlier, later, "without knowing")
     );
     cause(
         timeline,
@@ -181,7 +189,7 @@ fn from_memory(
     later: &Answered,
     lesson: &'static str,
 ) -> Cause {
-    let sentence = told(
+    let sentence = describe_pair(
         timeline,
         earlier,
         later,
@@ -202,12 +210,18 @@ fn from_memory(
 }
 
 /// Both operations: `n1 answered "read 3" without knowing "write 3 = 4", which n0 had acknowledged 2.0 ms earlier`.
-fn told(timeline: &Timeline<'_>, earlier: &Answered, later: &Answered, how: &str) -> String {
+fn describe_pair(
+    timeline: &Timeline<'_>,
+    earlier: &Answered,
+    later: &Answered,
+    how: &str,
+) -> String {
     let history = &timeline.run.history;
     let action =
         |one: &Answered| printable(&history[one.operation].action.to_string(), ACTION_CHARS);
     let completed = |one: &Answered| history[one.operation].completed;
     let milliseconds = |from: Time, to: Time| to.since(from).as_secs_f64() * 1000.0;
+
     let when = match completed(earlier).cmp(&completed(later)) {
         Ordering::Less => {
             format!(
@@ -228,6 +242,7 @@ fn told(timeline: &Timeline<'_>, earlier: &Answered, later: &Answered, how: &str
     } else {
         format!("n{}", earlier.node)
     };
+
     format!(
         "n{} answered `{}` {how} `{}`, which {who} {when}",
         later.node,

@@ -18,6 +18,7 @@ pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Op
         "availability" => first(&|op| !op.is_ok()),
         _ => finding.wrong_reply,
     });
+
     let mut counted = checked
         .reads
         .iter()
@@ -28,12 +29,13 @@ pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Op
 /// The log to show for a run that is not valid: that of the node at fault, even if it is empty. If the run points to no
 /// node, it is the first log. `None` if no node wrote anything.
 pub(crate) fn log(options: &Options, run: &Run, checked: &Checked) -> Option<StderrTail> {
-    let first = run
-        .stderr_tails
-        .first()
-        .filter(|_| checked.verdict != Validity::Valid)?;
+    if checked.verdict == Validity::Valid {
+        return None;
+    }
+
+    let first = run.stderr_tails.first()?;
     let node = node(options, run, checked).unwrap_or_else(|| first.node.clone());
-    let written = run.stderr_tails.iter().find(|words| words.node == node);
+    let written = run.stderr_tails.iter().find(|tail| tail.node == node);
     Some(written.cloned().unwrap_or(StderrTail {
         node,
         lines: Vec::new(),
@@ -58,6 +60,7 @@ fn node(options: &Options, run: &Run, checked: &Checked) -> Option<String> {
         node.map(|node| node.to_string())
             .or_else(|| name(cause.operation?))
     });
+
     let of_mistake = || run.mistakes.first().map(|mistake| mistake.node.clone());
     of_cause
         .or_else(of_mistake)

@@ -1,6 +1,6 @@
 //! The knowledge that can have reached a node, from Lamport's happened-before order of a run's messages.
 //!
-//! If no chain of messages leads from an add to a read, the read cannot contain the add, whatever the program does. A
+//! If no path of messages leads from an add to a read, the read cannot contain the add, whatever the program does. A
 //! node's knowledge ends with its crash. A node that writes to a disk may keep more, so findings are confirmed by sums.
 
 use std::collections::BTreeMap;
@@ -10,22 +10,23 @@ use quipu_sim::{Endpoint, LossCause};
 use super::timeline::{Passage, Timeline};
 use super::{Cause, CauseKind};
 
-/// One life of a node, or a service.
-type Place = (Endpoint, usize);
+/// One incarnation of a node, or a service.
+type Participant = (Endpoint, usize);
 
 /// The knowledge that can have reached a node by some time.
 #[derive(Debug)]
 pub(super) struct Reach {
-    /// For each place, the last time at which its knowledge can have been passed on.
-    until: BTreeMap<Place, usize>,
+    /// For each participant, the last time at which its knowledge can have been passed on.
+    until: BTreeMap<Participant, usize>,
 }
 
 impl Reach {
     /// Follows the messages backwards from `node` at `moment`.
     pub(super) fn back_from(timeline: &Timeline<'_>, node: u16, moment: usize) -> Self {
-        let end = (Endpoint::Node(node), timeline.life(node, moment));
+        let end = (Endpoint::Node(node), timeline.incarnation(node, moment));
         let mut until = BTreeMap::new();
         until.insert(end, moment);
+
         let mut arrivals: Vec<(usize, &Passage)> = Vec::new();
         for passage in timeline.passages.values() {
             let clients = passage.from.is_client() || passage.to.is_client();
@@ -35,27 +36,34 @@ impl Reach {
                 .filter(|at| !clients && **at < moment);
             arrivals.extend(received.map(|at| (*at, passage)));
         }
+
+        // Latest first, so that one pass finds all paths that end at the node.
         arrivals.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
-        let place = |endpoint, at| match endpoint {
-            Endpoint::Node(node) => (endpoint, timeline.life(node, at)),
+        let participant = |endpoint, at| match endpoint {
+            Endpoint::Node(node) => (endpoint, timeline.incarnation(node, at)),
             Endpoint::Client(_) | Endpoint::Service(_) => (endpoint, 0),
         };
         for (at, passage) in arrivals {
             if until
-                .get(&place(passage.to, at))
+                .get(&participant(passage.to, at))
                 .is_some_and(|until| *until >= at)
             {
-                let known = until.entry(place(passage.from, passage.sent)).or_default();
+                let known = until
+                    .entry(participant(passage.from, passage.sent))
+                    .or_default();
                 *known = (*known).max(passage.sent);
             }
         }
+
         Self { until }
     }
 
     /// True if something that `node` learnt at `moment` can have been passed on.
     pub(super) fn covers(&self, timeline: &Timeline<'_>, node: u16, moment: usize) -> bool {
-        let place = (Endpoint::Node(node), timeline.life(node, moment));
-        self.until.get(&place).is_some_and(|until| *until >= moment)
+        let participant = (Endpoint::Node(node), timeline.incarnation(node, moment));
+        self.until
+            .get(&participant)
+            .is_some_and(|until| *until >= moment)
     }
 }
 
@@ -96,27 +104,31 @@ pub(super) fn unreached(timeline: &Timeline<'_>, read: usize) -> Vec<Unreached> 
         .collect()
 }
 
-/// The last changes of nodes that were then killed: one list per life, newest first. A message sent after a change need
+/// The last changes of nodes that were then killed: one list per incarnation, newest first. A message sent after a change need
 /// not have contained it, so a node may have lost more than [`unreached`] reports.
 pub(super) fn last_before_crashes(timeline: &Timeline<'_>) -> Vec<Vec<Unreached>> {
-    let mut lives: BTreeMap<(u16, usize), Vec<Unreached>> = BTreeMap::new();
+    let mut by_incarnation: BTreeMap<(u16, usize), Vec<Unreached>> = BTreeMap::new();
     for change in acknowledged(timeline) {
         let crash = timeline.crash_after(change.node, change.received);
         if let Some(crash) =
             crash.filter(|crash| timeline.seconds(change.received, *crash) < TAIL_SECONDS)
         {
-            lives.entry((change.node, crash)).or_default().push(change);
+            by_incarnation
+                .entry((change.node, crash))
+                .or_default()
+                .push(change);
         }
     }
+
     let newest_first = |mut changes: Vec<Unreached>| {
         changes.sort_by_key(|change| std::cmp::Reverse(change.received));
         changes
     };
-    lives.into_values().map(newest_first).collect()
+    by_incarnation.into_values().map(newest_first).collect()
 }
 
 /// Number of messages that a cause shows of those sent after a change that was lost.
-pub(super) const SENT_MAX: usize = 4;
+pub(super) const MAX_SENT: usize = 4;
 
 /// Changes that are older than this when their node is killed have usually spread.
 const TAIL_SECONDS: f64 = 3.0;
@@ -135,6 +147,7 @@ pub(super) fn explain(
             .or_default()
             .push(*change);
     }
+
     let ((kind, source), group) = groups.into_iter().max_by_key(|(_, group)| group.len())?;
     let reader = timeline.run.history[read].node;
     let changes = what(&group);
@@ -143,6 +156,7 @@ pub(super) fn explain(
     let seconds_left = timeline.seconds(last.received, timeline.operations[read].reply?.1);
     let is_counter = timeline.run.history[last.operation].delta().is_some();
     let spreading = if is_counter { "g-counter" } else { "gossip" };
+
     let (lesson, sentence) = match kind {
         CauseKind::Forgotten => {
             let when = timeline.crash_after(source, last.received)?;
@@ -158,7 +172,7 @@ pub(super) fn explain(
             let sentence = format!(
                 "n{reader} never received {changes} from n{source}: a message sent after them was lost ({}), and no \
                  later one arrived within the {seconds_left:.1} s until the read",
-                why(cause)
+                loss_reason(cause)
             );
             (spreading, sentence)
         }
@@ -170,9 +184,11 @@ pub(super) fn explain(
             (spreading, sentence)
         }
     };
-    let message = missing
-        .map(|(id, _)| id)
-        .filter(|_| kind == CauseKind::MessageLost);
+
+    let message = match missing {
+        Some((id, _)) if kind == CauseKind::MessageLost => Some(id),
+        _ => None,
+    };
     let asked = timeline.operations[last.operation];
     let reply = asked.reply.map(|(id, _)| id);
     let read_messages = timeline.operations[read];
@@ -190,8 +206,9 @@ pub(super) fn explain(
         .sent_by(source)
         .filter(|(_, it)| it.sent > last.received && it.is_between_nodes());
     let told_by = told_by
-        .chain(sent.take(SENT_MAX).map(|(id, _)| id))
+        .chain(sent.take(MAX_SENT).map(|(id, _)| id))
         .collect();
+
     Some(Cause {
         kind,
         sentence,
@@ -215,6 +232,7 @@ fn kind(timeline: &Timeline<'_>, change: &Unreached) -> CauseKind {
             && matches!(it.to, Endpoint::Node(_))
             && (change.received..crash).contains(&it.sent)
     };
+
     if crash < usize::MAX {
         return CauseKind::Forgotten;
     }
@@ -236,11 +254,10 @@ fn lost_after(
     let lost = timeline.passages.iter().filter_map(|(id, it)| {
         let is_lost = it.from == from && it.sent > change.received && it.received.is_empty();
         let to_node = matches!(it.to, Endpoint::Node(_));
-        Some((
-            it.to != Endpoint::Node(reader),
-            *id,
-            it.lost.filter(|_| is_lost && to_node)?,
-        ))
+        if !is_lost || !to_node {
+            return None;
+        }
+        Some((it.to != Endpoint::Node(reader), *id, it.lost?))
     });
     lost.min_by_key(|(elsewhere, id, _)| (*elsewhere, *id))
         .map(|(_, id, cause)| (id, cause))
@@ -269,7 +286,7 @@ fn too_late(timeline: &Timeline<'_>, change: &Unreached, seconds_left: f64) -> S
 }
 
 /// The reason why a message was lost, in a few words.
-pub(super) const fn why(cause: LossCause) -> &'static str {
+pub(super) const fn loss_reason(cause: LossCause) -> &'static str {
     match cause {
         LossCause::Partition => "cut off by a partition",
         LossCause::Loss => "lost by the network",

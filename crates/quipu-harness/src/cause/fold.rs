@@ -17,37 +17,43 @@ const SHORT: usize = 30;
 const MEDIUM: usize = 80;
 
 /// Minimum number of equal steps that are folded.
-const REPEATS_MIN: usize = 8;
+const MIN_REPEATS: usize = 8;
 
 /// Number of steps at the beginning of a stretch in which numbers matter.
 const STRETCH: usize = 16;
 
 /// Folds the steps for which `is_idle` holds, and adds a sentence for each gap of at least a second.
-pub(super) fn fold(mut told: Vec<Sentence>, is_idle: impl Fn(&Sentence) -> bool) -> Vec<Sentence> {
-    let idle: Vec<bool> = told
+pub(super) fn fold(
+    mut sentences: Vec<Sentence>,
+    is_idle: impl Fn(&Sentence) -> bool,
+) -> Vec<Sentence> {
+    let idle: Vec<bool> = sentences
         .iter()
-        .map(|sentence| told.len() > SHORT && is_idle(sentence))
+        .map(|sentence| sentences.len() > SHORT && is_idle(sentence))
         .collect();
-    let folded_into = folded_into(&told, &idle);
+    let folded_into = folded_into(&sentences, &idle);
+
     let mut counts: BTreeMap<usize, (usize, bool)> = BTreeMap::new();
     for (index, first) in folded_into.iter().enumerate() {
         let Some(first) = *first else { continue };
         let (count, differs) = counts.entry(first).or_default();
         *count += 1;
-        *differs |= told[index].text != told[first].text;
+        *differs |= sentences[index].text != sentences[first].text;
     }
     for (first, (count, differs)) in counts {
         let repeats = counted(count, if differs { "similar step" } else { "more time" });
-        told[first].text = format!("{} (and {repeats})", told[first].text);
+        sentences[first].text = format!("{} (and {repeats})", sentences[first].text);
     }
 
     let mut story = Vec::new();
-    let (mut last, mut has_repeats): (Option<Time>, bool) = (None, false);
-    for (sentence, first) in told.into_iter().zip(folded_into) {
+    let mut last: Option<Time> = None;
+    let mut has_repeats = false;
+    for (sentence, first) in sentences.into_iter().zip(folded_into) {
         if first.is_some() {
             has_repeats = true;
             continue;
         }
+
         let gap = sentence
             .at
             .zip(last)
@@ -60,37 +66,39 @@ pub(super) fn fold(mut told: Vec<Sentence>, is_idle: impl Fn(&Sentence) -> bool)
             };
             story.push(Sentence::new(sentence.at, format!("{what} for {gap:.1} s")));
         }
-        (last, has_repeats) = (sentence.at, false);
+        last = sentence.at;
+        has_repeats = false;
         story.push(sentence);
     }
     story
 }
 
 /// For each step that is left out, the index of the step at which it is counted.
-fn folded_into(told: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
+fn folded_into(sentences: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for sentence in told {
+    for sentence in sentences {
         *counts.entry(&sentence.text).or_default() += 1;
     }
+
     let mut by_text: BTreeMap<&str, usize> = BTreeMap::new();
     let mut by_shape: BTreeMap<String, usize> = BTreeMap::new();
-    let mut folded = vec![None; told.len()];
+    let mut folded = vec![None; sentences.len()];
     let mut stretch = 0;
-    for (index, Sentence { text, .. }) in told.iter().enumerate() {
+    for (index, Sentence { text, .. }) in sentences.iter().enumerate() {
         if !idle[index] {
             by_shape.clear();
             stretch = 0;
             continue;
         }
-        let equal = by_text
-            .get(&**text)
-            .filter(|_| counts[&**text] >= REPEATS_MIN);
-        let similar = || {
-            by_shape
-                .get(&shape(text))
-                .filter(|_| stretch >= STRETCH && told.len() > MEDIUM)
-        };
-        folded[index] = equal.or_else(similar).copied();
+
+        let mut first = None;
+        if counts[&**text] >= MIN_REPEATS {
+            first = by_text.get(&**text).copied();
+        }
+        if first.is_none() && stretch >= STRETCH && sentences.len() > MEDIUM {
+            first = by_shape.get(&shape(text)).copied();
+        }
+        folded[index] = first;
         if folded[index].is_none() {
             by_text.insert(text, index);
             by_shape.insert(shape(text), index);
@@ -126,14 +134,16 @@ mod tests {
                 step(index)
             }
         };
-        let told =
+        let sentences =
             (0..=200).map(|index| Sentence::new(Some(Time::from_millis(100 * index)), text(index)));
-        let story = fold(told.collect(), |sentence| !sentence.text.starts_with("c1"));
+        let story = fold(sentences.collect(), |sentence| {
+            !sentence.text.starts_with("c1")
+        });
         story.into_iter().map(|sentence| sentence.text).collect()
     }
 
     #[test]
-    fn equal_steps_are_told_once() {
+    fn equal_steps_appear_once() {
         assert_eq!(
             folded(|_| "n0 asks seq-kv: read total".into()),
             [

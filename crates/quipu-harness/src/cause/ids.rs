@@ -10,13 +10,13 @@ use super::{Cause, CauseKind, first_of};
 use crate::history::{Operation, Outcome};
 
 /// An identifier and the two operations that got it.
-type Twice<'a> = (&'a Value, usize, usize);
+type Duplicate<'a> = (&'a Value, usize, usize);
 
 /// Finds the reason for the first identifier that was made twice. A restart comes first, because it explains most.
 pub(super) fn of_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
     let history = &timeline.run.history;
     let mut made: BTreeMap<&Value, usize> = BTreeMap::new();
-    let mut twice: Vec<Twice<'_>> = Vec::new();
+    let mut twice: Vec<Duplicate<'_>> = Vec::new();
     for (operation, op) in history.iter().enumerate() {
         if let Some(id) = id_of(op)
             && let Some(first) = made.insert(id, operation)
@@ -24,21 +24,24 @@ pub(super) fn of_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
             twice.push((id, first, operation));
         }
     }
-    let life = |operation: usize| {
+
+    let incarnation = |operation: usize| {
         let node = history[operation].node;
         Some((
             node,
-            timeline.life(node, timeline.operations[operation].received?),
+            timeline.incarnation(node, timeline.operations[operation].received?),
         ))
     };
-    let restarted = |(_, first, second): &&Twice<'_>| match (life(*first), life(*second)) {
-        (Some(one), Some(other)) => one.0 == other.0 && one.1 != other.1,
-        _ => false,
-    };
+    let restarted =
+        |(_, first, second): &&Duplicate<'_>| match (incarnation(*first), incarnation(*second)) {
+            (Some(one), Some(other)) => one.0 == other.0 && one.1 != other.1,
+            _ => false,
+        };
     let again: Vec<_> = twice.iter().filter(restarted).collect();
+
     let cause = match (&*again, &*twice) {
         ([first, ..], _) => {
-            let why = format!(
+            let sentence = format!(
                 "n{} generated {} again after a restart, because it had forgotten which ids it had used{}",
                 history[first.2].node,
                 first.0,
@@ -48,7 +51,7 @@ pub(super) fn of_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
                 timeline,
                 first,
                 CauseKind::Forgotten,
-                why,
+                sentence,
                 again.len() == twice.len(),
             ))
         }
@@ -59,10 +62,11 @@ pub(super) fn of_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
 }
 
 /// Explains an identifier that was made twice by running nodes.
-fn without_restart(timeline: &Timeline<'_>, twice: &Twice<'_>, count: usize) -> Cause {
+fn without_restart(timeline: &Timeline<'_>, twice: &Duplicate<'_>, count: usize) -> Cause {
     let (id, first, second) = *twice;
     let history = &timeline.run.history;
-    let (one, other) = (history[first].node, history[second].node);
+    let one = history[first].node;
+    let other = history[second].node;
     let apart = history[second]
         .invoked
         .since(history[first].invoked)
@@ -74,35 +78,35 @@ fn without_restart(timeline: &Timeline<'_>, twice: &Twice<'_>, count: usize) -> 
         format!("n{one} and n{other} both generated {id}")
     };
     let count = first_of(count);
+
     if let Some(unit) = clock_unit(history) {
-        let why = format!(
+        let sentence = format!(
             "{both}, {apart:.3} ms apart: the ids are the time of a clock in {unit}{count}"
         );
-        return cause(timeline, twice, CauseKind::SameClock, why, true);
+        return cause(timeline, twice, CauseKind::SameClock, sentence, true);
     }
     if one == other {
-        let why = format!("{both}, {apart:.3} ms apart and without a restart{count}");
-        return cause(timeline, twice, CauseKind::DoneTwice, why, false);
+        let sentence = format!("{both}, {apart:.3} ms apart and without a restart{count}");
+        return cause(timeline, twice, CauseKind::DoneTwice, sentence, false);
     }
-    let (asked, answered) = (
-        timeline.operations[first].received,
-        timeline.operations[second].reply,
-    );
-    let has_heard = match (asked, answered) {
+
+    let asked = timeline.operations[first].received;
+    let answered = timeline.operations[second].reply;
+    let could_know = match (asked, answered) {
         (Some(asked), Some((_, replied))) => {
             Reach::back_from(timeline, other, replied).covers(timeline, one, asked)
         }
         _ => true,
     };
-    let why = format!(
+    let sentence = format!(
         "{both}: each node makes ids on its own, and the id does not contain the node's name{count}"
     );
-    cause(timeline, twice, CauseKind::NeverTold, why, !has_heard)
+    cause(timeline, twice, CauseKind::NeverTold, sentence, !could_know)
 }
 
 fn cause(
     timeline: &Timeline<'_>,
-    (_, first, second): &Twice<'_>,
+    (_, first, second): &Duplicate<'_>,
     kind: CauseKind,
     sentence: String,
     sure: bool,
@@ -151,8 +155,10 @@ fn clock_unit(history: &[Operation]) -> Option<&'static str> {
     let (first, from) = made.next()?;
     let (last, to) = made.next_back()?;
     let elapsed = last.invoked.since(first.invoked).as_secs_f64();
+
     let is_clock = |(_, per_second): &&(&str, f64)| {
-        let (from, to) = (from / per_second, to / per_second);
+        let from = from / per_second;
+        let to = to / per_second;
         EPOCH_SECONDS.contains(&from) && (to - from - elapsed).abs() <= 1.0 + 0.1 * elapsed
     };
     UNITS.iter().find(is_clock).map(|(unit, _)| *unit)

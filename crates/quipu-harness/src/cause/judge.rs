@@ -1,11 +1,11 @@
-//! Judges a run: checks its history and finds the causes of a failure.
+//! Checks a run: checks its history and finds the causes of a failure.
 
 use super::find;
 use crate::check::{Checked, ReadCheck, Validity};
 use crate::history::{Options, Run};
 use crate::workload::{check, check_goals, rules};
 
-/// Judges a run. Finds causes only if the trace was recorded.
+/// Checks a run. Finds causes only if the trace was recorded.
 pub fn judge(options: &Options, run: &Run) -> Checked {
     let mut checked = if run.interrupted {
         unfinished(options, run)
@@ -17,7 +17,7 @@ pub fn judge(options: &Options, run: &Run) -> Checked {
     checked
 }
 
-/// Judges an interrupted run. It is never valid. It is invalid only through violations that later operations could not
+/// Checks an interrupted run. It is never valid. It is invalid only through violations that later operations could not
 /// have repaired: a wrong final read, a duplicate identifier, a wrong echo, a register that is not linearizable, an
 /// anomaly of transactions or, under `strict`, a wrong read.
 fn unfinished(options: &Options, run: &Run) -> Checked {
@@ -32,12 +32,14 @@ fn unfinished(options: &Options, run: &Run) -> Checked {
         finding.validity = Validity::Unknown;
         finding.sentence = None;
     }
+
     let worst = checked
         .findings
         .iter()
         .map(|finding| finding.validity)
         .max();
     checked.maelstrom = worst.unwrap_or(Validity::Unknown).max(Validity::Unknown);
+
     let wrong_read =
         |check: &ReadCheck| check.violations > 0 && check.name != "final-reads-present";
     let strict = options.strict && checked.reads.iter().any(wrong_read);

@@ -1,4 +1,4 @@
-//! Judges a run: its verdict, the causes of a failure, and its story.
+//! Checks a run: its verdict, the causes of a failure, and its story.
 //!
 //! The causes follow from the answers of the services and the events in the network.
 //! A checker reports that a read is wrong. The trace contains more: the state of the store behind each answer, lost
@@ -58,6 +58,7 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     if checked.verdict == Validity::Valid || run.trace.is_empty() {
         return Vec::new();
     }
+
     let timeline = Timeline::new(run, options.node_count);
     let mut causes = Vec::new();
     if checked.verdict == Validity::Invalid {
@@ -68,12 +69,14 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     {
         causes.splice(0..0, swaps::of_any_change(&timeline));
     }
-    // A wrong result is worse than a missing one, but a guess about it is not.
-    let place = causes.iter().take_while(|cause| cause.sure).count();
+
+    // Certain causes of a wrong result come before those of a missing result, and guesses come after them.
+    let position = causes.iter().take_while(|cause| cause.sure).count();
     causes.splice(
-        place..place,
+        position..position,
         unserved::of_failed_check(options, &timeline, checked),
     );
+
     if causes.is_empty() && checked.verdict == Validity::Invalid {
         let wrong = culprit::wrong_operation(options, run, checked);
         causes.extend(wrong.and_then(|operation| source::of_reply(&timeline, operation)));
@@ -81,6 +84,7 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     if causes.is_empty() && !run.interrupted {
         causes.extend(unserved::of_any_request(&timeline));
     }
+
     for cause in &mut causes {
         cause.told_by.sort_unstable();
         cause.told_by.dedup();
@@ -128,9 +132,12 @@ fn of_workload(options: &Options, timeline: &Timeline<'_>, checked: &Checked) ->
             let is_forbidden = models
                 .iter()
                 .any(|model| model.forbids(Anomaly::IntermediateRead));
-            let dirty = is_forbidden.then(|| of_dirty_read(timeline, &finding.blamed));
+            let dirty = if is_forbidden {
+                of_dirty_read(timeline, &finding.blamed)
+            } else {
+                None
+            };
             dirty
-                .flatten()
                 .or_else(|| of_anomaly(timeline, blamed()))
                 .or_else(|| of_separate_nodes(timeline, blamed(), "transactions"))
                 .or_else(|| {
@@ -172,6 +179,7 @@ fn of_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
     let Some(acceptable) = &checked.workload().acceptable else {
         return Vec::new();
     };
+
     let is_wrong = |op: &Operation| {
         op.counter()
             .is_some_and(|value| !acceptable.contains(value))
@@ -189,12 +197,15 @@ fn of_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
             .iter()
             .any(|check| check.name == "read-your-writes" && check.violations > 0);
         let ignored = || {
-            has_wrong_reads
-                .then(|| swaps::of_counter(timeline, |_| false))
-                .flatten()
+            if has_wrong_reads {
+                swaps::of_counter(timeline, |_| false)
+            } else {
+                None
+            }
         };
         return old.or_else(rounded).or_else(ignored).into_iter().collect();
     }
+
     let mut causes = store_counter::find(timeline, acceptable, &finals);
     if causes.is_empty() {
         causes = peer_counter::find(timeline, acceptable, &finals);
@@ -212,14 +223,17 @@ fn of_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
             .iter()
             .any(|cause| cause.lesson == "compare-and-swap");
         let ignored = || {
-            (!is_named)
-                .then(|| swaps::of_counter(timeline, fits))
-                .flatten()
+            if is_named {
+                None
+            } else {
+                swaps::of_counter(timeline, fits)
+            }
         };
         let unread = || store_counter::of_unread_keys(timeline, acceptable, first);
         causes.extend(rounded.or_else(unread).or_else(ignored));
         causes.sort_by_key(|cause| !cause.sure);
     }
+
     if causes.is_empty() {
         causes.extend(swaps::of_overlap(timeline));
     }
@@ -227,7 +241,7 @@ fn of_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
 }
 
 impl Cause {
-    /// The cause in the form used in the results, with its story.
+    /// The cause as it appears in the results, with its story.
     pub fn to_json(&self, run: &Run) -> Json {
         let mut cause = json!(self);
         cause["story"] = json!(story::lines(&self.story(run)));

@@ -25,6 +25,7 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
     };
     let asked = timeline.operations[operation];
     let received = asked.received?;
+
     let has_message = |exchange: &&Exchange<'_>| {
         exchange
             .put()
@@ -44,6 +45,7 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
     let write = changes
         .filter(is_same_key)
         .find(|exchange| !has_message(exchange))?;
+
     // The last answer about the log that the writer knew.
     let asked_at = timeline.asked(write);
     let is_known = |exchange: &&Exchange<'_>| {
@@ -61,7 +63,9 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
         .filter(is_known)
         .find(|exchange| matches!(exchange.seen.request, KvRequest::Read { .. }))
         .filter(|read| read.served < added.served)?;
-    let (writer, sender) = (write.node, send.node);
+
+    let writer = write.node;
+    let sender = send.node;
     let who = if writer == sender {
         "another of its requests".to_owned()
     } else {
@@ -70,6 +74,7 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
     let sentence = format!(
         "message {message} is lost: n{writer} had read key {key} before {who} appended the message, and then replaced the log without it"
     );
+
     let told_by = [read, added, write]
         .into_iter()
         .flat_map(Exchange::messages);
@@ -111,7 +116,8 @@ fn lost_commit(
     read: &Exchange<'_>,
     log: u64,
 ) -> Option<Cause> {
-    let (key, field) = (key_of(read)?, log.to_string());
+    let key = key_of(read)?;
+    let field = log.to_string();
     let offset = |offsets: Option<&Value>| offsets?.get(&field)?.as_int();
     let earlier = timeline
         .exchanges
@@ -122,6 +128,7 @@ fn lost_commit(
     let write =
         changes.find(|it| offset(it.seen.held.as_ref()) > offset(read.seen.held.as_ref()))?;
     let before = changes.next()?;
+
     let what =
         offset(write.put()).map_or_else(|| "no offset".into(), |low| format!("the offset {low}"));
     let sentence = format!(
@@ -131,6 +138,7 @@ fn lost_commit(
         offset(write.seen.held.as_ref())?,
         write.node
     );
+
     let asked = timeline.operations[listing];
     let told_by = [before, write, read]
         .into_iter()
@@ -147,7 +155,7 @@ fn lost_commit(
     })
 }
 
-/// True if a stored log contains the message, in any form of entry.
+/// True if a stored log contains the message, at any depth.
 fn contains(log: &Value, message: &Value) -> bool {
     log == message
         || log

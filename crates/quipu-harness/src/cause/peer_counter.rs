@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use quipu_sim::Endpoint;
 
-use super::flow::{Unreached, explain, last_before_crashes, unreached, why};
+use super::flow::{Unreached, explain, last_before_crashes, loss_reason, unreached};
 use super::timeline::Timeline;
 use super::{Cause, CauseKind, first_of, totals};
 use crate::check::AcceptableSums;
 use crate::words::counted;
 
 /// Maximum number of wrong reads examined. The others usually have the same cause.
-const READS_MAX: usize = 5;
+const MAX_READS: usize = 5;
 
 /// Explains the first wrong final read whose sums match.
 pub(super) fn find(
@@ -21,26 +21,28 @@ pub(super) fn find(
 ) -> Vec<Cause> {
     let cause = |read: &usize| {
         let value = timeline.run.history[*read].counter()?;
-        let told =
-            Told::of(timeline, *read, value).and_then(|told| told.cause(timeline, acceptable));
-        told.or_else(|| match never_heard(timeline, acceptable, *read, value) {
-            Some(cause) if cause.sure => Some(cause),
-            guess => totals::find(timeline, *read, value)
-                .or_else(|| lost_decrements(timeline, acceptable, *read, value))
-                .or(guess)
-                .or_else(|| peaks_kept(timeline, *read, value)),
-        })
+        let received = ReceivedNumbers::of(timeline, *read, value)
+            .and_then(|received| received.cause(timeline, acceptable));
+        received.or_else(
+            || match never_received(timeline, acceptable, *read, value) {
+                Some(cause) if cause.sure => Some(cause),
+                guess => totals::find(timeline, *read, value)
+                    .or_else(|| lost_decrements(timeline, acceptable, *read, value))
+                    .or(guess)
+                    .or_else(|| peaks_kept(timeline, *read, value)),
+            },
+        )
     };
     wrong
         .iter()
-        .take(READS_MAX)
+        .take(MAX_READS)
         .find_map(cause)
         .into_iter()
         .collect()
 }
 
 /// Explains a read that lacks adds which cannot have reached its node.
-fn never_heard(
+fn never_received(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,
     read: usize,
@@ -52,6 +54,7 @@ fn never_heard(
     let sum = |changes: &[Unreached]| changes.iter().map(delta).sum::<i128>();
     let certain = unreached(timeline, read);
     let fits = |changes: &[Unreached]| acceptable.contains(value + sum(changes));
+
     let (missing, sure) = if fits(&certain) {
         (certain, true)
     } else {
@@ -61,12 +64,14 @@ fn never_heard(
         let sure = longer.is_some() && !certain.is_empty();
         (longer.unwrap_or(certain), sure)
     };
+
     let cause = explain(timeline, read, &missing, |changes| {
         format!("{} (sum {})", counted(changes.len(), "add"), sum(changes))
     });
-    cause
-        .filter(|_| sum(&missing) != 0)
-        .map(|cause| Cause { sure, ..cause })
+    if sum(&missing) == 0 {
+        return None;
+    }
+    cause.map(|cause| Cause { sure, ..cause })
 }
 
 /// Explains a read that lacks exactly the decrements: all of them, or those of the other nodes.
@@ -92,12 +97,15 @@ fn lost_decrements(
         .into_iter()
         .find(|it| !it.is_empty() && acceptable.contains(value + sum(it)))?;
 
-    let (first, asked) = (timeline.operations[missing[0]], timeline.operations[read]);
-    let (made, (reply, replied)) = (first.received?, asked.reply?);
+    let first = timeline.operations[missing[0]];
+    let asked = timeline.operations[read];
+    let made = first.received?;
+    let (reply, replied) = asked.reply?;
     let (message, passage) = timeline.passages.iter().find(|(_, it)| {
         let is_merged = it.received.first().is_some_and(|at| *at < replied);
         it.is_between_nodes() && it.to == Endpoint::Node(reader) && it.sent > made && is_merged
     })?;
+
     let sentence = format!(
         "Decrement lost in a merge: n{reader}'s read lacks {} (sum {}), although messages from {} kept arriving; \
          its merge leaves decrements out, or takes the maximum of a count that went down",
@@ -145,7 +153,8 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
         .into_iter()
         .find(|size| counts.values().map(|it| peak(it, *size)).sum::<i128>() == value)?;
     let (node, peak, (last, add)) = counts.iter().find_map(|(node, counts)| {
-        let (peak, last) = (peak(counts, size), *counts.last()?);
+        let peak = peak(counts, size);
+        let last = *counts.last()?;
         (peak != last.0).then_some((node, peak, last))
     })?;
 
@@ -193,7 +202,7 @@ type Field = (String, String);
 
 /// A read at a node that adds up numbers from other nodes, and the numbers it received.
 #[derive(Debug)]
-struct Told {
+struct ReceivedNumbers {
     read: usize,
     value: i128,
     /// The messages that arrived, by sender and number. A message that arrived twice is listed twice.
@@ -202,27 +211,36 @@ struct Told {
     lost: BTreeMap<(u16, i128), Vec<u64>>,
 }
 
-impl Told {
+impl ReceivedNumbers {
     /// Finds the field whose sum over all messages, together with the node's own adds, equals the value read.
     fn of(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Self> {
         let node = timeline.run.history[read].node;
         let (_, replied) = timeline.operations[read].reply?;
-        let life = timeline.life(node, replied);
-        let in_life = |at: &usize| *at < replied && timeline.life(node, *at) == life;
+        let incarnation = timeline.incarnation(node, replied);
+        let in_incarnation =
+            |at: &usize| *at < replied && timeline.incarnation(node, *at) == incarnation;
         let adds = timeline.run.history.iter().zip(&timeline.operations);
-        let own = adds
-            .filter(|(op, asked)| op.node == node && asked.received.is_some_and(|at| in_life(&at)));
+        let own = adds.filter(|(op, asked)| {
+            op.node == node && asked.received.is_some_and(|at| in_incarnation(&at))
+        });
         let own: i128 = own.filter_map(|(op, _)| op.delta()).map(i128::from).sum();
+
         let mut by_field: BTreeMap<Field, Self> = BTreeMap::new();
         for (id, passage) in &timeline.passages {
-            let (Endpoint::Node(from), true) = (passage.from, passage.to == Endpoint::Node(node))
-            else {
+            let Endpoint::Node(from) = passage.from else {
                 continue;
             };
+            if passage.to != Endpoint::Node(node) {
+                continue;
+            }
             let (kind, numbers) = timeline.run.bodies.integers(*id)?;
-            let arrivals = passage.received.iter().filter(|at| in_life(at)).count();
+            let arrivals = passage
+                .received
+                .iter()
+                .filter(|at| in_incarnation(at))
+                .count();
             for (name, number) in numbers {
-                let told = by_field
+                let received = by_field
                     .entry((kind.clone(), name))
                     .or_insert_with(|| Self {
                         read,
@@ -231,24 +249,27 @@ impl Told {
                         lost: BTreeMap::new(),
                     });
                 let copies = std::iter::repeat_n(*id, arrivals);
-                told.arrived
+                received
+                    .arrived
                     .entry((from, number))
                     .or_default()
                     .extend(copies);
                 if passage.lost.is_some() {
-                    told.lost.entry((from, number)).or_default().push(*id);
+                    received.lost.entry((from, number)).or_default().push(*id);
                 }
             }
         }
-        let total = |told: &Self| -> i128 {
-            told.arrived
+
+        let total = |received: &Self| -> i128 {
+            received
+                .arrived
                 .iter()
                 .map(|((_, number), messages)| number * messages.len() as i128)
                 .sum()
         };
         by_field
             .into_values()
-            .find(|told| total(told) != 0 && own + total(told) == value)
+            .find(|received| total(received) != 0 && own + total(received) == value)
     }
 
     /// Compares the numbers that arrived with the adds that other nodes acknowledged.
@@ -268,18 +289,21 @@ impl Told {
         for key in self.arrived.keys().filter(|(_, number)| *number != 0) {
             due.entry(*key).or_default();
         }
+
         let surplus =
             |key: &(u16, i128)| self.arrived.get(key).map_or(0, Vec::len) as i128 - due[key];
         let difference: i128 = due.keys().map(|key| surplus(key) * key.1).sum();
         if difference == 0 || !acceptable.contains(self.value - difference) {
             return None;
         }
+
         let total = |sign: i128| {
             due.keys()
                 .map(|key| (sign * surplus(key)).max(0))
                 .sum::<i128>()
         };
-        let (missing, extra) = (total(-1), total(1));
+        let missing = total(-1);
+        let extra = total(1);
         let count = |number: i128| usize::try_from(number).unwrap_or(usize::MAX);
         if missing > extra {
             let lost = due
@@ -288,6 +312,7 @@ impl Told {
                 .find_map(|key| self.lost.get(key)?.first())?;
             return self.message_lost(timeline, *lost, count(missing));
         }
+
         let mut often = due.keys().filter(|key| surplus(key) > 0);
         let twice = often
             .clone()
@@ -296,7 +321,7 @@ impl Told {
             Some(twice) => self.counted_twice(timeline, twice, count(extra)),
             None => often
                 .next()
-                .and_then(|key| self.told_too_often(timeline, *key, due[key])),
+                .and_then(|key| self.received_too_often(timeline, *key, due[key])),
         }
     }
 
@@ -307,7 +332,7 @@ impl Told {
             passage.to,
             timeline.run.trace[passage.sent].label,
             passage.from,
-            why(passage.lost?),
+            loss_reason(passage.lost?),
             first_of(count)
         );
         Some(self.found(timeline, CauseKind::MessageLost, sentence, &[message]))
@@ -319,10 +344,8 @@ impl Told {
         (first, second): (u64, u64),
         count: usize,
     ) -> Option<Cause> {
-        let (one, other) = (
-            timeline.passages.get(&first)?,
-            timeline.passages.get(&second)?,
-        );
+        let one = timeline.passages.get(&first)?;
+        let other = timeline.passages.get(&second)?;
         let how = if first == second {
             "the network delivered it twice".to_owned()
         } else {
@@ -341,8 +364,8 @@ impl Told {
         Some(self.found(timeline, CauseKind::DoneTwice, sentence, &[first, second]))
     }
 
-    /// The cause if the copies of a message cannot be told from other messages.
-    fn told_too_often(
+    /// The cause if the copies of a message cannot be distinguished from other messages.
+    fn received_too_often(
         &self,
         timeline: &Timeline<'_>,
         key: (u16, i128),

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use quipu_node::Value;
 
-/// A way to derive a number from a value. Two values are compared by using the same way.
+/// A way to derive a number from a value. Two values are compared by using the same extractor.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum Extractor {
     /// The value is the number, or text that spells it; a missing key is 0.
     Itself,
     /// One field of a map.
@@ -25,8 +25,8 @@ pub(super) fn number(value: Option<&Value>) -> Option<i128> {
     }
 }
 
-impl Way {
-    /// The way that derives `wanted` from `value`, if there is one.
+impl Extractor {
+    /// The extractor that derives `wanted` from `value`, if there is one.
     pub(super) fn to(wanted: i128, value: Option<&Value>) -> Option<Self> {
         if let Some(Value::Map(fields)) = value {
             let field = fields
@@ -38,7 +38,7 @@ impl Way {
         (number(value) == Some(wanted)).then_some(Self::Itself)
     }
 
-    /// The number that this way derives from a value.
+    /// The number that this extractor derives from a value.
     pub(super) fn take(&self, value: Option<&Value>) -> Option<i128> {
         match (self, value) {
             (Self::Itself, _) => number(value),
@@ -52,14 +52,14 @@ impl Way {
 }
 
 /// True if `element` occurs anywhere in a value, as a number or as text.
-pub(super) fn names(value: &Value, element: u64) -> bool {
+pub(super) fn mentions(value: &Value, element: u64) -> bool {
     match value {
         Value::Int(int) => *int == i128::from(element),
         Value::Text(text) => text.parse() == Ok(element),
-        Value::List(items) => items.iter().any(|item| names(item, element)),
+        Value::List(items) => items.iter().any(|item| mentions(item, element)),
         Value::Map(fields) => fields
             .iter()
-            .any(|(key, value)| key.parse() == Ok(element) || names(value, element)),
+            .any(|(key, value)| key.parse() == Ok(element) || mentions(value, element)),
         Value::Null | Value::Bool(_) | Value::Float(_) | Value::BigInt(_) => false,
     }
 }
@@ -71,10 +71,13 @@ mod tests {
     #[test]
     fn a_sum_is_found_as_itself_as_a_field_or_over_all_fields() {
         let map = Value::map([("n0", Value::from(3_i64)), ("n1", Value::from(4_i64))]);
-        assert_eq!(Way::to(0, None), Some(Way::Itself));
-        assert_eq!(Way::to(7, Some(&"7".into())), Some(Way::Itself));
-        assert_eq!(Way::to(4, Some(&map)), Some(Way::Field("n1".into())));
-        assert_eq!(Way::to(7, Some(&map)), Some(Way::Sum));
-        assert_eq!(Way::to(8, Some(&map)), None);
+        assert_eq!(Extractor::to(0, None), Some(Extractor::Itself));
+        assert_eq!(Extractor::to(7, Some(&"7".into())), Some(Extractor::Itself));
+        assert_eq!(
+            Extractor::to(4, Some(&map)),
+            Some(Extractor::Field("n1".into()))
+        );
+        assert_eq!(Extractor::to(7, Some(&map)), Some(Extractor::Sum));
+        assert_eq!(Extractor::to(8, Some(&map)), None);
     }
 }

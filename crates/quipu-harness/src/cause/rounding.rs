@@ -13,10 +13,10 @@ use crate::history::Operation;
 const SCALES: [f64; 4] = [100.0, 1000.0, 10.0, 1e6];
 
 /// The largest integer up to which a 64-bit float holds every integer.
-const EXACT_MAX: u128 = 1 << 53;
+const MAX_EXACT: u128 = 1 << 53;
 
 /// Maximum number of messages that are searched for fractions.
-const MESSAGES_MAX: usize = 2000;
+const MAX_MESSAGES: usize = 2000;
 
 /// Explains a wrong final read that is nearly acceptable.
 pub(super) fn of_final_read(
@@ -58,16 +58,17 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
     if error == 0 || error > (right.unsigned_abs() / 1_000_000_000).max(2) {
         return None;
     }
+
     let history = &timeline.run.history;
     let node = history[read].node;
-    let (why, message, sure) = if let Some((id, fraction)) = fraction(timeline) {
+    let (reason, message, sure) = if let Some((id, fraction)) = fraction(timeline) {
         let from = timeline.passages.get(&id)?.from;
         (
             format!("{from} keeps amounts as floating-point numbers, such as {fraction}"),
             Some(id),
             true,
         )
-    } else if right.unsigned_abs() > EXACT_MAX {
+    } else if right.unsigned_abs() > MAX_EXACT {
         (
             "a 64-bit floating-point number cannot hold every integer above 2^53".to_owned(),
             None,
@@ -92,9 +93,10 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
             false,
         )
     };
+
     let asked = timeline.operations[read];
     let reply = asked.reply.map(|(id, _)| id);
-    let sentence = format!("Rounding error: n{node} read {value} instead of {right}; {why}");
+    let sentence = format!("Rounding error: n{node} read {value} instead of {right}; {reason}");
     Some(Cause {
         sure,
         operation: Some(read),
@@ -125,6 +127,7 @@ fn fraction(timeline: &Timeline<'_>) -> Option<(u64, f64)> {
             amounts.extend([delta, *sum]);
         }
     }
+
     let is_amount = |fraction: &f64| {
         SCALES.iter().map(|scale| fraction * scale).any(|scaled| {
             let is_whole = (scaled - scaled.round()).abs() <= scaled.abs() * 1e-12;
@@ -135,7 +138,7 @@ fn fraction(timeline: &Timeline<'_>) -> Option<(u64, f64)> {
         .passages
         .iter()
         .filter(|(_, it)| !it.from.is_client() && !it.to.is_client());
-    of_nodes.take(MESSAGES_MAX).find_map(|(id, _)| {
+    of_nodes.take(MAX_MESSAGES).find_map(|(id, _)| {
         let body = quipu_maelstrom::from_json(timeline.run.bodies.get(*id)?).ok()?;
         Some((*id, fractions(&body).into_iter().find(is_amount)?))
     })

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use quipu_node::Value;
 use quipu_sim::Endpoint;
 
-use super::flow::{SENT_MAX, Unreached, explain, unreached, why};
-use super::reading::names;
+use super::flow::{MAX_SENT, Unreached, explain, loss_reason, unreached};
+use super::reading::mentions;
 use super::stale::{key_of, stale_read};
-use super::timeline::{Exchange, Timeline};
+use super::timeline::{Exchange, Passage, Timeline};
 use super::{Cause, CauseKind};
 use crate::history::Operation;
 use crate::words::counted;
 use crate::workload::element_of;
 
 /// Maximum number of missing elements examined, which is enough to find the most frequent cause.
-const ELEMENTS_MAX: usize = 64;
+const MAX_ELEMENTS: usize = 64;
 
 /// An acknowledged element that a final read lacks.
 #[derive(Clone, Copy, Debug)]
@@ -37,20 +37,27 @@ pub(super) fn of_missing_elements(timeline: &Timeline<'_>) -> Vec<Cause> {
     let Some(first) = missing.first() else {
         return Vec::new();
     };
+
     let mut found: BTreeMap<CauseKind, (usize, Cause)> = BTreeMap::new();
-    let plain = speaks_plainly(timeline, first.read);
-    for one in missing.iter().take(ELEMENTS_MAX) {
-        let cause =
-            in_store(timeline, one).or_else(|| among_peers(timeline, one).filter(|_| plain));
+    let plain = sends_plain_elements(timeline, first.read);
+    for one in missing.iter().take(MAX_ELEMENTS) {
+        let cause = in_store(timeline, one).or_else(|| {
+            if plain {
+                among_peers(timeline, one)
+            } else {
+                None
+            }
+        });
         if let Some(cause) = cause {
             found.entry(cause.kind).or_insert((0, cause)).0 += 1;
         }
     }
+
     let best = found
         .into_values()
         .max_by_key(|(count, _)| *count)
         .map(|(_, cause)| cause);
-    let cause = best.or_else(|| never_heard(timeline, first.read, &missing));
+    let cause = best.or_else(|| never_received(timeline, first.read, &missing));
     let with_count = |cause: Cause| {
         let more = if missing.len() > 1 {
             format!(
@@ -76,6 +83,7 @@ fn missing(timeline: &Timeline<'_>, read: usize) -> Vec<Missing> {
     };
     let mut shown: Vec<u64> = shown.iter().filter_map(element_of).collect();
     shown.sort_unstable();
+
     let due = |op: &Operation| op.is_ok() && op.completed < history[read].invoked;
     let acknowledged = history.iter().enumerate().filter(|(_, op)| due(op));
     let acknowledged = acknowledged.filter_map(|(operation, op)| Some((operation, op.element()?)));
@@ -94,7 +102,7 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     let Missing { element, read, .. } = *missing;
     let node = timeline.run.history[read].node;
     let (_, replied) = timeline.operations[read].reply?;
-    let has = |value: Option<&Value>| value.is_some_and(|value| names(value, element));
+    let has = |value: Option<&Value>| value.is_some_and(|value| mentions(value, element));
     let before =
         &timeline.exchanges[..timeline.exchanges.partition_point(|it| it.served < replied)];
     let found = |kind, lesson, sentence, exchange: &Exchange<'_>, message| Cause {
@@ -110,6 +118,7 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
             .collect(),
         requests: Vec::new(),
     };
+
     let last = before.iter().rev().find(|it| it.node == node)?;
     if has(last.seen.latest.as_ref()) && !has(last.seen.held.as_ref()) {
         let sentence = format!(
@@ -124,6 +133,7 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
             last.answer,
         ));
     }
+
     let overwritten = before
         .iter()
         .rev()
@@ -150,13 +160,12 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         operation,
         read,
     } = *missing;
-    let (reader, source) = (
-        timeline.run.history[read].node,
-        timeline.run.history[operation].node,
-    );
+    let reader = timeline.run.history[read].node;
+    let source = timeline.run.history[operation].node;
     let accepted = timeline.operations[operation].received?;
     let (_, replied) = timeline.operations[read].reply?;
-    let mut told: Vec<u64> = Vec::new();
+
+    let mut carriers: Vec<u64> = Vec::new();
     for (id, passage) in &timeline.passages {
         if matches!(
             (passage.from, passage.to),
@@ -164,16 +173,18 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         ) && (accepted..replied).contains(&passage.sent)
             && timeline.run.bodies.names(*id, element)?
         {
-            told.push(*id);
+            carriers.push(*id);
         }
     }
+
     let passage = |id: &u64| &timeline.passages[id];
     let to_reader = |id: &&u64| passage(id).to == Endpoint::Node(reader);
-    let arrival = told
+    let arrival = carriers
         .iter()
         .filter(to_reader)
         .find_map(|id| Some((*id, *passage(id).received.first()?)));
     let own = (source == reader).then_some((timeline.operations[operation].request, accepted));
+
     let (kind, lesson, sentence, message) = if let Some((id, known)) = own.or(arrival) {
         let crash = timeline
             .crash_after(reader, known)
@@ -183,12 +194,13 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
             "n{reader} had element {element}, was killed {seconds:.1} s later and lost it; no node sent it again"
         );
         (CauseKind::Forgotten, "amnesia", sentence, id)
-    } else if let Some(id) = lost_way(timeline, &told, reader) {
-        let (from, to, cause) = (passage(&id).from, passage(&id).to, passage(&id).lost?);
+    } else if let Some(id) = first_lost(timeline, &carriers, reader) {
+        let &Passage { from, to, lost, .. } = passage(&id);
+        let cause = lost?;
         let sentence = format!(
             "n{reader}'s final read lacks element {element}: the message that carried it from {from} to {to} was lost \
              ({}), and no retry arrived within the {:.1} s until the read",
-            why(cause),
+            loss_reason(cause),
             timeline.seconds(passage(&id).sent, replied)
         );
         (CauseKind::MessageLost, "gossip", sentence, id)
@@ -205,13 +217,16 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
             timeline.operations[operation].request,
         )
     };
+
     let asked = timeline.operations[read];
     let told_by = [
         timeline.operations[operation].request,
         message,
         asked.request,
     ];
-    let told_by = told_by.into_iter().chain(told.into_iter().take(SENT_MAX));
+    let told_by = told_by
+        .into_iter()
+        .chain(carriers.into_iter().take(MAX_SENT));
     let told_by = told_by.chain(asked.reply.map(|(id, _)| id)).collect();
     Some(Cause {
         kind,
@@ -226,12 +241,13 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
 }
 
 /// The first lost message whose receiver never got the content from another one, preferably a message to the reader.
-fn lost_way(timeline: &Timeline<'_>, told: &[u64], reader: u16) -> Option<u64> {
+fn first_lost(timeline: &Timeline<'_>, carriers: &[u64], reader: u16) -> Option<u64> {
     let arrived = |to: Endpoint| {
-        told.iter()
+        carriers
+            .iter()
             .any(|id| timeline.passages[id].to == to && !timeline.passages[id].received.is_empty())
     };
-    let lost = told
+    let lost = carriers
         .iter()
         .filter(|id| timeline.passages[id].lost.is_some() && !arrived(timeline.passages[id].to));
     lost.min_by_key(|id| (timeline.passages[id].to != Endpoint::Node(reader), **id))
@@ -240,7 +256,7 @@ fn lost_way(timeline: &Timeline<'_>, told: &[u64], reader: u16) -> Option<u64> {
 
 /// True if messages contained the foreign elements that a read shows. Only then is the absence of an element from all
 /// messages meaningful, because nodes may also send ranges or bit sets.
-fn speaks_plainly(timeline: &Timeline<'_>, read: usize) -> bool {
+fn sends_plain_elements(timeline: &Timeline<'_>, read: usize) -> bool {
     let reader = &timeline.run.history[read];
     let shown: Vec<u64> = reader
         .elements()
@@ -255,6 +271,7 @@ fn speaks_plainly(timeline: &Timeline<'_>, read: usize) -> bool {
         .filter(|op| op.node != reader.node)
         .filter_map(Operation::element);
     let foreign = foreign.filter(|element| shown.contains(element)).take(3);
+
     let to_reader = || {
         timeline
             .passages
@@ -267,7 +284,7 @@ fn speaks_plainly(timeline: &Timeline<'_>, read: usize) -> bool {
 }
 
 /// Explains elements that cannot have reached the reader or that no node has any more, without the content of messages.
-fn never_heard(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> Option<Cause> {
+fn never_received(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> Option<Cause> {
     let history = &timeline.run.history;
     let shown_somewhere = |element: u64| {
         let finals = history
@@ -282,10 +299,8 @@ fn never_heard(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> Opt
         .iter()
         .filter(|one| !shown_somewhere(one.element))
         .filter_map(|one| {
-            let (node, received) = (
-                history[one.operation].node,
-                timeline.operations[one.operation].received?,
-            );
+            let node = history[one.operation].node;
+            let received = timeline.operations[one.operation].received?;
             timeline.crash_after(node, received)?;
             Some(Unreached {
                 operation: one.operation,
@@ -293,6 +308,7 @@ fn never_heard(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> Opt
                 received,
             })
         });
+
     let is_missing =
         |change: &Unreached| missing.iter().any(|one| one.operation == change.operation);
     let mut changes: Vec<_> = died.collect();
@@ -302,6 +318,7 @@ fn never_heard(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> Opt
             .filter(is_missing)
             .collect();
     }
+
     let cause = explain(timeline, read, &changes, |changes| {
         counted(changes.len(), "acknowledged element")
     })?;

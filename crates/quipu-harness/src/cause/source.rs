@@ -8,24 +8,24 @@ use super::{Cause, CauseKind};
 use crate::history::Answer;
 
 /// Maximum number of messages with peers, and of requests to services, that the cause shows.
-const SHOWN_MAX: usize = 4;
+const MAX_SHOWN: usize = 4;
 
 /// States what the node learned between a request and its reply.
 pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
-    let (op, asked) = (
-        &timeline.run.history[operation],
-        timeline.operations[operation],
-    );
-    let (received, (reply, replied)) = (asked.received?, asked.reply?);
+    let op = &timeline.run.history[operation];
+    let asked = timeline.operations[operation];
+    let received = asked.received?;
+    let (reply, replied) = asked.reply?;
     if op.answer == Answer::Malformed {
         return None;
     }
+
     let me = Endpoint::Node(op.node);
     let from_peers = timeline
         .passages
         .iter()
         .filter(|(_, it)| it.is_between_nodes() && it.to == me);
-    let heard: Vec<_> = from_peers
+    let incoming: Vec<_> = from_peers
         .filter(|(_, it)| it.received.first().is_some_and(|at| *at < replied))
         .collect();
     let mut told_by = vec![asked.request, reply];
@@ -42,13 +42,13 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
             answers
                 .iter()
                 .rev()
-                .take(SHOWN_MAX)
+                .take(MAX_SHOWN)
                 .chain(writer)
                 .flat_map(Exchange::messages),
         );
         from_service(timeline, last, writer)
     } else {
-        told_by.extend(heard.iter().rev().take(SHOWN_MAX).map(|(id, _)| **id));
+        told_by.extend(incoming.iter().rev().take(MAX_SHOWN).map(|(id, _)| **id));
         let has_asked = timeline
             .sent_by(op.node)
             .any(|(_, it)| (received..replied).contains(&it.sent));
@@ -57,7 +57,7 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
         } else {
             "from its own memory"
         };
-        match heard.last() {
+        match incoming.last() {
             Some((id, last)) => {
                 format!(
                     "{how}; the last message that it had received was {} from {}",
@@ -68,6 +68,7 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
             None => how.to_owned(),
         }
     };
+
     let sentence = format!(
         "n{} answered {} with {} {source}",
         op.node,
@@ -87,12 +88,18 @@ fn from_service(
     last: &Exchange<'_>,
     writer: Option<&Exchange<'_>>,
 ) -> String {
-    let (request, answer) = (quoted(&last.seen.request), timeline.label(last.answer));
+    let request = quoted(&last.seen.request);
+    let answer = timeline.label(last.answer);
     let facts = format!(
         "after {} had answered {request} with {answer}",
         last.service
     );
-    let stale = stale_read(last).filter(|_| last.seen.held != last.seen.latest);
+
+    let stale = if last.seen.held == last.seen.latest {
+        None
+    } else {
+        stale_read(last)
+    };
     match (stale, writer) {
         (Some(stale), _) => format!("{facts}. {stale}"),
         (None, Some(writer)) => {

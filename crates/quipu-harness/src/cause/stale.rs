@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_node::{KvRequest, Service, Value};
 
-use super::reading::{Way, number};
+use super::reading::{Extractor, number};
 use super::timeline::{Exchange, Timeline, quoted};
 use super::{Cause, CauseKind};
 
@@ -12,14 +12,14 @@ use super::{Cause, CauseKind};
 const VALUE_CHARS: usize = 40;
 
 /// Maximum number of combinations of answers that are tried for a sum.
-const CHOICES_MAX: usize = 256;
+const MAX_CHOICES: usize = 256;
 
 /// A key of a service.
 pub(super) type Key<'a> = (Service, &'a Value);
 
 /// The answers from which a node computed a read.
 #[derive(Clone, Debug)]
-pub(super) struct Rests<'a> {
+pub(super) struct ReadBasis<'a> {
     /// The answers that produce the value read.
     answers: Vec<Exchange<'a>>,
     /// The value that the newest state would have produced.
@@ -28,14 +28,16 @@ pub(super) struct Rests<'a> {
     from_memory: bool,
 }
 
-impl<'a> Rests<'a> {
+impl<'a> ReadBasis<'a> {
     /// Finds the answers that explain the value of a successful read: one that shows it, or several keys that add up to
     /// it.
     pub(super) fn of(timeline: &Timeline<'a>, operation: usize) -> Option<Self> {
         let read = &timeline.run.history[operation];
         let value = read.counter()?;
         let asked = timeline.operations[operation];
-        let (received, (_, replied)) = (asked.received?, asked.reply?);
+        let received = asked.received?;
+        let (_, replied) = asked.reply?;
+
         let known = |exchange: &&Exchange<'a>| {
             timeline
                 .known(exchange)
@@ -53,19 +55,22 @@ impl<'a> Rests<'a> {
                 .next()
                 .and_then(|last| Self::remembered(timeline, value, last, replied));
         }
+
         let during: Vec<_> = own.take_while(|it| it.served > received).copied().collect();
         let single = |exchange: &Exchange<'a>| {
             let (shown, latest) = shown(exchange)?;
-            let newest = Way::to(value, shown)?.take(latest)?;
+            let newest = Extractor::to(value, shown)?.take(latest)?;
             Some(Self {
                 answers: vec![*exchange],
                 newest,
                 from_memory: false,
             })
         };
-        let (single, sum) = (during.iter().find_map(single), Self::sum(value, &during));
+
+        let single = during.iter().find_map(single);
+        let sum = Self::sum(value, &during);
         // One current key shows the whole sum if the other keys are read as 0, which may be stale.
-        let is_stale = |rests: &Self| rests.newest != value;
+        let is_stale = |basis: &Self| basis.newest != value;
         if sum.as_ref().is_some_and(is_stale) && !single.as_ref().is_some_and(is_stale) {
             return sum;
         }
@@ -80,10 +85,10 @@ impl<'a> Rests<'a> {
         last: &Exchange<'a>,
         replied: usize,
     ) -> Option<Self> {
-        let way = Way::to(value, shown(last)?.0)?;
+        let extractor = Extractor::to(value, shown(last)?.0)?;
         let key = key_of(last)?;
         let newest = last_change(timeline, (last.service, key), replied)
-            .map_or(Some(value), |change| way.take(change.put()));
+            .map_or(Some(value), |change| extractor.take(change.put()));
         Some(Self {
             answers: vec![*last],
             newest: newest?,
@@ -106,6 +111,7 @@ impl<'a> Rests<'a> {
                 }
             }
         }
+
         let mut choices = vec![Vec::new()];
         for answers in of_key.values() {
             let extended = answers.iter().flat_map(|answer| {
@@ -113,8 +119,9 @@ impl<'a> Rests<'a> {
                     .iter()
                     .map(move |chosen: &Vec<Exchange<'a>>| [chosen.as_slice(), &[*answer]].concat())
             });
-            choices = extended.take(CHOICES_MAX).collect();
+            choices = extended.take(MAX_CHOICES).collect();
         }
+
         let sum = |answers: &[Exchange<'a>], of: fn(&Exchange<'a>) -> Option<&'a Value>| {
             answers
                 .iter()
@@ -149,12 +156,14 @@ impl<'a> Rests<'a> {
     ) -> Option<Cause> {
         let read = &timeline.run.history[operation];
         let value = read.counter().filter(|value| *value != self.newest)?;
-        let (answer, kind, why) = self.why(timeline, read.node, value, operation)?;
+        let (answer, kind, sentence) =
+            self.misleading_answer(timeline, read.node, value, operation)?;
         let lesson = match &answer.seen.request {
             KvRequest::CompareAndSwap { .. } if !self.from_memory => "fences",
             _ if self.answers.len() > 1 => "key-per-node",
             _ => "stale-reads",
         };
+
         let asked = timeline.operations[operation];
         let until = asked.reply.map_or(answer.served, |(_, replied)| replied);
         let before = if self.from_memory {
@@ -171,6 +180,7 @@ impl<'a> Rests<'a> {
         told_by.push(asked.request);
         told_by.extend(self.answers.iter().flat_map(Exchange::messages));
         told_by.extend(asked.reply.map(|(id, _)| id));
+
         let message = if self.from_memory {
             asked.reply.map(|(id, _)| id)
         } else {
@@ -178,7 +188,7 @@ impl<'a> Rests<'a> {
         };
         Some(Cause {
             kind,
-            sentence: why,
+            sentence,
             sure,
             lesson,
             operation: Some(operation),
@@ -189,7 +199,7 @@ impl<'a> Rests<'a> {
     }
 
     /// The answer that misled the node, and a sentence about it.
-    fn why(
+    fn misleading_answer(
         &self,
         timeline: &Timeline<'a>,
         node: u16,
@@ -198,7 +208,8 @@ impl<'a> Rests<'a> {
     ) -> Option<(&Exchange<'a>, CauseKind, String)> {
         if self.from_memory {
             let last = self.answers.first()?;
-            let (key, (_, replied)) = (key_of(last)?, timeline.operations[operation].reply?);
+            let key = key_of(last)?;
+            let (_, replied) = timeline.operations[operation].reply?;
             let change = last_change(timeline, (last.service, key), replied)?;
             let sentence = format!(
                 "n{node} answered {value} from memory, although n{} had set key {key} to {} in {} since then",
@@ -208,6 +219,7 @@ impl<'a> Rests<'a> {
             );
             return Some((last, CauseKind::NeverTold, sentence));
         }
+
         let old = self
             .answers
             .iter()
@@ -224,7 +236,7 @@ pub(super) fn of_old_answers(
 ) -> Option<Cause> {
     reads
         .into_iter()
-        .find_map(|read| Rests::of(timeline, read)?.stale(timeline, read, false))
+        .find_map(|read| ReadBasis::of(timeline, read)?.stale(timeline, read, false))
 }
 
 /// The value that an answer shows to its node, and the value that the newest state would have shown.
@@ -274,9 +286,11 @@ pub(super) fn last_change<'t, 'a>(
 
 /// Describes an old answer: `Stale read: seq-kv gave n1 the value 227 for key n2, which n2 had already set to 231`.
 pub(super) fn stale_read(old: &Exchange<'_>) -> Option<String> {
-    let (key, service, node) = (key_of(old)?, old.service, old.node);
+    let key = key_of(old)?;
+    let Exchange { service, node, .. } = *old;
     let short =
         |value: &Value| Some(value.to_string()).filter(|text| text.chars().count() <= VALUE_CHARS);
+
     // If very many changes were missed, only the newest are listed.
     let writer = old.seen.missed.iter().rfind(|change| change.key == *key);
     let writer = writer.map_or_else(|| "a node".into(), |change| change.by.to_string());
@@ -285,6 +299,7 @@ pub(super) fn stale_read(old: &Exchange<'_>) -> Option<String> {
         Some(latest) => format!("{writer} had already set{it} to {latest}"),
         None => format!("{writer} had already changed{it}"),
     };
+
     let what = match &old.seen.held {
         None if old.is_read() => {
             format!(

@@ -47,7 +47,7 @@ pub(super) struct Again<'a> {
 
 /// An add, as seen by its node.
 #[derive(Clone, Copy, Debug)]
-struct Adding<'a> {
+struct PendingAdd<'a> {
     operation: usize,
     delta: i128,
     received: usize,
@@ -66,24 +66,32 @@ impl<'a> Changes<'a> {
             // A write that changes nothing may be a lost add, if another add had produced the same sum.
             let is_write = matches!(exchange.seen.request, KvRequest::Write { .. });
             if is_meant && (exchange.seen.changed || is_write) {
-                changes.take(timeline, exchange, adds.entry(exchange.node).or_default());
+                changes.match_change(timeline, exchange, adds.entry(exchange.node).or_default());
             }
         }
         changes
     }
 
-    fn take(&mut self, timeline: &Timeline<'a>, exchange: &Exchange<'a>, adds: &mut [Adding<'a>]) {
+    /// Matches one change with an add of its node, and records it if it is repeated or overwrites others.
+    fn match_change(
+        &mut self,
+        timeline: &Timeline<'a>,
+        exchange: &Exchange<'a>,
+        adds: &mut [PendingAdd<'a>],
+    ) {
         let held = exchange.seen.held.as_ref();
         let (Some(from), Some(to)) = (number(held), number(exchange.put().or(held))) else {
             return;
         };
+
         let asked = timeline.asked(exchange);
         let begun = adds.partition_point(|add| add.received < asked);
         // Few adds are in progress at a time, and they are among the last that began.
-        let recent = &mut adds[begun.saturating_sub(IN_FLIGHT_MAX)..begun];
-        let is_open = |add: &Adding<'_>| add.replied.is_none_or(|replied| replied > asked);
+        let recent = &mut adds[begun.saturating_sub(MAX_IN_FLIGHT)..begun];
+        let is_open = |add: &PendingAdd<'_>| add.replied.is_none_or(|replied| replied > asked);
         // An add of 0 that is done explains no second write of the same value.
-        let is_spent = |add: &Adding<'_>| add.delta == 0 && add.done.is_some();
+        let is_spent = |add: &PendingAdd<'_>| add.delta == 0 && add.done.is_some();
+
         if let Some(add) = fitting(recent, to - from, |add| is_open(add) && !is_spent(add)) {
             let same = recent
                 .iter()
@@ -102,6 +110,7 @@ impl<'a> Changes<'a> {
             }
             return;
         }
+
         if !matches!(exchange.seen.request, KvRequest::Write { .. }) {
             return;
         }
@@ -112,6 +121,7 @@ impl<'a> Changes<'a> {
                 let base = to - add.delta;
                 Some((add, base, base_of(timeline, exchange, base, asked)?))
             });
+
         let key = key_of(exchange).map(|key| (exchange.service, key));
         let victim = key.and_then(|key| last_change(timeline, key, exchange.served));
         let Some(&victim) = victim else { return };
@@ -138,11 +148,11 @@ impl<'a> Changes<'a> {
 }
 
 /// Maximum number of adds in progress at one node that are considered.
-const IN_FLIGHT_MAX: usize = 128;
+const MAX_IN_FLIGHT: usize = 128;
 
 /// The adds of each node in the order of arrival.
-fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<Adding<'a>>> {
-    let mut adds: BTreeMap<u16, Vec<Adding<'a>>> = BTreeMap::new();
+fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<PendingAdd<'a>>> {
+    let mut adds: BTreeMap<u16, Vec<PendingAdd<'a>>> = BTreeMap::new();
     for (operation, (op, asked)) in timeline
         .run
         .history
@@ -152,7 +162,7 @@ fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<Adding<'a>>> {
     {
         if let (Some(delta), Some(received)) = (op.delta(), asked.received) {
             let replied = asked.reply.map(|(_, replied)| replied);
-            let add = Adding {
+            let add = PendingAdd {
                 operation,
                 delta: delta.into(),
                 received,
@@ -170,9 +180,9 @@ fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<Adding<'a>>> {
 
 /// The first open add of this size that has not changed the store yet, or else the last one that has.
 fn fitting(
-    adds: &[Adding<'_>],
+    adds: &[PendingAdd<'_>],
     delta: i128,
-    is_open: impl Fn(&Adding<'_>) -> bool,
+    is_open: impl Fn(&PendingAdd<'_>) -> bool,
 ) -> Option<usize> {
     let fits = |index: &usize| is_open(&adds[*index]) && adds[*index].delta == delta;
     let fresh = (0..adds.len())
@@ -200,14 +210,16 @@ fn base_of<'a>(
         .iter()
         .rev()
         .filter(|other| other.node == exchange.node);
-    let life = timeline.life(exchange.node, moment);
-    let of_life = |other: &&Exchange<'a>| timeline.life(exchange.node, other.served) == life;
+    let incarnation = timeline.incarnation(exchange.node, moment);
+    let in_incarnation =
+        |other: &&Exchange<'a>| timeline.incarnation(exchange.node, other.served) == incarnation;
     let same_key = own
         .filter(|other| key_of(other) == key_of(exchange))
-        .take_while(of_life);
-    let mut known = same_key.take(IN_FLIGHT_MAX).peekable();
+        .take_while(in_incarnation);
+
+    let mut known = same_key.take(MAX_IN_FLIGHT).peekable();
     if known.peek().is_none() {
-        return (life > 0 && value == 0).then_some(None);
+        return (incarnation > 0 && value == 0).then_some(None);
     }
     let shows = |other: &&Exchange<'a>| {
         let shown = other.put().or(other.seen.held.as_ref());

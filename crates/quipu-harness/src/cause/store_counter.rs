@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::reading::number;
-use super::stale::{Rests, key_of};
+use super::stale::{ReadBasis, key_of};
 use super::store_changes::{Again, Changes, Lost};
 use super::timeline::{Exchange, Timeline};
 use super::{Cause, CauseKind, first_of, swaps};
@@ -18,19 +18,21 @@ pub(super) fn find(
     acceptable: &AcceptableSums,
     wrong: &[usize],
 ) -> Vec<Cause> {
-    let rests = wrong
+    let basis = wrong
         .iter()
-        .find_map(|read| Some((*read, Rests::of(timeline, *read)?)));
-    let Some((read, rests)) = rests else {
+        .find_map(|read| Some((*read, ReadBasis::of(timeline, *read)?)));
+    let Some((read, basis)) = basis else {
         return Vec::new();
     };
-    if acceptable.contains(rests.newest) {
-        return rests.stale(timeline, read, true).into_iter().collect();
+    if acceptable.contains(basis.newest) {
+        return basis.stale(timeline, read, true).into_iter().collect();
     }
-    let changes = Changes::of(timeline, &rests.keys());
+
+    let changes = Changes::of(timeline, &basis.keys());
     let lost: i128 = changes.lost.iter().map(|lost| lost.amount).sum();
     let again: i128 = changes.again.iter().map(|again| again.amount).sum();
-    let sure = acceptable.contains(rests.newest + lost - again);
+    let sure = acceptable.contains(basis.newest + lost - again);
+
     // A write may have repeated the value that it overwrote. Others are clearer examples.
     let has_clear = changes
         .lost
@@ -43,6 +45,7 @@ pub(super) fn find(
     let is_plain = |lost: &&Lost<'_>| number(lost.victim.seen.held.as_ref()) == Some(lost.base);
     let example = examples.clone().find(is_plain).or_else(|| examples.next());
     let lost_update = example.and_then(|example| lost_update(example, read, losses));
+
     let clear = changes.again.iter().find(|again| again.clear);
     let twice = clear.and_then(|example| done_twice(timeline, example, read, changes.again.len()));
     let mut causes: Vec<Cause> = lost_update.into_iter().chain(twice).collect();
@@ -52,9 +55,10 @@ pub(super) fn find(
     for cause in &mut causes {
         cause.sure = sure;
     }
+
     if !sure {
         // Adds without a successful swap can make those of other adds look repeated.
-        let sums = [rests.newest, rests.newest + lost - again];
+        let sums = [basis.newest, basis.newest + lost - again];
         let fits = |amount: i128| {
             sums.iter()
                 .any(|sum| acceptable.contains(sum.saturating_add(amount)))
@@ -64,7 +68,7 @@ pub(super) fn find(
             ignored => _ = causes.splice(0..0, ignored),
         }
     }
-    causes.extend(rests.stale(timeline, read, false));
+    causes.extend(basis.stale(timeline, read, false));
     causes
 }
 
@@ -74,9 +78,12 @@ pub(super) fn of_unread_keys(
     acceptable: &AcceptableSums,
     read: usize,
 ) -> Option<Cause> {
-    let (op, asked) = (&timeline.run.history[read], timeline.operations[read]);
-    let (node, value, (reply, replied)) = (op.node, op.counter()?, asked.reply?);
-    let life = timeline.life(node, replied);
+    let op = &timeline.run.history[read];
+    let asked = timeline.operations[read];
+    let node = op.node;
+    let value = op.counter()?;
+    let (reply, replied) = asked.reply?;
+    let incarnation = timeline.incarnation(node, replied);
     let earlier = || {
         timeline
             .exchanges
@@ -89,7 +96,9 @@ pub(super) fn of_unread_keys(
         .filter(|it| it.seen.changed)
         .filter_map(|change| Some((key(change)?, change)))
         .collect();
-    for own in earlier().filter(|it| it.node == node && timeline.life(node, it.served) == life) {
+    for own in earlier()
+        .filter(|it| it.node == node && timeline.incarnation(node, it.served) == incarnation)
+    {
         if let Some(key) = key(own) {
             unread.remove(&key);
         }
@@ -104,7 +113,7 @@ pub(super) fn of_unread_keys(
         return None;
     }
 
-    let (kind, lesson, since) = match life {
+    let (kind, lesson, since) = match incarnation {
         0 => (CauseKind::NeverTold, "key-per-node", ""),
         _ => (CauseKind::Forgotten, "amnesia", " since its restart"),
     };
@@ -132,14 +141,17 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
     } = lost;
     // A write of the value that was there has put nothing new.
     let to = write.put().or(write.seen.held.as_ref())?;
-    let (key, from) = (key_of(write)?, victim.put()?);
-    let (writer, loser) = (write.node, victim.node);
+    let key = key_of(write)?;
+    let from = victim.put()?;
+    let writer = write.node;
+    let loser = victim.node;
     let is_own = writer == loser;
-    let (kind, lesson, why) = if seen.is_none() {
-        let why = format!(
+
+    let (kind, lesson, reason) = if seen.is_none() {
+        let reason = format!(
             "n{writer} was restarted and, without reading key {key} again, overwrote its value {from} with {to}"
         );
-        (CauseKind::Forgotten, "amnesia", why)
+        (CauseKind::Forgotten, "amnesia", reason)
     } else {
         let who = if is_own {
             "another of its requests".to_owned()
@@ -152,15 +164,16 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
         } else {
             format!("had read {base} before it")
         };
-        let why = format!(
+        let reason = format!(
             "n{loser}'s change of key {key} to {from} is lost: {who} {read}, and overwrote it with {to}"
         );
-        (CauseKind::LostUpdate, "lost-update", why)
+        (CauseKind::LostUpdate, "lost-update", reason)
     };
+
     let known = seen.iter().flat_map(Exchange::messages);
     Some(Cause {
         kind,
-        sentence: why + &first_of(count),
+        sentence: reason + &first_of(count),
         sure: false,
         lesson,
         operation: Some(read),
@@ -194,8 +207,10 @@ fn done_twice(
             .map_or_else(|| "nothing".into(), ToString::to_string);
         Some(format!("{held} -> {}", exchange.put()?))
     };
-    let (service, node) = (first.service, op.node);
-    let why = match first
+
+    let service = first.service;
+    let node = op.node;
+    let reason = match first
         .answer
         .and_then(|answer| timeline.passages.get(&answer))
     {
@@ -207,6 +222,7 @@ fn done_twice(
         }
         _ => format!("n{node} changed {service} again after the first change had succeeded"),
     };
+
     let asked = timeline.operations[*operation];
     let told_by = [asked.request]
         .into_iter()
@@ -215,7 +231,7 @@ fn done_twice(
     Some(Cause {
         kind: CauseKind::DoneTwice,
         sentence: format!(
-            "n{node} carried out `{}` twice ({}, {}): {why}{}",
+            "n{node} carried out `{}` twice ({}, {}): {reason}{}",
             op.action,
             steps(first)?,
             steps(second)?,

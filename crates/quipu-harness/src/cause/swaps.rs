@@ -1,7 +1,7 @@
 //! Refused compare-and-swaps that a node never made up for.
 //!
-//! The trace does not tell for which request a node sent a swap. A swap belongs to a request that was in progress at its
-//! node from the question to the answer. On a counter, it must also change the number by the delta of that request.
+//! The trace does not show for which request a node sent a swap. A swap belongs to a request that was in progress at its
+//! node from the RPC to the answer. On a counter, it must also change the number by the delta of that request.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ use super::{Cause, CauseKind, first_of};
 use crate::history::Operation;
 
 /// Maximum number of requests in progress at one node that are considered.
-const IN_FLIGHT_MAX: usize = 128;
+const MAX_IN_FLIGHT: usize = 128;
 
 /// Maximum number of mistakes that are searched for a clear example.
-const EXAMPLES_MAX: usize = 32;
+const MAX_EXAMPLES: usize = 32;
 
 /// Maximum number of refused swaps that a cause shows.
-const SHOWN_MAX: usize = 4;
+const MAX_SHOWN: usize = 4;
 
 /// The swaps and writes that a node sent for one request.
 #[derive(Clone, Debug, Default)]
@@ -55,6 +55,7 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
         else {
             continue;
         };
+
         let asked = timeline.asked(exchange);
         let begun = changes.partition_point(|(received, _)| *received < asked);
         let replied = |operation: usize| {
@@ -68,9 +69,10 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
                 && !attempts[*operation].is_done
                 && sizes.is_none_or(|(delta, increase)| i128::from(delta) == increase)
         };
-        let recent = changes[begun.saturating_sub(IN_FLIGHT_MAX)..begun]
+        let recent = changes[begun.saturating_sub(MAX_IN_FLIGHT)..begun]
             .iter()
             .map(|(_, operation)| *operation);
+
         // Serving the request that ends first leaves the fewest without a swap.
         match recent
             .filter(fits)
@@ -97,7 +99,7 @@ fn increase(exchange: &Exchange<'_>) -> Option<i128> {
     number(Some(to))?.checked_sub(number(Some(from))?)
 }
 
-/// Explains a counter that lacks the adds of refused swaps. `fits` tells whether adding an amount makes the read right.
+/// Explains a counter that lacks the adds of refused swaps. `fits` returns whether adding an amount makes the read right.
 pub(super) fn of_counter(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause> {
     let history = &timeline.run.history;
     let attempts = attempts(timeline);
@@ -109,11 +111,12 @@ pub(super) fn of_counter(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -
     let Some(first) = ignored.first() else {
         return dropped(timeline, fits);
     };
+
     // Of two concurrent adds of the same size, one may have been given the refusals of both.
     let sure = fits(ignored.iter().copied().map(delta).sum()) || fits(undone().map(delta).sum());
     let example = *ignored
         .iter()
-        .take(EXAMPLES_MAX)
+        .take(MAX_EXAMPLES)
         .find(|it| is_alone(history, **it))
         .unwrap_or(first);
     let cause = acknowledged(timeline, example, &attempts[example].refused, ignored.len())?;
@@ -153,13 +156,18 @@ fn acknowledged(
     refused: &[Exchange<'_>],
     count: usize,
 ) -> Option<Cause> {
-    let (op, asked) = (
-        &timeline.run.history[operation],
-        timeline.operations[operation],
-    );
+    let op = &timeline.run.history[operation];
+    let asked = timeline.operations[operation];
     let last = refused.last()?;
-    let (node, service, action) = (op.node, last.service, quoted(&op.action));
-    let own = rival(timeline, last).filter(|_| refused.len() == 1);
+    let node = op.node;
+    let service = last.service;
+    let action = quoted(&op.action);
+    let own = if refused.len() == 1 {
+        rival(timeline, last)
+    } else {
+        None
+    };
+
     let (kind, sentence) = match (own, refused.len()) {
         (Some(own), _) => {
             let overlap = overlap(own, last);
@@ -184,10 +192,11 @@ fn acknowledged(
             ),
         ),
     };
+
     let shown = refused
         .iter()
         .rev()
-        .take(SHOWN_MAX)
+        .take(MAX_SHOWN)
         .chain(own)
         .flat_map(Exchange::messages);
     let reply = asked.reply.map(|(id, _)| id);
@@ -214,6 +223,7 @@ fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause
         .iter()
         .filter_map(|exchange| increase(exchange))
         .try_fold(0, i128::checked_add)?;
+
     let own = rival(timeline, first);
     let (kind, what) = match own {
         Some(own) => (CauseKind::OverlappingSwaps, overlap(own, first)),
@@ -232,7 +242,11 @@ fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause
         first.node,
         first_of(refused.len())
     );
-    fits(amount).then(|| Cause {
+
+    if !fits(amount) {
+        return None;
+    }
+    Some(Cause {
         sure: true,
         message: first.answer,
         told_by: own
@@ -289,7 +303,7 @@ fn in_flight<'t, 'a>(
     timeline.exchanges[..earlier]
         .iter()
         .rev()
-        .take(IN_FLIGHT_MAX)
+        .take(MAX_IN_FLIGHT)
         .filter(move |other| {
             (other.node, other.service, key_of(other)) == (swap.node, swap.service, key_of(swap))
                 && matches!(other.seen.request, KvRequest::CompareAndSwap { .. })

@@ -68,6 +68,7 @@ impl<'a> Timeline<'a> {
             passages: BTreeMap::new(),
             crashes: BTreeMap::new(),
         };
+
         let mut clients = Clients {
             first: first_client(node_count),
             next: 0,
@@ -167,8 +168,8 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Number of crashes of a node before a position. Two positions in the same life have the same number.
-    pub(super) fn life(&self, node: u16, at: usize) -> usize {
+    /// Number of crashes of a node before a position. Two positions in the same incarnation have the same number.
+    pub(super) fn incarnation(&self, node: u16, at: usize) -> usize {
         self.crashes
             .get(&node)
             .map_or(0, |crashes| crashes.partition_point(|crash| *crash < at))
@@ -195,10 +196,12 @@ impl<'a> Timeline<'a> {
     /// The answers of services that an operation's node received between the request and its reply, in order. Some
     /// may belong to other operations in progress.
     pub(super) fn answers_during(&self, operation: usize) -> Vec<Exchange<'a>> {
-        let (node, asked) = (self.run.history[operation].node, self.operations[operation]);
+        let node = self.run.history[operation].node;
+        let asked = self.operations[operation];
         let Some((received, (_, replied))) = asked.received.zip(asked.reply) else {
             return Vec::new();
         };
+
         let since = self
             .exchanges
             .partition_point(|exchange| exchange.served < received);
@@ -284,7 +287,7 @@ impl<'a> Exchange<'a> {
         }
     }
 
-    /// The ids of the question and the answer.
+    /// The ids of the request and the answer.
     pub(super) fn messages(&self) -> impl Iterator<Item = u64> + use<> {
         [Some(self.question), self.answer].into_iter().flatten()
     }
@@ -309,6 +312,7 @@ impl Clients {
         let (Endpoint::Client(client), Endpoint::Node(node)) = (event.from, event.to) else {
             return None;
         };
+
         let operation = self.next;
         let sets_up = client < self.first || event.label.starts_with("topology");
         if sets_up || history.get(operation)?.node != node {

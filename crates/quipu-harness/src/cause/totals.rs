@@ -12,7 +12,7 @@ use super::timeline::Timeline;
 use super::{Cause, CauseKind};
 
 /// Maximum number of fields that are tried.
-const FIELDS_MAX: usize = 8;
+const MAX_FIELDS: usize = 8;
 
 /// Number of messages whose fields are tried.
 const SAMPLE: usize = 64;
@@ -37,7 +37,7 @@ struct Replica {
 #[derive(Clone, Debug)]
 struct Loss {
     message: u64,
-    /// What the merge did, in words.
+    /// A description of the merge.
     facts: String,
     adds: [Option<u64>; 2],
 }
@@ -66,12 +66,13 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
         .flat_map(|(_, numbers)| numbers)
         .map(|(name, _)| name)
         .collect();
+
     let (
         name,
         Replay {
             first_loss: loss, ..
         },
-    ) = fields.iter().take(FIELDS_MAX).find_map(|field| {
+    ) = fields.iter().take(MAX_FIELDS).find_map(|field| {
         let [maximum, overwrite] = [Merge::Maximum, Merge::Overwrite].map(|merge| {
             replay(timeline, read, field, merge).filter(|replay| replay.total == value)
         });
@@ -83,6 +84,7 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
             Ordering::Greater => Some(("Total overwritten", overwrite?)),
         }
     })?;
+
     let asked = timeline.operations[read];
     let told_by = loss
         .adds
@@ -114,9 +116,11 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
     let adds: BTreeMap<usize, i64> = adds
         .filter_map(|(op, asked)| asked.received.zip(op.delta()))
         .collect();
+
     let mut nodes: BTreeMap<u16, Replica> = BTreeMap::new();
     let mut sent: BTreeMap<u64, Replica> = BTreeMap::new();
-    let (mut first_loss, mut mismatches) = (None, 0);
+    let mut first_loss = None;
+    let mut mismatches = 0;
     for (at, event) in run.trace[..replied].iter().enumerate() {
         match (&event.kind, event.from, event.to) {
             (TraceKind::Crashed, Endpoint::Node(node), _) => _ = nodes.remove(&node),
@@ -170,6 +174,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
             _ => {}
         }
     }
+
     Some(Replay {
         total: nodes.get(&run.history[read].node)?.total,
         first_loss: first_loss?,

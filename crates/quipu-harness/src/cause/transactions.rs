@@ -4,7 +4,7 @@
 use quipu_node::{MicroKind, MicroOperation};
 use quipu_sim::Endpoint;
 
-use super::flow::why;
+use super::flow::loss_reason;
 use super::stale::stale_read;
 use super::timeline::{Exchange, Timeline, quoted};
 use super::{Cause, CauseKind};
@@ -12,7 +12,7 @@ use crate::history::{Action, Outcome};
 use crate::workload::transaction_results;
 
 /// Maximum number of transactions that are searched for a dirty read.
-const TRANSACTIONS_MAX: usize = 64;
+const MAX_TRANSACTIONS: usize = 64;
 
 /// The cause of an anomaly among these transactions.
 pub(super) fn of_anomaly(
@@ -43,7 +43,7 @@ pub(super) fn of_anomaly(
 
 /// Finds one of these transactions that read a value which another of them went on to replace (G1b).
 pub(super) fn of_dirty_read(timeline: &Timeline<'_>, transactions: &[usize]) -> Option<Cause> {
-    let transactions = &transactions[..transactions.len().min(TRANSACTIONS_MAX)];
+    let transactions = &transactions[..transactions.len().min(MAX_TRANSACTIONS)];
     let pairs = transactions
         .iter()
         .flat_map(|reader| transactions.iter().map(|writer| (*reader, *writer)));
@@ -53,8 +53,11 @@ pub(super) fn of_dirty_read(timeline: &Timeline<'_>, transactions: &[usize]) -> 
 }
 
 fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<Cause> {
-    let (reading, writing) = (&timeline.run.history[reader], &timeline.run.history[writer]);
-    let (seen, done) = (transaction_results(reading)?, transaction_results(writing)?);
+    let reading = &timeline.run.history[reader];
+    let writing = &timeline.run.history[writer];
+    let seen = transaction_results(reading)?;
+    let done = transaction_results(writing)?;
+
     let steps = done.iter().filter(|step| step.kind == MicroKind::Write);
     let (early, last) = steps.clone().find_map(|write| {
         let is_read = |step: &MicroOperation| {
@@ -63,6 +66,7 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
         let last = steps.clone().rfind(|later| later.key == write.key)?;
         (last.value != write.value && seen.iter().any(is_read)).then_some((write, last))
     })?;
+
     let stored = timeline
         .answers_during(writer)
         .into_iter()
@@ -76,6 +80,7 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
          a transaction at n{} read it",
         writing.node, early.value, early.key, last.value, reading.node
     );
+
     let messages = |operation: usize| {
         let asked = timeline.operations[operation];
         [asked.request]
@@ -98,21 +103,28 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
 
 /// Follows the first message after a write that the final `read` at another node lacks. `None` if the nodes use a store.
 pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize) -> Option<Cause> {
-    let (reader, writing) = (
-        timeline.run.history[read].node,
-        &timeline.run.history[write],
-    );
-    let (asked, written) = (timeline.operations[read], timeline.operations[write]);
-    let (writer, received) = (
-        writing.node,
-        written.received.filter(|_| timeline.exchanges.is_empty())?,
-    );
+    if !timeline.exchanges.is_empty() {
+        return None;
+    }
+
+    let reader = timeline.run.history[read].node;
+    let writing = &timeline.run.history[write];
+    let writer = writing.node;
+    let asked = timeline.operations[read];
+    let written = timeline.operations[write];
+    let received = written.received?;
     let next = timeline
         .sent_by(writer)
         .find(|(_, it)| it.sent > received && it.to == Endpoint::Node(reader));
 
     let label = timeline.label(next.map(|(id, _)| id));
-    let (kind, reason) = match next.map(|(_, it)| it.lost.filter(|_| it.received.is_empty())) {
+    let (kind, reason) = match next.map(|(_, it)| {
+        if it.received.is_empty() {
+            it.lost
+        } else {
+            None
+        }
+    }) {
         None => (
             CauseKind::NeverTold,
             format!("n{writer} sent n{reader} no message afterwards"),
@@ -121,7 +133,7 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
             CauseKind::MessageLost,
             format!(
                 "its next message to n{reader}, {label}, was lost ({}); send writes again until they are acknowledged",
-                why(loss)
+                loss_reason(loss)
             ),
         ),
         Some(None) => (
@@ -135,6 +147,7 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
         "Write not replicated: n{reader} never applied {} of n{writer}: {reason}",
         quoted(&writing.action)
     );
+
     let message = next.map(|(id, _)| id);
     let replies = [written.reply, asked.reply]
         .into_iter()
@@ -151,6 +164,7 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
     })
 }
 
+/// The kind of a cause, its sentence, its decisive message, and the other messages that show it.
 type Found = (CauseKind, String, Option<u64>, Vec<u64>);
 
 /// A failed transaction takes part in an anomaly only if others saw its writes.
@@ -173,14 +187,13 @@ fn refused(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
 fn old(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
     let answers = timeline.answers_during(transaction);
     let last = answers.last()?;
-    let is_old = last.is_read() && last.seen.held != last.seen.latest;
-    let sentence = stale_read(last)?;
-    is_old.then(|| {
-        (
-            CauseKind::StaleAnswer,
-            sentence,
-            last.answer,
-            last.messages().collect(),
-        )
-    })
+    if !last.is_read() || last.seen.held == last.seen.latest {
+        return None;
+    }
+    Some((
+        CauseKind::StaleAnswer,
+        stale_read(last)?,
+        last.answer,
+        last.messages().collect(),
+    ))
 }

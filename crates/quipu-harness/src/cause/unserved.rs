@@ -21,6 +21,7 @@ pub(super) fn of_failed_check(
             .filter(|it| wanted(&history[*it]))
             .collect()
     };
+
     let mut suspects: Vec<usize> = Vec::new();
     for finding in checked
         .findings
@@ -34,6 +35,7 @@ pub(super) fn of_failed_check(
             _ => Vec::new(),
         });
     }
+
     let is_counted = options.strict || checked.requires(FINAL_READS_PRESENT);
     if is_counted || checked.workload().validity == Validity::Unknown {
         suspects.extend(all(&|op| op.is_final && !op.is_ok()));
@@ -66,6 +68,7 @@ fn explain(timeline: &Timeline<'_>, suspects: impl IntoIterator<Item = usize>) -
         (!outages.iter().any(is_down) && !is_explained(timeline, wait.op)).then_some(wait)
     };
     let suspect = suspects.into_iter().find_map(wait)?;
+
     // A node that is stuck ignores all later requests. The first one shows why.
     let history = &timeline.run.history;
     let earlier = (0..suspect.operation)

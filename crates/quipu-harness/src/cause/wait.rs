@@ -12,7 +12,7 @@ use crate::history::{Answer, Operation};
 use crate::words::counted;
 
 /// Number of the node's first messages that a cause shows, besides the decisive ones.
-const SHOWN_MAX: usize = 8;
+const MAX_SHOWN: usize = 8;
 
 /// The time from the arrival of a request until its reply, or until its client gave up.
 #[derive(Debug)]
@@ -27,10 +27,8 @@ pub(super) struct Wait<'t, 'a> {
 impl<'t, 'a> Wait<'t, 'a> {
     /// The wait for an operation. `None` if its request never arrived.
     pub(super) fn of(timeline: &'t Timeline<'a>, operation: usize) -> Option<Self> {
-        let (op, asked) = (
-            &timeline.run.history[operation],
-            timeline.operations[operation],
-        );
+        let op = &timeline.run.history[operation];
+        let asked = timeline.operations[operation];
         let start = asked.received?;
         let given_up = || {
             timeline
@@ -62,6 +60,7 @@ impl<'t, 'a> Wait<'t, 'a> {
             .filter(is_during)
             .copied()
             .collect();
+
         let refused = attempts(self.timeline).swap_remove(self.operation).refused;
         let mut cause = (self.held_lock(&asked))
             .or_else(|| self.same_swap(&asked))
@@ -82,10 +81,10 @@ impl<'t, 'a> Wait<'t, 'a> {
             .filter(|(_, it)| self.contains(it.sent) && is_with_peer(it));
         cause
             .told_by
-            .extend(with_peers.take(SHOWN_MAX / 2).map(|(id, _)| *id));
+            .extend(with_peers.take(MAX_SHOWN / 2).map(|(id, _)| *id));
         cause
             .told_by
-            .extend(asked.iter().flat_map(Exchange::messages).take(SHOWN_MAX));
+            .extend(asked.iter().flat_map(Exchange::messages).take(MAX_SHOWN));
         cause.told_by.extend(
             messages
                 .reply
@@ -113,6 +112,7 @@ impl<'t, 'a> Wait<'t, 'a> {
             ),
         };
         let sentence = format!("n{} {}; {what}", self.op.node, self.ending());
+
         let messages = self.timeline.operations[self.operation];
         Cause {
             sure: true,
@@ -141,7 +141,7 @@ impl<'t, 'a> Wait<'t, 'a> {
         }
     }
 
-    /// The fate of the request, as a predicate of its node: ``did not answer `add 3` within 5.0 s``.
+    /// The outcome of the request, as a predicate of its node: ``did not answer `add 3` within 5.0 s``.
     fn ending(&self) -> String {
         let action = quoted(&self.op.action);
         let seconds = self.op.completed.since(self.op.invoked).as_secs_f64();

@@ -17,7 +17,7 @@ pub struct AcceptableSums {
 const DENSE_RANGE: u128 = 1 << 26;
 
 /// Past this many intervals, the fallback closes gaps, which accepts some sums that are not reachable.
-const INTERVALS_MAX: usize = 1 << 16;
+const MAX_INTERVALS: usize = 1 << 16;
 
 impl AcceptableSums {
     /// The sums of `definite` and any subset of `indeterminate`.
@@ -34,6 +34,7 @@ impl AcceptableSums {
         for delta in indeterminate.iter().filter(|delta| **delta != 0) {
             *counts.entry(delta.unsigned_abs()).or_default() += 1;
         }
+
         // Leaving out a negative delta adds its magnitude to the lowest sum, so only magnitudes matter.
         let range = high.abs_diff(low);
         let intervals = if range < DENSE_RANGE {
@@ -63,12 +64,12 @@ impl AcceptableSums {
 }
 
 /// The number of intervals that are shown to people.
-const SHOWN_MAX: usize = 5;
+const MAX_SHOWN: usize = 5;
 
 impl fmt::Display for AcceptableSums {
     /// The first few intervals: `3, 5 to 7`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, (from, to)) in self.intervals.iter().take(SHOWN_MAX).enumerate() {
+        for (index, (from, to)) in self.intervals.iter().take(MAX_SHOWN).enumerate() {
             let comma = if index > 0 { ", " } else { "" };
             if from == to {
                 write!(f, "{comma}{from}")?;
@@ -76,7 +77,7 @@ impl fmt::Display for AcceptableSums {
                 write!(f, "{comma}{from} to {to}")?;
             }
         }
-        match self.intervals.len().saturating_sub(SHOWN_MAX) {
+        match self.intervals.len().saturating_sub(MAX_SHOWN) {
             0 => Ok(()),
             others => write!(f, ", and {others} more"),
         }
@@ -94,6 +95,7 @@ fn bundles(magnitude: u64, mut count: u64) -> impl Iterator<Item = u128> {
     })
 }
 
+/// The subset sums, computed with a bit set in which bit i is set if the sum i is reachable.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "the range is below DENSE_RANGE"
@@ -105,7 +107,8 @@ fn dense(range: u128, counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
         .iter()
         .flat_map(|(magnitude, count)| bundles(*magnitude, *count))
     {
-        let (whole, bits) = (bundle as usize / 64, bundle as u32 % 64);
+        let whole = bundle as usize / 64;
+        let bits = bundle as u32 % 64;
         for target in (whole..words.len()).rev() {
             let here = words[target - whole] << bits;
             let carried = if bits > 0 && target > whole {
@@ -116,6 +119,7 @@ fn dense(range: u128, counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
             words[target] |= here | carried;
         }
     }
+
     let mut intervals: Vec<(i128, i128)> = Vec::new();
     for sum in 0..=range as usize {
         if words[sum / 64] >> (sum % 64) & 1 == 1 {
@@ -125,6 +129,7 @@ fn dense(range: u128, counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
     intervals
 }
 
+/// The subset sums, computed by shifting and merging intervals.
 fn sparse(counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
     let mut intervals = vec![(0, 0)];
     for bundle in counts
@@ -139,8 +144,9 @@ fn sparse(counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
         all.extend(&intervals);
         all.sort_unstable();
         intervals.clear();
+
         // Too many intervals. Closing gaps may accept a wrong value, but never rejects a right one.
-        let reach = if all.len() > INTERVALS_MAX { bundle } else { 1 };
+        let reach = if all.len() > MAX_INTERVALS { bundle } else { 1 };
         for interval in all {
             merge(&mut intervals, interval, reach);
         }

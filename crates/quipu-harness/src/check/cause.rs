@@ -81,6 +81,6 @@ pub enum CauseKind {
     Unserved,
     /// A transaction's write became visible before the transaction had ended.
     DirtyRead,
-    /// A reply is wrong for no known reason. The sentence tells what it was based on.
+    /// A reply is wrong for no known reason. The sentence states what it was based on.
     Unexplained,
 }

@@ -10,7 +10,7 @@ use crate::words::counted;
 
 /// A violation of the specification.
 #[derive(Clone, Debug)]
-pub(crate) struct Problem {
+pub(crate) struct Anomaly {
     /// The kind of failure, in a few words.
     pub(crate) kind: &'static str,
     /// A description for people.
@@ -28,8 +28,8 @@ pub(crate) fn finding<T: PartialEq>(
     history: &[Operation],
     shown: impl Fn(&Operation) -> Option<T>,
     to_json: impl Fn(&T) -> Json,
-    check_read: impl Fn(&T) -> Vec<Problem>,
-    of_all: Vec<Problem>,
+    check_read: impl Fn(&T) -> Vec<Anomaly>,
+    of_all: Vec<Anomaly>,
 ) -> Finding {
     let finals: Vec<(&Operation, T)> = history
         .iter()
@@ -50,7 +50,7 @@ pub(crate) fn finding<T: PartialEq>(
                 "value": to_json(shown),
             }));
         }
-        anomalies.extend(found.into_iter().map(|anomaly| Problem {
+        anomalies.extend(found.into_iter().map(|anomaly| Anomaly {
             text: format!("{FINAL_READ_PREFIX}n{} {}", op.node, anomaly.text),
             ..anomaly
         }));
@@ -65,7 +65,7 @@ pub(crate) fn finding<T: PartialEq>(
             "the final reads at n{} and n{} differ",
             one.node, other.node
         );
-        anomalies.push(Problem {
+        anomalies.push(Anomaly {
             kind: DIFFERENT,
             text,
         });

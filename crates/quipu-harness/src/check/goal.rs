@@ -65,7 +65,7 @@ impl Goal {
         format!("the goal \"{}\" ({})", self.demand, self.measured)
     }
 
-    /// The goal in the form used in the results.
+    /// The goal as it appears in the results.
     pub fn to_json(&self) -> Json {
         json!({
             "name": self.name,
@@ -96,6 +96,7 @@ impl Checked {
             Validity::Unknown => Some(format!("Not checked: {}", worst.join("; "))),
             Validity::Invalid => Some(format!("Not met: {}", worst.join("; "))),
         };
+
         let met = goals
             .iter()
             .filter(|goal| goal.validity == Some(Validity::Valid))
@@ -103,15 +104,17 @@ impl Checked {
         let details =
             json!({ "met-count": met, "goals": goals.iter().map(Goal::to_json).collect::<Json>() });
         let finding = Finding::new(Self::CHALLENGE, validity, details, sentence);
+
         // The workload's finding stays the last one.
-        let place = self.findings.len() - 1;
+        let position = self.findings.len() - 1;
         self.findings.insert(
-            place,
+            position,
             Finding {
                 maelstrom: Validity::Valid,
                 ..finding
             },
         );
+
         if validity == Validity::Invalid && self.kinds.is_empty() {
             self.kinds.push("a goal of the challenge is missed");
         }

@@ -2,58 +2,58 @@
 //!
 //! Replies name the contributions that were made and removed ([`super::names`]), so the specification is exact: *a
 //! contribution is present if and only if no removal had seen it*. An operation without a successful answer may have
-//! made its contribution. It may also have removed anything under its key that was made while it was in doubt or
-//! earlier ([`super::lives`]).
+//! made its contribution. It may also have removed anything under its key that was made while it could still take
+//! effect, or earlier ([`super::incarnations`]).
 
 use std::collections::BTreeMap;
 
 use quipu_node::Time;
 
-use super::finals::Problem;
-use super::lives::{Doubts, Lives};
-use super::names::{Asked, Names, Removes, Taken};
+use super::finals::Anomaly;
+use super::incarnations::{EffectSpans, Incarnations};
+use super::names::{Intent, Names, Removed, Removes};
 use crate::history::Operation;
 
-pub(crate) const LEFT: &str = "a removal or replacement was incomplete";
+pub(crate) const INCOMPLETE_REMOVAL: &str = "a removal or replacement was incomplete";
 
-/// Minimum number of missing additions that raises a doubt. Fewer may be a coincidence, because a removal can take
-/// effect after its client has given up.
-const OVERDUE_MIN: usize = 3;
+/// Minimum number of missing additions that makes a run inconclusive. Fewer may be a coincidence, because a removal
+/// can take effect after its client has given up.
+const MIN_OVERDUE: usize = 3;
 
 /// The contributions of a history by key.
 pub(crate) struct Ledger<'a, K> {
     history: &'a [Operation],
-    keys: BTreeMap<K, Vec<Made>>,
+    keys: BTreeMap<K, Vec<Contribution>>,
     /// The contributions that each operation removed, as far as they are named.
-    pub(crate) taken: BTreeMap<usize, Taken>,
+    pub(crate) taken: BTreeMap<usize, Removed>,
     /// Replies that cannot be true.
-    pub(crate) problems: Vec<Problem>,
+    pub(crate) anomalies: Vec<Anomaly>,
 }
 
 /// A contribution that an operation made or may have made.
-pub(crate) struct Made {
+pub(crate) struct Contribution {
     /// The operation.
     pub(crate) op: usize,
     /// The acknowledged operations that removed it.
     removed_by: Vec<usize>,
     /// The first invocation among the operations that may have removed it without saying so.
-    in_doubt: Option<Time>,
+    maybe_removed_at: Option<Time>,
     /// True if the clients of all such operations had given up before it was made.
     is_overdue: bool,
 }
 
 /// The expected presence of a contribution in a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum Presence {
     /// It must be shown.
-    There,
+    Required,
     /// It may be shown.
-    Open,
+    Optional,
     /// It must not be shown.
-    Gone,
+    Forbidden,
 }
 
-/// The point from which contributions are judged.
+/// The point from which contributions are checked.
 #[derive(Clone, Copy)]
 pub(crate) enum View<'a> {
     /// The end of the run, when every change has reached every node.
@@ -66,37 +66,39 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     /// Builds the ledger of a history. `asked` returns what an operation asks for, and `shows` whether a read shows
     /// something under a key.
     pub(crate) fn new(
-        lives: &Lives,
+        incarnations: &Incarnations,
         history: &'a [Operation],
-        asked: impl Fn(usize, &'a Operation) -> Option<Asked<K>>,
+        asked: impl Fn(usize, &'a Operation) -> Option<Intent<K>>,
         shows: impl Fn(&Operation, &K) -> bool,
     ) -> Self {
         let took_effect = history
             .iter()
             .enumerate()
-            .filter(|(_, op)| lives.last_effect(op).is_some());
-        let asked: BTreeMap<usize, Asked<K>> = took_effect
+            .filter(|(_, op)| incarnations.last_effect(op).is_some());
+        let asked: BTreeMap<usize, Intent<K>> = took_effect
             .filter_map(|(index, op)| Some((index, asked(index, op)?)))
             .collect();
+
         let mut names = Names::new(history, &asked);
-        let problems = std::mem::take(&mut names.problems);
+        let anomalies = std::mem::take(&mut names.anomalies);
         let removals = asked
             .iter()
             .filter(|(_, asked)| !matches!(asked.removes, Removes::Merged(_)));
         let taken = removals.map(|(op, _)| (*op, names.taken(*op))).collect();
+
         let mut ledger = Self {
             history,
-            keys: keys(lives, history, &asked, &taken),
+            keys: keys(incarnations, history, &asked, &taken),
             taken,
-            problems,
+            anomalies,
         };
-        let left = ledger.left_behind(lives, &asked, shows);
-        ledger.problems.extend(left);
+        let left = ledger.left_behind(incarnations, &asked, shows);
+        ledger.anomalies.extend(left);
         ledger
     }
 
     /// All keys with their contributions.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = (&K, &[Made])> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = (&K, &[Contribution])> {
         self.keys.iter().map(|(key, made)| (key, made.as_slice()))
     }
 
@@ -104,14 +106,17 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     pub(crate) fn must_end_with(&self, key: &K) -> bool {
         self.keys[key]
             .iter()
-            .any(|made| self.fate(made, View::End) == Fate::There)
+            .any(|made| self.presence(made, View::End) == Presence::Required)
     }
 
     /// Explains why correct final reads are inconclusive, if they are: many additions are missing that only operations
     /// can have removed whose clients had given up before.
-    pub(crate) fn doubt(&self, shows: impl Fn(&Operation, &K) -> bool) -> Option<String> {
+    pub(crate) fn inconclusive_reason(
+        &self,
+        shows: impl Fn(&Operation, &K) -> bool,
+    ) -> Option<String> {
         let read = self.history.iter().find(|op| op.is_final && op.is_ok())?;
-        let is_overdue = |made: &&Made| {
+        let is_overdue = |made: &&Contribution| {
             made.removed_by.is_empty() && made.is_overdue && self.history[made.op].is_ok()
         };
         let missing = self
@@ -119,12 +124,13 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
             .filter(|(key, _)| !shows(read, key))
             .flat_map(|(_, made)| made);
         let count = missing.filter(is_overdue).count();
-        (count >= OVERDUE_MIN).then(|| {
-            format!(
-                "inconclusive: {count} acknowledged additions are missing; only removals whose clients had already given \
-                 up can have removed them"
-            )
-        })
+        if count < MIN_OVERDUE {
+            return None;
+        }
+        Some(format!(
+            "inconclusive: {count} acknowledged additions are missing; only removals whose clients had already given \
+         up can have removed them"
+        ))
     }
 
     /// True if something was contributed under the key, or may have been.
@@ -133,62 +139,63 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     }
 
     /// The contributions under a key, in the order of the history.
-    pub(crate) fn under(&self, key: &K) -> &[Made] {
+    pub(crate) fn under(&self, key: &K) -> &[Contribution] {
         self.keys.get(key).map_or(&[], Vec::as_slice)
     }
 
     /// True if something under the key may be shown.
     pub(crate) fn may_show(&self, key: &K, view: View<'_>) -> bool {
-        self.keys
-            .get(key)
-            .is_some_and(|made| made.iter().any(|made| self.fate(made, view) != Fate::Gone))
+        self.keys.get(key).is_some_and(|made| {
+            made.iter()
+                .any(|made| self.presence(made, view) != Presence::Forbidden)
+        })
     }
 
     /// The expected presence of a contribution, seen from `view`.
-    pub(crate) fn fate(&self, made: &Made, view: View<'_>) -> Fate {
+    pub(crate) fn presence(&self, made: &Contribution, view: View<'_>) -> Presence {
         let by = &self.history[made.op];
         let mut removers = made.removed_by.iter().map(|op| &self.history[*op]);
         match view {
-            View::End if !made.removed_by.is_empty() => Fate::Gone,
-            View::End if by.is_ok() && made.in_doubt.is_none() => Fate::There,
-            View::End => Fate::Open,
+            View::End if !made.removed_by.is_empty() => Presence::Forbidden,
+            View::End if by.is_ok() && made.maybe_removed_at.is_none() => Presence::Required,
+            View::End => Presence::Optional,
             View::At(here) => {
                 let known = |op: &Operation| is_known(op, here);
                 if by.invoked > here.completed || removers.any(known) {
-                    Fate::Gone
+                    Presence::Forbidden
                 } else if by.is_ok() && known(by) && self.is_untouched(made, here.completed) {
-                    Fate::There
+                    Presence::Required
                 } else {
-                    Fate::Open
+                    Presence::Optional
                 }
             }
         }
     }
 
     /// True if no operation invoked until `by` can have removed the contribution.
-    fn is_untouched(&self, made: &Made, by: Time) -> bool {
+    fn is_untouched(&self, made: &Contribution, by: Time) -> bool {
         self.is_left_to(usize::MAX, made, by)
     }
 
     /// True if no operation invoked until `by`, other than `op`, can have removed the contribution.
-    pub(crate) fn is_left_to(&self, op: usize, made: &Made, by: Time) -> bool {
+    pub(crate) fn is_left_to(&self, op: usize, made: &Contribution, by: Time) -> bool {
         let others = made.removed_by.iter().filter(|remover| **remover != op);
         others
             .map(|remover| self.history[*remover].invoked)
-            .chain(made.in_doubt)
+            .chain(made.maybe_removed_at)
             .all(|invoked| invoked > by)
     }
 
     /// Finds the acknowledged removals that left contributions which their node had acknowledged or shown before.
     fn left_behind(
         &self,
-        lives: &Lives,
-        asked: &BTreeMap<usize, Asked<K>>,
+        incarnations: &Incarnations,
+        asked: &BTreeMap<usize, Intent<K>>,
         shows: impl Fn(&Operation, &K) -> bool,
-    ) -> Vec<Problem> {
-        let reads = lives.last_reads(self.history);
+    ) -> Vec<Anomaly> {
+        let reads = incarnations.last_reads(self.history);
         let mut standing = Standing::new(self);
-        let mut problems = Vec::new();
+        let mut anomalies = Vec::new();
         for (index, asked) in asked
             .iter()
             .filter(|(index, _)| self.history[**index].is_ok())
@@ -200,9 +207,14 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
                 Removes::Merged(_) | Removes::These(_) => false,
             };
             let read = reads[*index].map(|read| &self.history[read]);
-            let remembers = |made: &Made| {
-                lives.is_one_life(op.node, self.history[made.op].completed, op.completed)
+            let remembers = |made: &Contribution| {
+                incarnations.is_same_incarnation(
+                    op.node,
+                    self.history[made.op].completed,
+                    op.completed,
+                )
             };
+
             standing.advance(*index);
             for (key, made) in standing.keys.iter().filter(|(key, _)| reaches(key)) {
                 let had = if made
@@ -220,23 +232,26 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
                     "n{} acknowledged \"{}\" but kept something that it had {had} before",
                     op.node, op.action
                 );
-                problems.push(Problem { kind: LEFT, text });
+                anomalies.push(Anomaly {
+                    kind: INCOMPLETE_REMOVAL,
+                    text,
+                });
                 break;
             }
         }
-        problems
+        anomalies
     }
 
     /// True if a read or another operation must reflect the contribution.
-    fn must_show(&self, made: &Made, op: &Operation) -> bool {
-        self.fate(made, View::At(op)) == Fate::There
+    fn must_show(&self, made: &Contribution, op: &Operation) -> bool {
+        self.presence(made, View::At(op)) == Presence::Required
     }
 
     /// True if nothing that an earlier read may have shown under the key can have been removed before `op` ended.
     fn is_whole(&self, key: &K, read: &Operation, op: &Operation) -> bool {
         let made = self.under(key).iter();
         let mut shown = made
-            .filter(|made| self.fate(made, View::At(read)) != Fate::Gone)
+            .filter(|made| self.presence(made, View::At(read)) != Presence::Forbidden)
             .peekable();
         shown.peek().is_some() && shown.all(|made| self.is_untouched(made, op.completed))
     }
@@ -246,8 +261,8 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
 pub(crate) struct Standing<'l, 'a, K> {
     ledger: &'l Ledger<'a, K>,
     /// The contributions of later operations, in descending order.
-    coming: Vec<(&'l K, &'l Made)>,
-    keys: BTreeMap<&'l K, Vec<&'l Made>>,
+    coming: Vec<(&'l K, &'l Contribution)>,
+    keys: BTreeMap<&'l K, Vec<&'l Contribution>>,
 }
 
 impl<'l, 'a, K: Ord + Clone> Standing<'l, 'a, K> {
@@ -286,11 +301,11 @@ impl<'l, 'a, K: Ord + Clone> Standing<'l, 'a, K> {
 }
 
 /// The contributions that a node may show, as of one of its reads after the other. What the node has removed itself does
-/// not come back, so no later read need judge it again.
+/// not come back, so no later read need check it again.
 pub(crate) struct Present<'l, 'a, K> {
     ledger: &'l Ledger<'a, K>,
     /// For each key, the contributions made so far and not removed, and the later ones.
-    keys: Vec<(&'l K, Vec<&'l Made>, &'l [Made])>,
+    keys: Vec<(&'l K, Vec<&'l Contribution>, &'l [Contribution])>,
 }
 
 impl<'l, 'a, K: Ord + Clone> Present<'l, 'a, K> {
@@ -308,7 +323,7 @@ impl<'l, 'a, K: Ord + Clone> Present<'l, 'a, K> {
     pub(crate) fn advance(
         &mut self,
         read: &Operation,
-    ) -> impl Iterator<Item = (&'l K, impl Iterator<Item = &'l Made>)> {
+    ) -> impl Iterator<Item = (&'l K, impl Iterator<Item = &'l Contribution>)> {
         let history = self.ledger.history;
         for (_, present, later) in &mut self.keys {
             let begun = later.partition_point(|made| history[made.op].invoked <= read.completed);
@@ -338,16 +353,19 @@ type Spans<'k, K> = BTreeMap<Option<&'k K>, Vec<(Time, Time)>>;
 
 /// Collects the contributions, and the operations that removed each of them or may have.
 fn keys<K: Ord + Clone>(
-    lives: &Lives,
+    incarnations: &Incarnations,
     history: &[Operation],
-    asked: &BTreeMap<usize, Asked<K>>,
-    taken: &BTreeMap<usize, Taken>,
-) -> BTreeMap<K, Vec<Made>> {
+    asked: &BTreeMap<usize, Intent<K>>,
+    taken: &BTreeMap<usize, Removed>,
+) -> BTreeMap<K, Vec<Contribution>> {
     let mut removed_by: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-    let mut doubts: Spans<'_, K> = BTreeMap::new();
+    // Both have the spans of removals whose effect is unknown. `effects` extend to the last time at which a removal
+    // can have taken effect, `waits` only until its client gave up.
+    let mut effects: Spans<'_, K> = BTreeMap::new();
     let mut waits: Spans<'_, K> = BTreeMap::new();
-    let mut named_in_doubt: BTreeMap<usize, Time> = BTreeMap::new();
-    for (index, Asked { removes, .. }) in asked {
+    let mut maybe_removed_by_name: BTreeMap<usize, Time> = BTreeMap::new();
+
+    for (index, Intent { removes, .. }) in asked {
         let op = &history[*index];
         let key = match removes {
             Removes::Merged(_) => continue,
@@ -361,7 +379,7 @@ fn keys<K: Ord + Clone>(
                 .iter()
                 .for_each(|part| removed_by.entry(*part).or_default().push(*index));
             if taken.unknown {
-                doubts
+                effects
                     .entry(key)
                     .or_default()
                     .push((op.invoked, op.completed));
@@ -372,49 +390,55 @@ fn keys<K: Ord + Clone>(
             }
         } else if let Removes::These(_) = removes {
             for part in &taken.ops {
-                named_in_doubt.entry(*part).or_insert(op.invoked);
+                maybe_removed_by_name.entry(*part).or_insert(op.invoked);
             }
-        } else if let Some(last) = lives.last_effect(op) {
-            doubts.entry(key).or_default().push((op.invoked, last));
+        } else if let Some(last) = incarnations.last_effect(op) {
+            effects.entry(key).or_default().push((op.invoked, last));
             waits
                 .entry(key)
                 .or_default()
                 .push((op.invoked, op.completed));
         }
     }
-    let [doubts, waits] = [doubts, waits].map(|of_keys| {
+
+    let [effects, waits] = [effects, waits].map(|of_keys| {
         let of_keys = of_keys
             .into_iter()
             .map(|(key, spans)| (key, spans.into_iter().collect()));
-        of_keys.collect::<BTreeMap<Option<&K>, Doubts>>()
+        of_keys.collect::<BTreeMap<Option<&K>, EffectSpans>>()
     });
-    let mut keys: BTreeMap<K, Vec<Made>> = BTreeMap::new();
+
+    let mut keys: BTreeMap<K, Vec<Contribution>> = BTreeMap::new();
     for (index, asked) in asked {
         let op = &history[*index];
-        let Some(key) = asked.makes.as_ref().filter(|_| is_made(op)) else {
+        let Some(key) = &asked.makes else {
             continue;
         };
-        let first = |of_keys: &BTreeMap<Option<&K>, Doubts>| {
+        if !is_made(op) {
+            continue;
+        }
+
+        let first = |of_keys: &BTreeMap<Option<&K>, EffectSpans>| {
             let about = |key: Option<&K>| {
                 of_keys
                     .get(&key)
-                    .and_then(|doubts| doubts.about(op.invoked))
+                    .and_then(|effects| effects.about(op.invoked))
             };
             [
                 about(Some(key)),
                 about(None),
-                named_in_doubt.get(index).copied(),
+                maybe_removed_by_name.get(index).copied(),
             ]
             .into_iter()
             .flatten()
             .min()
         };
-        let in_doubt = first(&doubts);
-        keys.entry(key.clone()).or_default().push(Made {
+        let maybe_removed_at = first(&effects);
+        keys.entry(key.clone()).or_default().push(Contribution {
             op: *index,
             removed_by: removed_by.remove(index).unwrap_or_default(),
-            in_doubt,
-            is_overdue: in_doubt.is_some() && first(&waits).is_none(),
+            maybe_removed_at,
+            is_overdue: maybe_removed_at.is_some() && first(&waits).is_none(),
         });
     }
     keys

@@ -4,8 +4,8 @@ mod acceptable;
 mod cause;
 pub(crate) mod finals;
 mod goal;
+mod incarnations;
 pub(crate) mod ledger;
-mod lives;
 pub(crate) mod names;
 mod proof;
 mod protocol;
@@ -19,12 +19,12 @@ pub use acceptable::AcceptableSums;
 pub use cause::{Cause, CauseKind};
 pub use finals::FINAL_READ_PREFIX;
 pub use goal::Goal;
-pub(crate) use proof::words;
+pub(crate) use proof::describe_operation;
 pub use proof::{Link, Proof};
 pub use reads::{ReadCheck, Violation};
 pub use stats::Stats;
 
-pub(crate) use lives::Lives;
+pub(crate) use incarnations::Incarnations;
 
 /// The verdict of a check or of a whole run. The worst verdict among the parts decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

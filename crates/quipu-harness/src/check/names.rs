@@ -10,18 +10,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use super::finals::Problem;
+use super::finals::Anomaly;
 use crate::history::Operation;
 use crate::words::counted;
 
-/// Any other problem may be a consequence of this one.
+/// Any other anomaly may be a consequence of this one.
 const NAMED_TWICE: &str = "two changes have the same name";
 const UNNAMED: &str = "a reply to a change does not name the new change";
 const TOO_MANY: &str = "a reply names too many new changes";
 const FOREIGN: &str = "a reply names a removed change that cannot have been present";
 
 /// The request of an operation: the contribution it makes, and those it removes.
-pub(crate) struct Asked<K> {
+pub(crate) struct Intent<K> {
     /// The key under which it contributes something.
     pub(crate) makes: Option<K>,
     /// The number of new changes that its reply may name.
@@ -55,7 +55,7 @@ impl<K: Ord> Removes<K> {
 
 /// The contributions that an operation removed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Taken {
+pub(crate) struct Removed {
     /// The operations that had made them.
     pub(crate) ops: Vec<usize>,
     /// True if it also removed a contribution of an operation without an answer, whose name is otherwise unknown.
@@ -65,20 +65,20 @@ pub(crate) struct Taken {
 /// The names in all replies of a history.
 pub(crate) struct Names<'a, K> {
     history: &'a [Operation],
-    asked: &'a BTreeMap<usize, Asked<K>>,
+    asked: &'a BTreeMap<usize, Intent<K>>,
     /// The operation that made the change of each name.
     makers: BTreeMap<&'a str, usize>,
     /// The operations that may have made a contribution whose name is unknown.
     nameless: Vec<usize>,
     /// For each reply, the changes that it names as removed.
-    removed: BTreeMap<usize, Taken>,
+    removed: BTreeMap<usize, Removed>,
     /// Replies that cannot be true.
-    pub(crate) problems: Vec<Problem>,
+    pub(crate) anomalies: Vec<Anomaly>,
 }
 
 impl<'a, K: Ord> Names<'a, K> {
     /// Reads the replies to the operations in `asked`, which are those that may have taken effect.
-    pub(crate) fn new(history: &'a [Operation], asked: &'a BTreeMap<usize, Asked<K>>) -> Self {
+    pub(crate) fn new(history: &'a [Operation], asked: &'a BTreeMap<usize, Intent<K>>) -> Self {
         let nameless = asked
             .iter()
             .filter(|(op, asked)| asked.makes.is_some() && !history[**op].is_ok())
@@ -89,7 +89,7 @@ impl<'a, K: Ord> Names<'a, K> {
             makers: BTreeMap::new(),
             nameless: nameless.collect(),
             removed: BTreeMap::new(),
-            problems: Vec::new(),
+            anomalies: Vec::new(),
         };
         names.read_made();
         names.read_removed();
@@ -97,8 +97,8 @@ impl<'a, K: Ord> Names<'a, K> {
     }
 
     /// The contributions that an operation removed, including those that had been merged into them.
-    pub(crate) fn taken(&self, op: usize) -> Taken {
-        let mut taken = Taken::default();
+    pub(crate) fn taken(&self, op: usize) -> Removed {
+        let mut taken = Removed::default();
         let mut seen = BTreeSet::new();
         let mut open = vec![op];
         while let Some(next) = open.pop() {
@@ -127,21 +127,23 @@ impl<'a, K: Ord> Names<'a, K> {
                     twice.insert(&**name);
                 }
             }
+
             let count = change.added.len();
             if count < *asked.names.start() {
-                self.note(UNNAMED, op, "did not name the new change");
+                self.report(UNNAMED, op, "did not name the new change");
             } else if !asked.names.contains(&count) {
-                self.note(TOO_MANY, op, &format!("named {count} new changes"));
+                self.report(TOO_MANY, op, &format!("named {count} new changes"));
             }
         }
+
         if let Some(name) = twice.first() {
             let text = format!(
                 "{} used for several changes, e.g. {name}",
                 counted(twice.len(), "name")
             );
-            self.problems.insert(
+            self.anomalies.insert(
                 0,
-                Problem {
+                Anomaly {
                     kind: NAMED_TWICE,
                     text,
                 },
@@ -159,10 +161,13 @@ impl<'a, K: Ord> Names<'a, K> {
                 let own = unnamed.entry(op.node).or_default();
                 self.removed
                     .insert(*index, self.taken_unnamed(op, asked, own));
-                own.extend(asked.makes.as_ref().map(|_| *index));
+                if asked.makes.is_some() {
+                    own.push(*index);
+                }
                 continue;
             }
-            let mut taken = Taken::default();
+
+            let mut taken = Removed::default();
             if let Removes::These(ops) = &asked.removes {
                 taken.ops.clone_from(ops);
             }
@@ -176,7 +181,7 @@ impl<'a, K: Ord> Names<'a, K> {
                         .any(|maker| self.may_have_met(op, asked, *maker)),
                 };
                 if !possible {
-                    self.note(
+                    self.report(
                         FOREIGN,
                         op,
                         &format!("named {name} as removed, which cannot have been present"),
@@ -191,12 +196,14 @@ impl<'a, K: Ord> Names<'a, K> {
             }
             self.removed.insert(*index, taken);
         }
+
         if unknown.len() > self.nameless.len() {
-            let (many, few) = (unknown.len(), self.nameless.len());
+            let many = unknown.len();
+            let few = self.nameless.len();
             let text = format!(
                 "replies name unacknowledged changes as removed: {many}, although only {few} can have been made"
             );
-            self.problems.push(Problem {
+            self.anomalies.push(Anomaly {
                 kind: FOREIGN,
                 text,
             });
@@ -205,28 +212,28 @@ impl<'a, K: Ord> Names<'a, K> {
 
     /// Returns the changes removed by an operation whose reply has no names. `own` holds the changes that its node has
     /// acknowledged and not removed.
-    fn taken_unnamed(&self, op: &Operation, asked: &Asked<K>, own: &mut Vec<usize>) -> Taken {
+    fn taken_unnamed(&self, op: &Operation, asked: &Intent<K>, own: &mut Vec<usize>) -> Removed {
         if matches!(asked.removes, Removes::Merged(_)) {
-            return Taken::default();
+            return Removed::default();
         }
         let is_taken = |maker: &mut usize| {
             self.history[*maker].completed < op.invoked && self.may_have_met(op, asked, *maker)
         };
-        Taken {
+        Removed {
             ops: own.extract_if(.., is_taken).collect(),
             unknown: true,
         }
     }
 
     /// True if the contribution of `maker` may have been present where the operation removes something.
-    fn may_have_met(&self, op: &Operation, asked: &Asked<K>, maker: usize) -> bool {
+    fn may_have_met(&self, op: &Operation, asked: &Intent<K>, maker: usize) -> bool {
         let key = self.asked.get(&maker).and_then(|made| made.makes.as_ref());
         key.is_some_and(|key| asked.removes.reaches(key))
             && self.history[maker].invoked <= op.completed
     }
 
-    fn note(&mut self, kind: &'static str, op: &Operation, what: &str) {
-        self.problems.push(Problem {
+    fn report(&mut self, kind: &'static str, op: &Operation, what: &str) {
+        self.anomalies.push(Anomaly {
             kind,
             text: format!("n{} acknowledged \"{}\" but {what}", op.node, op.action),
         });

@@ -24,12 +24,12 @@ pub struct Link {
     pub from: usize,
     /// The kind of dependency in a few letters, for a picture: `rw key 3`.
     pub label: String,
-    /// The reason in words.
-    pub words: String,
+    /// The reason as a sentence.
+    pub description: String,
 }
 
-/// The number of operations that a story tells.
-const TOLD_MAX: usize = 16;
+/// The maximum number of operations in a story.
+const MAX_STORY_OPERATIONS: usize = 16;
 
 impl Proof {
     /// A contradiction without further explanations.
@@ -42,14 +42,14 @@ impl Proof {
         }
     }
 
-    /// The operations in the order in which they are told: transactions by their numbers, others by time.
-    pub fn told(&self, history: &[Operation]) -> Vec<usize> {
-        let mut told = self.operations.clone();
+    /// The operations in the order of the story: transactions by their numbers, others by time.
+    pub fn story_order(&self, history: &[Operation]) -> Vec<usize> {
+        let mut indices = self.operations.clone();
         if !self.is_of_transactions(history) {
-            told.extend(&self.sources);
-            told.sort_by_key(|index| (history[*index].invoked, *index));
+            indices.extend(&self.sources);
+            indices.sort_by_key(|index| (history[*index].invoked, *index));
         }
-        told
+        indices
     }
 
     /// True if the operations are transactions, whose numbers the sentence uses.
@@ -61,7 +61,7 @@ impl Proof {
 
     /// The operations, one sentence each.
     pub fn story(&self, history: &[Operation]) -> Vec<String> {
-        let told = self.told(history);
+        let indices = self.story_order(history);
         let line = |(number, index): (usize, &usize)| {
             let op = &history[*index];
             let name = match op.action {
@@ -69,26 +69,33 @@ impl Proof {
                 _ => String::new(),
             };
             let ms = |time: quipu_node::Time| time.as_secs_f64() * 1000.0;
-            let (from, to) = (ms(op.invoked), ms(op.completed));
+            let from = ms(op.invoked);
+            let to = ms(op.completed);
             format!(
                 "{name}{} (n{}, {from:.3} to {to:.3} ms)",
-                words(op),
+                describe_operation(op),
                 op.node
             )
         };
-        let mut story: Vec<_> = told.iter().enumerate().take(TOLD_MAX).map(line).collect();
-        if told.len() > TOLD_MAX {
+
+        let mut story: Vec<_> = indices
+            .iter()
+            .enumerate()
+            .take(MAX_STORY_OPERATIONS)
+            .map(line)
+            .collect();
+        if indices.len() > MAX_STORY_OPERATIONS {
             story.push(format!(
                 "and {}",
-                counted(told.len() - TOLD_MAX, "more operation")
+                counted(indices.len() - MAX_STORY_OPERATIONS, "more operation")
             ));
         }
         story
     }
 }
 
-/// An operation with its result.
-pub(crate) fn words(op: &Operation) -> String {
+/// Describes an operation and its result.
+pub(crate) fn describe_operation(op: &Operation) -> String {
     let done = match (&op.action, &op.outcome) {
         (Action::ReadKey(key), Outcome::Ok(_)) => format!("read {} from key {key}", op.outcome),
         (Action::Transact(_), Outcome::Ok(_)) => op.outcome.to_string(),
@@ -106,6 +113,7 @@ pub(crate) fn words(op: &Operation) -> String {
         }
         (action, _) => action.to_string(),
     };
+
     match (&op.outcome, op.is_refused()) {
         (Outcome::Ok(_), _) => done,
         (Outcome::Fail(_), _) | (_, true) => format!("{done}: refused"),

@@ -14,21 +14,23 @@ impl Checked {
     ///
     /// A node that exceeds the limit on messages fails the run too. Maelstrom's verdict on such a run is unknown.
     pub fn heed(&mut self, mistakes: &[Mistake]) {
-        self.heed_flood(mistakes);
-        let unheard: Vec<_> = mistakes
+        self.count_flood(mistakes);
+
+        let ignored: Vec<_> = mistakes
             .iter()
             .filter(|mistake| mistake.kind.makes_maelstrom_ignore_node())
             .collect();
         let is_late = |mistake: &&Mistake| mistake.kind == MistakeKind::LateReply;
-        let Some(first) = unheard
+        let Some(first) = ignored
             .iter()
             .find(|mistake| !is_late(mistake))
-            .or(unheard.first())
+            .or(ignored.first())
         else {
             return;
         };
+
         let validity = Validity::of(is_late(first));
-        let alike = unheard.iter().filter(|mistake| mistake.kind == first.kind);
+        let alike = ignored.iter().filter(|mistake| mistake.kind == first.kind);
         let mut nodes: Vec<_> = alike.map(|mistake| &*mistake.node).collect();
         nodes.dedup();
         let what = format!("{} {}", nodes.join(", "), first.kind.words());
@@ -38,6 +40,7 @@ impl Checked {
             0,
             Finding::new("protocol", validity, details, Some(sentence)),
         );
+
         self.maelstrom = self.maelstrom.max(validity);
         self.verdict = self.verdict.max(validity);
         if validity == Validity::Invalid {
@@ -45,7 +48,7 @@ impl Checked {
         }
     }
 
-    fn heed_flood(&mut self, mistakes: &[Mistake]) {
+    fn count_flood(&mut self, mistakes: &[Mistake]) {
         let floods = mistakes
             .iter()
             .filter(|mistake| mistake.kind == MistakeKind::Flood);
@@ -53,13 +56,15 @@ impl Checked {
         if nodes.is_empty() {
             return;
         }
+
         let sentence = format!("{} sent messages without end", nodes.join(", "));
         let details = json!({ "flooding-nodes": nodes });
         self.findings.insert(
             0,
             Finding::new("protocol", Validity::Invalid, details, Some(sentence)),
         );
-        (self.verdict, self.maelstrom) = (Validity::Invalid, Validity::Unknown);
+        self.verdict = Validity::Invalid;
+        self.maelstrom = Validity::Unknown;
         self.kinds.insert(0, "a node sends messages without end");
     }
 

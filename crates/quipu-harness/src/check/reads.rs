@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::Lives;
+use super::Incarnations;
 use crate::history::{Answer, Operation, Outcome};
 use crate::words::counted;
 
@@ -39,7 +39,7 @@ pub struct Violation {
     pub text: String,
 }
 
-const EXAMPLES_MAX: usize = 5;
+const MAX_EXAMPLES: usize = 5;
 
 impl ReadCheck {
     pub(crate) const fn new(name: &'static str) -> Self {
@@ -52,8 +52,9 @@ impl ReadCheck {
         }
     }
 
-    pub(crate) fn note(&mut self, operation: usize, problem: Option<String>) {
-        self.count(problem.map(|text| Violation {
+    /// Counts a read that was checked. `violation` describes it if it is wrong.
+    pub(crate) fn record(&mut self, operation: usize, violation: Option<String>) {
+        self.count(violation.map(|text| Violation {
             operation,
             missed: None,
             text,
@@ -65,13 +66,13 @@ impl ReadCheck {
         self.checked += 1;
         if let Some(violation) = violation {
             self.violations += 1;
-            if self.examples.len() < EXAMPLES_MAX {
+            if self.examples.len() < MAX_EXAMPLES {
                 self.examples.push(violation);
             }
         }
     }
 
-    /// The check in the form used in the results.
+    /// The check as it appears in the results.
     pub fn to_json(&self) -> serde_json::Value {
         if !self.is_recorded {
             return json!({ "valid?": "unknown", "recorded?": false });
@@ -107,9 +108,10 @@ pub(crate) fn agreement<T: PartialEq>(
     if let Some((_, first, expected)) = finals.next() {
         for (index, node, shown) in finals {
             let text = || format!("the final reads at n{first} and n{node} differ");
-            check.note(index, (shown != expected).then(text));
+            check.record(index, (shown != expected).then(text));
         }
     }
+
     (check.violations > 0 || all_values.array_windows().all(|[one, next]| one == next))
         .then_some(check)
 }
@@ -117,15 +119,15 @@ pub(crate) fn agreement<T: PartialEq>(
 /// The checks that apply to every workload. `has_final_reads` is true if each client should read at the end.
 pub(crate) fn of_all_workloads(
     has_final_reads: bool,
-    lives: &Lives,
+    incarnations: &Incarnations,
     history: &[Operation],
 ) -> impl Iterator<Item = ReadCheck> {
     let is_answered = if has_final_reads {
         final_reads(history)
     } else {
-        answers(lives, history)
+        answers(incarnations, history)
     };
-    [is_answered, refusing(lives, history)]
+    [is_answered, refusing(incarnations, history)]
         .into_iter()
         .chain(malformed(history))
 }
@@ -134,45 +136,46 @@ pub(crate) fn of_all_workloads(
 fn final_reads(history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new(FINAL_READS_PRESENT);
     for (index, op) in history.iter().enumerate().filter(|(_, op)| op.is_final) {
-        let problem = || {
-            let why = match &op.outcome {
+        let describe = || {
+            let reason = match &op.outcome {
                 Outcome::Ok(_) => "",
-                Outcome::Fail(why) | Outcome::Info(why) => why,
+                Outcome::Fail(reason) | Outcome::Info(reason) => reason,
             };
             silence(history, op.node).unwrap_or_else(|| {
                 format!(
-                    "the final read at n{} (worker {}) gave no value: {why}",
+                    "the final read at n{} (worker {}) gave no value: {reason}",
                     op.node, op.worker
                 )
             })
         };
-        check.note(index, (!op.is_ok()).then(problem));
+        check.record(index, (!op.is_ok()).then(describe));
     }
     check
 }
 
 /// Checks that every node that was asked something while it ran has answered at least once.
-fn answers(lives: &Lives, history: &[Operation]) -> ReadCheck {
+fn answers(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new("every-node-answers");
     let asked = history
         .iter()
         .enumerate()
         .rev()
-        .filter(|(_, op)| lives.is_up(op) && !op.is_interrupted());
+        .filter(|(_, op)| incarnations.is_up(op) && !op.is_interrupted());
     let first: BTreeMap<u16, usize> = asked.map(|(index, op)| (op.node, index)).collect();
     for (node, index) in first {
-        check.note(index, silence(history, node));
+        check.record(index, silence(history, node));
     }
     check
 }
 
 /// Checks that no node refuses nearly all operations of a kind while it runs. A set that keeps five elements and refuses all others
 /// loses none.
-fn refusing(lives: &Lives, history: &[Operation]) -> ReadCheck {
+fn refusing(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new("requests-served");
     let mut kinds: BTreeMap<(u16, &str), (usize, u32, u32)> = BTreeMap::new();
     // The port of a server that does not run refuses connections at once.
-    let is_asked = |(_, op): &(usize, &Operation)| op.answer.is_understood() && lives.is_up(op);
+    let is_asked =
+        |(_, op): &(usize, &Operation)| op.answer.is_understood() && incarnations.is_up(op);
     for (index, op) in history.iter().enumerate().filter(is_asked) {
         let (_, answered, refused) = kinds
             .entry((op.node, op.action.name()))
@@ -180,10 +183,11 @@ fn refusing(lives: &Lives, history: &[Operation]) -> ReadCheck {
         *answered += 1;
         *refused += u32::from(op.is_refused());
     }
+
     for ((node, name), (index, answered, refused)) in kinds {
         let served = answered - refused;
-        let few = answered >= ANSWERS_MIN && served * SERVED_SHARE < answered;
-        check.note(
+        let few = answered >= MIN_ANSWERS && served * SERVED_SHARE < answered;
+        check.record(
             index,
             few.then(|| format!("n{node} refused {refused} of {answered} requests to {name}")),
         );
@@ -200,7 +204,7 @@ fn malformed(history: &[Operation]) -> Option<ReadCheck> {
         .enumerate()
         .filter(|(_, op)| op.answer != Answer::Missing)
     {
-        let problem = || {
+        let describe = || {
             format!(
                 "the reply of n{} to `{}`: {}",
                 op.node,
@@ -208,14 +212,14 @@ fn malformed(history: &[Operation]) -> Option<ReadCheck> {
                 op.outcome
             )
         };
-        check.note(index, (op.answer == Answer::Malformed).then(problem));
+        check.record(index, (op.answer == Answer::Malformed).then(describe));
     }
     (check.violations > 0).then_some(check)
 }
 
-/// Minimum number of answers for judging a node by the share of requests that it serves. A node that is cut off from a
+/// Minimum number of answers for rating a node by the share of requests that it serves. A node that is cut off from a
 /// store for half of the time still serves far more than one request in ten.
-pub(crate) const ANSWERS_MIN: u32 = 20;
+pub(crate) const MIN_ANSWERS: u32 = 20;
 pub(crate) const SERVED_SHARE: u32 = 10;
 
 /// Reports a node that has never answered.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::reads::ANSWERS_MIN;
-use super::{Finding, Lives, Validity};
+use super::reads::MIN_ANSWERS;
+use super::{Finding, Incarnations, Validity};
 use crate::history::{Operation, Options, Outcome};
 
 /// Numbers of operations, overall and by function.
@@ -88,10 +88,11 @@ impl Stats {
         let silent: Vec<_> = without_success().map(|(name, _)| *name).collect();
         let is_short = |counts: &Counts| {
             counts.fail + counts.interrupted == counts.total()
-                && counts.total() < ANSWERS_MIN.into()
+                && counts.total() < MIN_ANSWERS.into()
         };
         let is_unknown =
             !silent.is_empty() && without_success().all(|(_, counts)| is_short(counts));
+
         let by_function: serde_json::Map<_, _> = self
             .by_function
             .iter()
@@ -99,6 +100,7 @@ impl Stats {
             .collect();
         let mut details = self.all.to_json();
         details["by-f"] = by_function.into();
+
         let hint = if is_unknown {
             "; a longer run may show more"
         } else {
@@ -115,6 +117,7 @@ impl Stats {
         } else {
             vec!["requests of one type never succeeded"]
         };
+
         let maelstrom = Validity::of(silent.is_empty());
         let validity = if is_unknown {
             Validity::Unknown
@@ -148,7 +151,7 @@ pub(crate) fn availability(options: &Options, stats: &Stats) -> Finding {
 /// The longest time in which a node serves a request. Clients wait for five seconds, but hardly a person does.
 const SERVED_WITHIN: Duration = Duration::from_secs(1);
 
-/// The numbers of served and of all requests, and the others among the operations.
+/// The numbers of served and of all requests, and the indices of the unserved operations.
 type Served = ((u64, u64), Vec<usize>);
 
 /// Returns the number of requests that a client with this rate would have sent while it waited too long.
@@ -166,17 +169,18 @@ fn unsent(waited: Duration, rate: f64) -> u64 {
 /// A client sends nothing while it waits, so a node that is silent for seconds would leave few requests unserved. Those that
 /// the client would have sent meanwhile count too. `refusable` returns the operations that a correct node may refuse.
 pub(crate) fn node_availability(
-    lives: &Lives,
+    incarnations: &Incarnations,
     history: &[Operation],
     refusable: impl FnOnce() -> Vec<bool>,
 ) -> Option<Finding> {
-    let options = lives.options();
+    let options = incarnations.options();
     let required = options.node_availability?;
     let refusable = refusable();
     let rate_of_client = options.rate / f64::from(options.workers());
     let is_counted = |index: usize, op: &Operation| {
-        lives.is_up(op) && !op.is_interrupted() && !(op.is_refused() && refusable[index])
+        incarnations.is_up(op) && !op.is_interrupted() && !(op.is_refused() && refusable[index])
     };
+
     let mut kinds: BTreeMap<(u16, &str), Served> = BTreeMap::new();
     for (index, op) in history
         .iter()
@@ -199,14 +203,18 @@ pub(crate) fn node_availability(
         };
         counts.0 += u64::from(is_served);
         counts.1 += 1 + unsent;
-        unserved.extend((!is_served).then_some(index));
+        if !is_served {
+            unserved.push(index);
+        }
     }
+
     let mut kinds: Vec<_> = kinds.into_iter().collect();
     kinds.retain(|(_, ((served, asked), _))| (*served as f64) < required * *asked as f64);
     let sentence = kinds.first().map(|((node, kind), ((served, asked), _))| {
         let percent = 100.0 * required;
         format!("n{node} served {served} of {asked} requests to {kind} within a second; {percent:.0} % are required")
     });
+
     let unserved = kinds.iter().map(|((node, kind), ((served, asked), _))| {
         json!({ "node": format!("n{node}"), "kind": kind, "asked": asked, "served": served })
     });

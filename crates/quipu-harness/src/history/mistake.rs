@@ -36,7 +36,7 @@ pub enum MistakeKind {
     WrongSource,
     /// A reply whose `in_reply_to` is missing or wrong. The client cannot match it and times out.
     UnmatchedReply,
-    /// A reply whose body does not have the documented form. The operation counts as indeterminate.
+    /// A reply whose body does not have the documented format. The operation counts as indeterminate.
     MalformedReply,
     /// A request of a type that the service does not know. The service never answers.
     UnknownServiceRequest,

@@ -62,7 +62,7 @@ pub enum Answer {
     /// A reply that does not have the documented format. Like Maelstrom, the checks treat it as missing.
     Malformed,
     /// A definite error: the operation did not happen, and never will.
-    Refusal(ErrorKind),
+    Rejection(ErrorKind),
     /// Any other answer.
     Given,
 }
@@ -70,13 +70,13 @@ pub enum Answer {
 impl Answer {
     /// True if the client understood the answer.
     pub const fn is_understood(self) -> bool {
-        matches!(self, Self::Given | Self::Refusal(_))
+        matches!(self, Self::Given | Self::Rejection(_))
     }
 
     /// Classifies a reply.
     pub const fn of(reply: &Reply) -> Self {
         match reply {
-            Reply::Error { kind, .. } if kind.is_definite() => Self::Refusal(*kind),
+            Reply::Error { kind, .. } if kind.is_definite() => Self::Rejection(*kind),
             _ => Self::Given,
         }
     }
@@ -115,7 +115,7 @@ impl Operation {
 
     /// True if the node refused it, so that it did not happen.
     pub const fn is_refused(&self) -> bool {
-        matches!(self.answer, Answer::Refusal(_))
+        matches!(self.answer, Answer::Rejection(_))
     }
 
     /// True if the run was stopped before its client gave up.

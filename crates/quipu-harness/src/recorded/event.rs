@@ -24,7 +24,7 @@ pub(super) struct Event {
     pub value: Value,
     pub error: Value,
     pub is_final: bool,
-    /// True if the answer did not have the documented form. Only our own histories record it.
+    /// True if the answer did not have the documented format. Only our own histories record it.
     pub is_malformed: bool,
     /// The node's number, which Jepsen does not record.
     pub node: Option<u16>,

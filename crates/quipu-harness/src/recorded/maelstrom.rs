@@ -70,7 +70,7 @@ pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
     }
 }
 
-/// Finds the workload by the folder of a run, which is `store/WORKLOAD/TIME`.
+/// Finds the workload by the directory of a run, which is `store/WORKLOAD/TIME`.
 pub(super) fn workload_of_path(run: &Path) -> Option<Workload> {
     run.ancestors()
         .take(2)

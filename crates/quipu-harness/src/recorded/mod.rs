@@ -1,7 +1,7 @@
 //! Histories from files, to be checked again: ours (`history.jsonl`), and those of Maelstrom and Jepsen (`history.edn`,
 //! `history.txt`, the log), as people attach them.
 //!
-//! A history alone does not contain everything. The other files of its folder may: `results.json` has the options of our
+//! A history alone does not contain everything. The other files of its directory may: `results.json` has the options of our
 //! runs, and Maelstrom's log those of its own. The rest is guessed from the content, or given by the caller.
 //!
 //! - `source`: from a path to the text of a history, and to the files beside it.
@@ -100,7 +100,7 @@ struct Results {
 }
 
 impl Recorded {
-    /// Reads a history from its file, from the folder of a run, from a store, whose latest run is meant, from an archive, or
+    /// Reads a history from its file, from the directory of a run, from a store, whose latest run is meant, from an archive, or
     /// from stdin (`-`).
     pub fn load(path: &Path, given: &Given) -> Result<Self, FileError> {
         let mut source = Source::find(path)?;

@@ -170,7 +170,7 @@ fn answer_of(error: &Value) -> Answer {
         .iter()
         .find(|(kind, _, wire)| is_named(*kind, wire))
     {
-        Some((kind, ..)) if kind.is_definite() => Answer::Refusal(*kind),
+        Some((kind, ..)) if kind.is_definite() => Answer::Rejection(*kind),
         Some(_) => Answer::Given,
         None => Answer::Missing,
     }

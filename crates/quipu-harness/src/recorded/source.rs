@@ -1,4 +1,4 @@
-//! Finds the history that a path means: a file, a folder, stdin, or a file in an archive.
+//! Finds the history that a path means: a file, a directory, stdin, or a file in an archive.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,16 +9,16 @@ use super::error::SourceError;
 use crate::packed::{Archive, Content, unpack};
 use crate::text_file::{self, FileError};
 
-/// The names of history files in the folder of a run, the best first.
+/// The names of history files in the directory of a run, the best first.
 pub(super) const FILES: [&str; 3] = ["history.jsonl", "history.edn", "history.txt"];
 
 /// Packed histories keep their names.
 const PACKED: &str = ".gz";
 
-/// The folder of Jepsen's histories of single keys, below the folder of a run.
+/// The directory of Jepsen's histories of single keys, below the directory of a run.
 const BY_KEY: &str = "independent";
 
-/// The folder with the results of a later analysis, below the folder of a run.
+/// The directory with the results of a later analysis, below the directory of a run.
 const ANALYSIS: &str = "analysis";
 
 /// The maximum number of files that are searched for a history.
@@ -84,7 +84,7 @@ impl Source {
             }
         };
 
-        // Results are written beside the history, and those of a pipe into the current folder.
+        // Results are written beside the history, and those of a pipe into the current directory.
         let is_pipe = !file.is_file()
             || ["/dev/fd", "/dev/stdin", "/proc"]
                 .iter()
@@ -108,7 +108,7 @@ impl Source {
         })
     }
 
-    /// The text of a file in the folder of the run.
+    /// The text of a file in the directory of the run.
     pub(super) fn beside(&mut self, name: &str) -> Option<Vec<u8>> {
         let own = self.path.parent()?.to_path_buf();
         let directories = [own.clone(), self.run().to_path_buf()];
@@ -128,7 +128,7 @@ impl Source {
         })
     }
 
-    /// The folder of the run.
+    /// The directory of the run.
     pub(super) fn run(&self) -> &Path {
         let own = self.path.parent().unwrap_or(Path::new(""));
         if self.key().is_some() {
@@ -159,7 +159,7 @@ fn text_of(mut bytes: Vec<u8>) -> Result<String, SourceError> {
     Ok(text_file::without_fence(text))
 }
 
-/// The history in a folder, or that of its latest run.
+/// The history in a directory, or that of its latest run.
 fn find_in_directory(directory: &Path) -> Result<PathBuf, SourceError> {
     let history = |directory: &Path| {
         let names = FILES

@@ -1,4 +1,4 @@
-//! The store: the folder with all runs, as `store/WORKLOAD/RUN`. It has a page that lists the runs, and Jepsen's links to
+//! The store: the directory with all runs, as `store/WORKLOAD/RUN`. It has a page that lists the runs, and Jepsen's links to
 //! the newest ones.
 
 use std::fs;
@@ -13,13 +13,13 @@ use super::page::{ListedRun, Verdict, render_list, subject};
 use super::store::StoreError;
 use crate::history::Options;
 
-/// The name of the folder.
+/// The name of the directory.
 pub const NAME: &str = "store";
 
 /// The page lists this many runs.
-const LISTED_MAX: usize = 1000;
+const MAX_LISTED: usize = 1000;
 
-/// The folder with all runs.
+/// The directory with all runs.
 #[derive(Clone, Debug)]
 pub struct Catalog {
     path: PathBuf,
@@ -49,10 +49,10 @@ struct Stats {
 }
 
 impl Catalog {
-    /// The catalog that lists a run. `None` if the run's folder is not of the form `store/WORKLOAD/RUN`.
+    /// The catalog that lists a run. `None` if the run's directory is not of the form `store/WORKLOAD/RUN`.
     pub fn of(run: &Path) -> Option<Self> {
         let path = run.ancestors().nth(2)?;
-        // `store/latest/analysis` is in the folder of a run, behind a link.
+        // `store/latest/analysis` is in the directory of a run, behind a link.
         let is_run = path.file_name()? == NAME && !run.parent()?.is_symlink();
         is_run.then(|| Self {
             path: path.to_path_buf(),
@@ -70,20 +70,21 @@ impl Catalog {
         if let Some(workload) = run.parent().and_then(Path::file_name) {
             self.link(Path::new(workload).join("latest"), run);
         }
+
         let page = self.path.join("index.html");
-        let draft = draft_beside(&page);
-        let written = fs::write(&draft, render_list(&self.runs(), LISTED_MAX));
+        let temporary = temporary_beside(&page);
+        let written = fs::write(&temporary, render_list(&self.runs(), MAX_LISTED));
         written
-            .and_then(|()| fs::rename(&draft, &page))
+            .and_then(|()| fs::rename(&temporary, &page))
             .map_err(|error| StoreError::new(&page, error))
     }
 
-    /// The runs, newest first. Folders without readable results are left out.
+    /// The runs, newest first. Directories without readable results are left out.
     fn runs(&self) -> Vec<ListedRun> {
         let mut found: Vec<(SystemTime, PathBuf)> = Vec::new();
-        for run in folders(&self.path)
+        for run in subdirectories(&self.path)
             .iter()
-            .flat_map(|workload| folders(workload))
+            .flat_map(|workload| subdirectories(workload))
         {
             let written = run
                 .join("results.json")
@@ -102,7 +103,8 @@ impl Catalog {
     fn listed(&self, written: SystemTime, run: &Path) -> Option<ListedRun> {
         let text = fs::read_to_string(run.join("results.json")).ok()?;
         let results: Results = serde_json::from_slice(text.as_bytes()).ok()?;
-        let place = run.strip_prefix(&self.path).ok()?.to_str()?;
+        let path = run.strip_prefix(&self.path).ok()?.to_str()?;
+
         let verdict = match results.valid {
             Json::Bool(true) => Verdict::Valid,
             Json::Bool(false) => Verdict::Invalid,
@@ -116,9 +118,10 @@ impl Catalog {
         let options = Options::deserialize(&results.options)
             .ok()
             .filter(|it| it.challenge.is_some());
-        let workload = place.split('/').next()?;
+        let workload = path.split('/').next()?;
+
         Some(ListedRun {
-            place: place.to_owned(),
+            path: path.to_owned(),
             workload: options.map_or_else(|| workload.to_owned(), |options| subject(&options)),
             node: results.node,
             seed: results.seed,
@@ -129,32 +132,33 @@ impl Catalog {
         })
     }
 
-    /// Replaces a link. A file system without links only lacks the shortcut, and a real folder of this name stays.
+    /// Replaces a link. A file system without links only lacks the shortcut, and a real directory of this name stays.
     fn link(&self, name: impl AsRef<Path>, run: &Path) {
         let link = self.path.join(name);
         let Some(target) = run.strip_prefix(link.parent().unwrap_or(&self.path)).ok() else {
             return;
         };
-        let draft = draft_beside(&link);
-        let _ = std::os::unix::fs::symlink(target, &draft).and_then(|()| fs::rename(&draft, &link));
-        let _ = fs::remove_file(&draft);
+        let temporary = temporary_beside(&link);
+        let _ = std::os::unix::fs::symlink(target, &temporary)
+            .and_then(|()| fs::rename(&temporary, &link));
+        let _ = fs::remove_file(&temporary);
     }
 }
 
-/// A new name for a draft that will replace a file. Several runs may end at once, in one program or in several, and each
+/// A new name for a temporary file that will replace a file. Several runs may end at once, in one program or in several, and each
 /// replaces the whole file.
-fn draft_beside(path: &Path) -> PathBuf {
-    static DRAFTS: AtomicU64 = AtomicU64::new(0);
-    let number = DRAFTS.fetch_add(1, Ordering::Relaxed);
+fn temporary_beside(path: &Path) -> PathBuf {
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    let number = COUNT.fetch_add(1, Ordering::Relaxed);
     path.with_file_name(format!(".draft-{}-{number}", std::process::id()))
 }
 
-/// The folders in a folder. Links are left out.
-fn folders(path: &Path) -> Vec<PathBuf> {
+/// The directories in a directory. Links are left out.
+fn subdirectories(path: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let is_folder = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
+    let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
     entries
-        .filter(is_folder)
+        .filter(is_directory)
         .map(|entry| entry.path())
         .collect()
 }
@@ -165,9 +169,9 @@ mod tests {
 
     #[test]
     fn runs_may_end_at_the_same_time() {
-        let folder = std::env::temp_dir().join(format!("quipu-catalog-{}", std::process::id()));
+        let directory = std::env::temp_dir().join(format!("quipu-catalog-{}", std::process::id()));
         let catalog = Catalog {
-            path: folder.join(NAME),
+            path: directory.join(NAME),
         };
         let runs: Vec<_> = (0..4)
             .map(|run| catalog.path.join("echo").join(run.to_string()))
@@ -175,7 +179,8 @@ mod tests {
         for run in &runs {
             fs::create_dir_all(run).unwrap();
         }
-        let (catalog, ends) = (&catalog, |run| (0..200).try_for_each(|_| catalog.end(run)));
+        let catalog = &catalog;
+        let ends = |run| (0..200).try_for_each(|_| catalog.end(run));
         let ended: Vec<_> = std::thread::scope(|scope| {
             let threads: Vec<_> = runs
                 .iter()
@@ -191,7 +196,7 @@ mod tests {
             .unwrap()
             .map(|entry| entry.unwrap().file_name())
             .collect();
-        fs::remove_dir_all(&folder).unwrap();
+        fs::remove_dir_all(&directory).unwrap();
         assert_eq!(
             left.len(),
             3,

@@ -36,6 +36,7 @@ pub fn from_results(results: &Json) -> String {
     if let Some(workload) = results.get_mut("workload").and_then(Json::as_object_mut) {
         adapt_workload(workload);
     }
+
     let parts = PARTS
         .iter()
         .filter_map(|name| Some((*name, results.get(name)?)));
@@ -75,6 +76,7 @@ fn write_map(text: &mut String, entries: &[(&str, &Json)], column: usize) {
         }
         let key = key(name);
         let _ = write!(text, "{key} ");
+
         match (*name, value) {
             ("valid?", Json::String(word)) => text.push_str(&self::key(word)),
             ("anomaly-types", Json::Array(types)) => {
@@ -142,7 +144,7 @@ fn key(name: &str) -> String {
     let is_word = name.starts_with(|first: char| first.is_ascii_alphabetic())
         && name
             .chars()
-            .all(|letter| letter.is_ascii_alphanumeric() || "-_?".contains(letter));
+            .all(|c| c.is_ascii_alphanumeric() || "-_?".contains(c));
     match name {
         "0" | "0.5" | "0.95" | "0.99" | "1" => name.into(),
         _ if is_word => format!(":{name}"),

@@ -41,6 +41,7 @@ pub fn write_messages(run: &Run, mut out: impl Write) -> io::Result<()> {
             .bodies
             .get(message.id)
             .and_then(|body| serde_json::from_str(body).ok());
+
         let line = Recorded {
             id: message.id,
             sent: message.sent,

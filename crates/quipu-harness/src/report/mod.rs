@@ -1,4 +1,4 @@
-//! A run for people and programs: summary, page, results, messages, and the folder with all of them.
+//! A run for people and programs: summary, page, results, messages, and the directory with all of them.
 
 #[cfg(not(target_family = "wasm"))]
 pub mod catalog;

@@ -25,7 +25,11 @@ pub(super) struct Outage {
 impl Outage {
     /// Measures the outage of a run. Returns `None` if it had no scripted fault, or no healthy node.
     pub(super) fn of(options: &Options, run: &Run) -> Option<Self> {
-        let (begin, _) = *run.faults.first().filter(|_| !options.faults.is_empty())?;
+        if options.faults.is_empty() {
+            return None;
+        }
+        let (begin, _) = *run.faults.first()?;
+
         let is_healthy = |node: &u16| {
             !run.faults
                 .iter()
@@ -37,6 +41,7 @@ impl Outage {
                 .iter()
                 .filter(|op| !op.is_final && healthy.contains(&op.node))
         };
+
         let end = run.healed.min(run.began + options.load_span());
         let progress = load()
             .filter(|op| rules(options.workload).is_progress(op))
@@ -48,6 +53,7 @@ impl Outage {
             .windows(2)
             .map(|gap| (gap[1].since(gap[0]), gap[1]))
             .max()?;
+
         let errors = load()
             .filter(|op| !op.is_ok() && op.completed > begin)
             .count();
@@ -71,7 +77,8 @@ impl Outage {
 
     /// Returns the line of the summary.
     pub(super) fn line(&self) -> String {
-        let (seconds, nodes) = (self.duration.as_secs_f64(), self.names().join(", "));
+        let seconds = self.duration.as_secs_f64();
+        let nodes = self.names().join(", ");
         let end = if self.has_ended {
             ""
         } else {

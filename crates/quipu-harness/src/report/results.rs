@@ -15,6 +15,7 @@ use quipu_sim::MessageCounts;
 /// `workload`). Message counts and options that a stored history does not reveal are absent.
 pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> Json {
     let mut results = Map::new();
+
     // A node that exited by itself makes the run a crash, which is never valid, because later requests were not tested.
     let crashed = run
         .mistakes
@@ -32,6 +33,7 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
     if run.assumes_models {
         results.insert("consistency-models-assumed?".into(), json!(true));
     }
+
     results.insert("node".into(), json!(node));
     if run.knows_option("seed") {
         results.insert("seed".into(), json!(options.seed));
@@ -41,6 +43,7 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
         known_options.retain(|name, _| run.knows_option(name));
     }
     results.insert("options".into(), known_options);
+
     for finding in &checked.findings {
         results.insert(finding.name.into(), finding.to_json());
     }
@@ -59,6 +62,7 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
             .map(|cause| cause.to_json(run))
             .collect(),
     );
+
     // Counts of 0 would pass any limit that a script sets.
     if run.network.all.send_count > 0 {
         results.insert("net".into(), network(run));
@@ -69,6 +73,7 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
         latencies(&run.history)
     };
     results.insert("latency-ms".into(), latencies);
+
     results.insert(
         "faults".into(),
         json!(fault_window::windows(&run.faults, run.ended)),

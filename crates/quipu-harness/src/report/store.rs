@@ -1,4 +1,4 @@
-//! The folder of a run: results, history, the saved run, node logs and the page.
+//! The directory of a run: results, history, the saved run, node logs and the page.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -10,13 +10,13 @@ use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 use super::messages::write_messages;
 use crate::history::{Run, write_history};
 
-/// A folder that was found writable before the run.
+/// A directory that was found writable before the run.
 #[derive(Clone, Debug)]
 pub struct RunFolder {
     path: PathBuf,
 }
 
-/// A folder, or a file in it, that cannot be written.
+/// A directory, or a file in it, that cannot be written.
 #[derive(Debug)]
 pub struct StoreError {
     path: PathBuf,
@@ -46,26 +46,28 @@ impl fmt::Display for StoreError {
 impl std::error::Error for StoreError {}
 
 impl RunFolder {
-    /// Creates the folder if necessary, and checks that files can be written into it. Fails if the folder contains
+    /// Creates the directory if necessary, and checks that files can be written into it. Fails if the directory contains
     /// files, but not those of a run.
     pub fn create(path: &Path) -> Result<Self, StoreError> {
         check_owner(path, NODE_LOGS)?;
-        let folder = Self {
+        let directory = Self {
             path: path.to_path_buf(),
         };
+
         let probe = path.join(".writable");
-        let tried = fs::create_dir_all(folder.node_logs())
+        let tried = fs::create_dir_all(directory.node_logs())
             .and_then(|()| File::create(&probe))
             .and_then(|_| fs::remove_file(&probe));
         tried.map_err(|error| StoreError {
             path: path.to_path_buf(),
             error,
         })?;
+
         // Not every run writes these, and those of an earlier run would mislead.
         for file in [crate::run::saved::FILE_NAME, "diagram.svg"] {
             let _ = fs::remove_file(path.join(file));
         }
-        Ok(folder)
+        Ok(directory)
     }
 
     /// Checks whether [`RunFolder::create`] would succeed, and leaves nothing behind.
@@ -73,17 +75,17 @@ impl RunFolder {
         check_folder(path, NODE_LOGS).map(drop)
     }
 
-    /// The path of the folder.
+    /// The path of the directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The folder of the nodes' logs.
+    /// The directory of the nodes' logs.
     pub fn node_logs(&self) -> PathBuf {
         self.path.join(NODE_LOGS)
     }
 
-    /// The folder that contains the working directories of child processes.
+    /// The directory that contains the working directories of child processes.
     pub fn node_files(&self) -> PathBuf {
         self.path.join("node-files")
     }
@@ -149,17 +151,18 @@ impl RunFolder {
     }
 }
 
-/// A subfolder that identifies the folder of a run.
+/// A subdirectory that identifies the directory of a run.
 const NODE_LOGS: &str = "node-logs";
 
-/// Checks whether files can be written into a folder, and leaves nothing behind. Returns true if the folder is new or
+/// Checks whether files can be written into a directory, and leaves nothing behind. Returns true if the directory is new or
 /// empty.
 ///
-/// `mark` is an entry that every folder of this kind contains. A non-empty folder without it belongs to somebody else
+/// `mark` is an entry that every directory of this kind contains. A non-empty directory without it belongs to somebody else
 /// and is refused.
 pub fn check_folder(path: &Path, mark: &str) -> Result<bool, StoreError> {
     let is_new = check_owner(path, mark)?;
-    // An empty path has no metadata; the parent of a plain name is the current folder.
+
+    // An empty path has no metadata; the parent of a plain name is the current directory.
     let ancestors = path.ancestors().map(|path| {
         if path == Path::new("") {
             Path::new(".")
@@ -170,6 +173,7 @@ pub fn check_folder(path: &Path, mark: &str) -> Result<bool, StoreError> {
     let there = ancestors
         .into_iter()
         .find(|path| path.symlink_metadata().is_ok());
+
     let probe = there.unwrap_or(path).join(".writable");
     let tried = File::create(&probe).and_then(|_| fs::remove_file(&probe));
     tried.map_err(|error| StoreError {
@@ -179,7 +183,7 @@ pub fn check_folder(path: &Path, mark: &str) -> Result<bool, StoreError> {
     Ok(is_new)
 }
 
-/// Refuses a non-empty folder without `mark`. Returns true if the folder is empty or missing.
+/// Refuses a non-empty directory without `mark`. Returns true if the directory is empty or missing.
 fn check_owner(path: &Path, mark: &str) -> Result<bool, StoreError> {
     let is_empty = fs::read_dir(path).map_or(true, |mut entries| entries.next().is_none());
     if is_empty || path.join(mark).exists() {

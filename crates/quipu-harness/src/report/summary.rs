@@ -23,6 +23,7 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
             "interrupted  after {seconds:.1} s; the results cover the run until then"
         ));
     }
+
     lines.extend([operations(checked), availability(options, checked)]);
     lines.push(faults::line(options, run));
     lines.extend(Outage::of(options, run).map(|outage| outage.line()));
@@ -36,10 +37,12 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     lines.extend(final_values(run, checked));
     lines.extend(reads(options, checked));
     lines.extend(exchange::lines(options, run, checked));
-    // Nodes may answer with anything.
+
+    // The lines so far may quote arbitrary text from nodes.
     for line in &mut lines {
         *line = printable(line, LINE_CHARS);
     }
+
     lines.extend(
         run.mistakes
             .iter()
@@ -70,11 +73,13 @@ pub fn goals(checked: &Checked) -> Vec<String> {
             harness.into(),
         ]
     };
+
     let heading = ["result", "goal", "measured", "checked by"].map(String::from);
     let rows: Vec<_> = [heading]
         .into_iter()
         .chain(checked.goals.iter().map(row))
         .collect();
+
     let [demands, values] =
         [1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
     let line = |[status, demand, measured, harness]: &[String; 4]| {
@@ -174,6 +179,7 @@ fn latencies(run: &Run) -> Vec<String> {
     if run.lacks_times {
         return vec!["latency      unknown, because the history has no times".into()];
     }
+
     let history = &run.history;
     let mut names: Vec<_> = history.iter().map(|op| op.action.name()).collect();
     names.sort_unstable();
@@ -195,7 +201,8 @@ fn latencies(run: &Run) -> Vec<String> {
 }
 
 fn messages(run: &Run) -> Option<String> {
-    let (each, network) = (run.messages_per_operation()?, &run.network);
+    let each = run.messages_per_operation()?;
+    let network = &run.network;
     Some(format!(
         "messages     {each:.2} per operation between nodes and services ({} of {} in all)",
         network.servers.msg_count, network.all.msg_count
@@ -209,12 +216,13 @@ fn findings(run: &Run, checked: &Checked) -> Vec<String> {
         .findings
         .iter()
         .filter(|finding| finding.name != Checked::CHALLENGE);
-    let mut lines: Vec<_> = findings.filter_map(complaint).collect();
-    let visible_after = checked
-        .workload()
-        .visible_after
-        .as_ref()
-        .filter(|_| !run.lacks_times);
+    let mut lines: Vec<_> = findings.filter_map(finding_line).collect();
+
+    let visible_after = if run.lacks_times {
+        None
+    } else {
+        checked.workload().visible_after.as_ref()
+    };
     if let Some(latencies) = visible_after.filter(|latencies| !latencies.is_empty()) {
         let at = |share: f64| quantile(latencies, share).unwrap_or_default();
         let lost = checked
@@ -260,7 +268,7 @@ fn difference(checked: &Checked) -> Option<String> {
     differs.then(|| "note         Maelstrom's own checks would call this run valid".into())
 }
 
-fn complaint(finding: &Finding) -> Option<String> {
+fn finding_line(finding: &Finding) -> Option<String> {
     finding
         .sentence
         .as_ref()
@@ -272,6 +280,7 @@ fn final_values(run: &Run, checked: &Checked) -> Vec<String> {
     let Some(acceptable) = &checked.workload().acceptable else {
         return Vec::new();
     };
+
     let finals = run
         .history
         .iter()
@@ -312,6 +321,7 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
             check.name, check.violations, check.checked
         ));
     }
+
     // A check that examined nothing is not reported as passed.
     let names = |wanted: fn(&&ReadCheck) -> bool| {
         checked
@@ -322,10 +332,8 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
             .collect::<Vec<_>>()
             .join(", ")
     };
-    let (passed, unrecorded) = (
-        names(|check| check.checked > 0),
-        names(|check| !check.is_recorded),
-    );
+    let passed = names(|check| check.checked > 0);
+    let unrecorded = names(|check| !check.is_recorded);
     if lines.is_empty() && !passed.is_empty() {
         lines.push(format!("every read   passed: {passed}"));
     }

@@ -600,7 +600,9 @@ impl<'a> Runner<'a> {
 
         let now = self.world.now();
         let state = &mut self.workers[worker as usize];
-        state.last_read.note(&self.history[index].action, &outcome);
+        state
+            .last_read
+            .record(&self.history[index].action, &outcome);
         let operation = &mut self.history[index];
         operation.completed = now;
         operation.outcome = outcome;

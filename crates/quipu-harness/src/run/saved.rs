@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::{Options, Plan, Script};
 
-/// The file's name in a run's folder.
+/// The file's name in a run's directory.
 pub const FILE_NAME: &str = "run.json";
 
 /// Everything that determines a run in virtual time.

@@ -10,9 +10,9 @@ use quipu_node::{Request, Time};
 
 use super::counter::{self, Adds, intervals, shown as json_of};
 use super::{Generator, LastRead, Rules};
-use crate::check::finals::{self, Problem};
-use crate::check::reads::{ANSWERS_MIN, SERVED_SHARE};
-use crate::check::{AcceptableSums, Finding, Lives, ReadCheck, Validity};
+use crate::check::finals::{self, Anomaly};
+use crate::check::reads::{MIN_ANSWERS, SERVED_SHARE};
+use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation};
 
 const OVERSOLD: &str = "more was sold than was in stock";
@@ -38,7 +38,7 @@ impl Rules for BoundedCounter {
         counter::request(action)
     }
 
-    fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
+    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
         let adds = Adds::of(history);
         let sums = adds.acceptable();
         let of_all = [oversold(history), negative(history), unsold(history)]
@@ -49,22 +49,24 @@ impl Rules for BoundedCounter {
             history,
             Operation::counter,
             |value| json_of(*value),
-            |value| problems(&sums, *value),
+            |value| anomalies(&sums, *value),
             of_all,
         );
         finding
             .details
             .insert("acceptable".into(), intervals(&sums));
         finding.acceptable = Some(sums);
+
         let finals: Vec<_> = history
             .iter()
             .filter(|op| op.is_final)
             .filter_map(Operation::counter)
             .collect();
         if finding.validity == Validity::Valid
-            && let Some(doubt) = adds.doubt(&finals)
+            && let Some(inconclusive_reason) = adds.inconclusive_reason(&finals)
         {
-            (finding.validity, finding.sentence) = (Validity::Unknown, Some(doubt));
+            finding.validity = Validity::Unknown;
+            finding.sentence = Some(inconclusive_reason);
         }
         finding
     }
@@ -73,29 +75,31 @@ impl Rules for BoundedCounter {
         matches!(action, Action::Add(..0))
     }
 
-    fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+    fn check_reads(&self, _: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         counter::reads::check(history)
     }
 }
 
-fn problems(sums: &AcceptableSums, value: i128) -> Vec<Problem> {
-    let text = || format!("shows {value}; acceptable: {sums}");
-    let wrong = (!sums.contains(value)).then(|| Problem {
+fn anomalies(sums: &AcceptableSums, value: i128) -> Vec<Anomaly> {
+    if sums.contains(value) {
+        return Vec::new();
+    }
+    vec![Anomaly {
         kind: WRONG,
-        text: text(),
-    });
-    wrong.into_iter().collect()
+        text: format!("shows {value}; acceptable: {sums}"),
+    }]
 }
 
 /// Finds a stock that refuses buyers although there is enough. A single refusal proves nothing: the pieces may be at
 /// another node that cannot be reached or has not sent them yet.
-fn unsold(history: &[Operation]) -> Option<Problem> {
+fn unsold(history: &[Operation]) -> Option<Anomaly> {
     let came_in = Moves::of(history, |op, delta| {
         (delta > 0 && op.is_ok()).then_some((op.completed, delta))
     });
     let went_out = Moves::of(history, |op, delta| {
         (delta < 0 && !op.is_refused()).then_some((op.invoked, -delta))
     });
+
     // The buyers who came when there was enough, and those who were served: in total, per node and per quantity.
     let mut groups: BTreeMap<String, (u32, u32)> = BTreeMap::new();
     for (op, wanted) in history
@@ -116,18 +120,19 @@ fn unsold(history: &[Operation]) -> Option<Problem> {
             }
         }
     }
+
     // Under partitions, kills and loss, the built-in node serves at least 80 %, so one in ten is no coincidence.
     let mut groups = groups.into_iter();
     let (group, (came, served)) =
-        groups.find(|(_, (came, served))| *came >= ANSWERS_MIN && served * SERVED_SHARE < *came)?;
+        groups.find(|(_, (came, served))| *came >= MIN_ANSWERS && served * SERVED_SHARE < *came)?;
     let text =
         format!("only {served} of {came} buyers{group} were served while there was enough stock");
-    Some(Problem { kind: UNSOLD, text })
+    Some(Anomaly { kind: UNSOLD, text })
 }
 
 /// Finds the first sale whose acknowledgement proves that more was sold than can have come in. Restocking counts from
 /// its invocation, unless it failed.
-fn oversold(history: &[Operation]) -> Option<Problem> {
+fn oversold(history: &[Operation]) -> Option<Anomaly> {
     let mut moves: Vec<_> = history
         .iter()
         .filter_map(|op| Some((op, op.delta()?)))
@@ -141,6 +146,7 @@ fn oversold(history: &[Operation]) -> Option<Problem> {
         })
         .collect();
     moves.sort_by_key(|(at, delta, _)| (*at, *delta));
+
     let mut stock = 0_i128;
     moves.into_iter().find_map(|(_, Reverse(delta), op)| {
         stock += i128::from(delta);
@@ -150,18 +156,18 @@ fn oversold(history: &[Operation]) -> Option<Problem> {
                 op.node, -delta, -stock
             )
         };
-        (stock < 0).then(|| Problem {
+        (stock < 0).then(|| Anomaly {
             kind: OVERSOLD,
             text: text(),
         })
     })
 }
 
-fn negative(history: &[Operation]) -> Option<Problem> {
+fn negative(history: &[Operation]) -> Option<Anomaly> {
     let below = history
         .iter()
         .find_map(|op| Some((op, op.counter().filter(|value| *value < 0)?)));
-    below.map(|(op, value)| Problem {
+    below.map(|(op, value)| Anomaly {
         kind: NEGATIVE,
         text: format!("n{} read {value}", op.node),
     })

@@ -1,10 +1,10 @@
-//! `broadcast`: messages that reach every node. The messages that a node has form a set, which is judged like `g-set`.
+//! `broadcast`: messages that reach every node. The messages that a node has form a set, which is checked like `g-set`.
 
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{NodeId, Request};
 
 use super::{Generator, LastRead, Rules, set};
-use crate::check::{Finding, Lives, ReadCheck};
+use crate::check::{Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Options};
 
 pub(super) struct Broadcast;
@@ -24,11 +24,11 @@ impl Rules for Broadcast {
         })
     }
 
-    fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
-        set::judge(history)
+    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
+        set::check_history(history)
     }
 
-    fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+    fn check_reads(&self, _: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         set::reads::check(history)
     }
 
@@ -42,7 +42,7 @@ impl Rules for Broadcast {
         Some(Request::Topology(named.collect()))
     }
 
-    fn is_harmless(&self, action: &Action) -> bool {
+    fn is_read_only(&self, action: &Action) -> bool {
         *action == Action::Read
     }
 }

@@ -12,18 +12,18 @@ use quipu_node::{Reply, Request};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules};
-use crate::check::finals::{self, Problem};
-use crate::check::ledger::{Fate, Ledger, Made, Present, View};
-use crate::check::names::{Asked, Removes};
-use crate::check::{AcceptableSums, Finding, Lives, ReadCheck};
+use crate::check::finals::{self, Anomaly};
+use crate::check::ledger::{Contribution, Ledger, Presence, Present, View};
+use crate::check::names::{Intent, Removes};
+use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Outcome};
 
 const PRODUCTS: [&str; 4] = ["apples", "bread", "cheese", "dates"];
 
 const LOST: &str = "an acknowledged addition is lost";
-const BACK: &str = "a removed line came back, or counts twice";
+const RESURRECTED: &str = "a removed line came back, or counts twice";
 const BETWEEN: &str = "a quantity matches no sum of additions";
-const STRANGE: &str = "a read shows a product that was never added";
+const NEVER_ADDED: &str = "a read shows a product that was never added";
 
 type Lines = BTreeMap<Arc<str>, u64>;
 
@@ -78,17 +78,18 @@ impl Rules for Cart {
         Some((request, ReplyShape::Changed(kind)))
     }
 
-    fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding {
-        let mut ledger = ledger(lives, history);
-        let of_all = std::mem::take(&mut ledger.problems);
-        let judge = |lines: &Lines| problems(history, &ledger, ledger.keys(), lines, View::End);
-        finals::finding(history, shown, |lines| json!(lines), judge, of_all)
-            .unless(ledger.doubt(shows))
+    fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
+        let mut ledger = ledger(incarnations, history);
+        let of_all = std::mem::take(&mut ledger.anomalies);
+        let check_read =
+            |lines: &Lines| anomalies(history, &ledger, ledger.keys(), lines, View::End);
+        finals::finding(history, shown, |lines| json!(lines), check_read, of_all)
+            .unless(ledger.inconclusive_reason(shows))
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.
-    fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
-        let ledger = ledger(lives, history);
+    fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
+        let ledger = ledger(incarnations, history);
         let mut check = ReadCheck::new("own-changes");
         let mut nodes: BTreeMap<u16, Present<'_, '_, &str>> = BTreeMap::new();
         for (index, read) in history.iter().enumerate() {
@@ -97,12 +98,12 @@ impl Rules for Cart {
                     .entry(read.node)
                     .or_insert_with(|| Present::new(&ledger));
                 let keys = present.advance(read);
-                let problem = problems(history, &ledger, keys, &lines, View::At(read))
+                let anomaly = anomalies(history, &ledger, keys, &lines, View::At(read))
                     .into_iter()
                     .next();
-                check.note(
+                check.record(
                     index,
-                    problem.map(|problem| format!("n{} {}", read.node, problem.text)),
+                    anomaly.map(|anomaly| format!("n{} {}", read.node, anomaly.text)),
                 );
             }
         }
@@ -111,28 +112,28 @@ impl Rules for Cart {
 }
 
 /// The contributions to each product: additions and settings.
-fn ledger<'a>(lives: &Lives, history: &'a [Operation]) -> Ledger<'a, &'a str> {
+fn ledger<'a>(incarnations: &Incarnations, history: &'a [Operation]) -> Ledger<'a, &'a str> {
     let asked = |_, op: &'a Operation| {
         // A change with quantity 0 need not have a name.
         let names = |quantity: u64| usize::from(quantity > 0)..=1;
         Some(match &op.action {
-            Action::AddItem { product, quantity } => Asked {
+            Action::AddItem { product, quantity } => Intent {
                 makes: Some(&**product),
                 names: names(*quantity),
                 removes: Removes::Merged(&**product),
             },
-            Action::SetQuantity { product, quantity } => Asked {
+            Action::SetQuantity { product, quantity } => Intent {
                 makes: Some(&**product),
                 names: names(*quantity),
                 removes: Removes::Under(&**product),
             },
-            Action::RemoveItem(product) => Asked {
+            Action::RemoveItem(product) => Intent {
                 makes: None,
                 names: 0..=0,
                 removes: Removes::Under(&**product),
             },
             // A checkout may name its order, which is not a line of the cart.
-            Action::Checkout => Asked {
+            Action::Checkout => Intent {
                 makes: None,
                 names: 0..=1,
                 removes: Removes::Everything,
@@ -140,7 +141,7 @@ fn ledger<'a>(lives: &Lives, history: &'a [Operation]) -> Ledger<'a, &'a str> {
             _ => return None,
         })
     };
-    Ledger::new(lives, history, asked, shows)
+    Ledger::new(incarnations, history, asked, shows)
 }
 
 fn shows(read: &Operation, product: &&str) -> bool {
@@ -165,25 +166,25 @@ fn shown(op: &Operation) -> Option<Lines> {
     }
 }
 
-/// The quantities that a product may have: a sum of additions plus one of the settings.
+/// The acceptable quantities of a product: a sum of additions plus one of the settings.
 #[derive(Default)]
-struct Lawful {
+struct AcceptableQuantities {
     certain: i128,
     open: Vec<i64>,
     /// The largest setting that must count.
-    least_set: i64,
+    min_set: i64,
     /// The settings that may count.
     open_set: Vec<i64>,
 }
 
-impl Lawful {
+impl AcceptableQuantities {
     fn of<'l>(
         history: &[Operation],
         ledger: &Ledger<'_, &str>,
-        made: impl Iterator<Item = &'l Made>,
+        made: impl Iterator<Item = &'l Contribution>,
         view: View<'_>,
     ) -> Self {
-        let mut lawful = Self::default();
+        let mut acceptable = Self::default();
         for made in made {
             let (amount, is_setting) = match history[made.op].action {
                 Action::AddItem { quantity, .. } => (quantity, false),
@@ -191,74 +192,76 @@ impl Lawful {
                 _ => continue,
             };
             let amount = i64::try_from(amount).unwrap_or(i64::MAX);
-            match (ledger.fate(made, view), is_setting) {
-                (Fate::There, false) => lawful.certain += i128::from(amount),
-                (Fate::There, true) => lawful.least_set = lawful.least_set.max(amount),
-                (Fate::Open, false) => lawful.open.push(amount),
-                (Fate::Open, true) => lawful.open_set.push(amount),
-                (Fate::Gone, _) => {}
+            match (ledger.presence(made, view), is_setting) {
+                (Presence::Required, false) => acceptable.certain += i128::from(amount),
+                (Presence::Required, true) => acceptable.min_set = acceptable.min_set.max(amount),
+                (Presence::Optional, false) => acceptable.open.push(amount),
+                (Presence::Optional, true) => acceptable.open_set.push(amount),
+                (Presence::Forbidden, _) => {}
             }
         }
-        lawful
+        acceptable
     }
 
     fn contains(&self, quantity: i128) -> bool {
         let sums = AcceptableSums::new(self.certain, &self.open);
-        let larger = self.open_set.iter().filter(|set| **set > self.least_set);
-        let mut settings = larger.chain([&self.least_set]);
+        let larger = self.open_set.iter().filter(|set| **set > self.min_set);
+        let mut settings = larger.chain([&self.min_set]);
         settings.any(|set| sums.contains(quantity - i128::from(*set)))
     }
 
     fn range(&self) -> (i128, i128) {
-        let most: i128 = self.open.iter().copied().map(i128::from).sum();
-        let most_set = self
+        let max: i128 = self.open.iter().copied().map(i128::from).sum();
+        let max_set = self
             .open_set
             .iter()
             .copied()
             .max()
             .unwrap_or(0)
-            .max(self.least_set);
+            .max(self.min_set);
         (
-            self.certain + i128::from(self.least_set),
-            self.certain + most + i128::from(most_set),
+            self.certain + i128::from(self.min_set),
+            self.certain + max + i128::from(max_set),
         )
     }
 }
 
-/// The problems of a read that shows these lines. `keys` are the products with the contributions that may count.
-fn problems<'l, 'k: 'l>(
+/// The anomalies of a read that shows these lines. `keys` are the products with the contributions that may count.
+fn anomalies<'l, 'k: 'l>(
     history: &[Operation],
     ledger: &Ledger<'_, &str>,
-    keys: impl Iterator<Item = (&'l &'k str, impl IntoIterator<Item = &'l Made>)>,
+    keys: impl Iterator<Item = (&'l &'k str, impl IntoIterator<Item = &'l Contribution>)>,
     lines: &Lines,
     view: View<'_>,
-) -> Vec<Problem> {
-    let mut problems = Vec::new();
+) -> Vec<Anomaly> {
+    let mut anomalies = Vec::new();
     for (product, made) in keys {
-        let lawful = Lawful::of(history, ledger, made.into_iter(), view);
+        let acceptable = AcceptableQuantities::of(history, ledger, made.into_iter(), view);
         let quantity = i128::from(lines.get(*product).copied().unwrap_or(0));
-        if lawful.contains(quantity) {
+        if acceptable.contains(quantity) {
             continue;
         }
-        let (least, most) = lawful.range();
+
+        let (min, max) = acceptable.range();
         let kind = match quantity {
-            _ if quantity < least => LOST,
-            _ if quantity > most => BACK,
+            _ if quantity < min => LOST,
+            _ if quantity > max => RESURRECTED,
             _ => BETWEEN,
         };
-        let range = if least == most {
-            least.to_string()
+        let range = if min == max {
+            min.to_string()
         } else {
-            format!("{least} to {most}")
+            format!("{min} to {max}")
         };
         let text = format!("shows {quantity} {product}; expected {range}");
-        problems.push(Problem { kind, text });
+        anomalies.push(Anomaly { kind, text });
     }
-    if let Some(stranger) = lines.keys().find(|product| !ledger.knows(&&***product)) {
-        problems.push(Problem {
-            kind: STRANGE,
-            text: format!("shows {stranger}, which was never added"),
+
+    if let Some(unknown) = lines.keys().find(|product| !ledger.knows(&&***product)) {
+        anomalies.push(Anomaly {
+            kind: NEVER_ADDED,
+            text: format!("shows {unknown}, which was never added"),
         });
     }
-    problems
+    anomalies
 }

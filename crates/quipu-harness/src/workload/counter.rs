@@ -1,4 +1,4 @@
-//! `g-counter` and `pn-counter`: all final reads must show acceptable sums, and few enough adds may be in doubt for a
+//! `g-counter` and `pn-counter`: all final reads must show acceptable sums, and few enough adds may be indeterminate for a
 //! verdict.
 
 pub(super) mod reads;
@@ -8,7 +8,7 @@ use quipu_node::Request;
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules};
-use crate::check::{AcceptableSums, Finding, Lives, ReadCheck, Validity};
+use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::words::are;
 
@@ -47,10 +47,14 @@ impl Rules for Counter {
     }
 
     fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
-        request(action).filter(|_| self.does(action))
+        if self.does(action) {
+            request(action)
+        } else {
+            None
+        }
     }
 
-    fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
+    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
         let adds = Adds::of(history);
         let acceptable = adds.acceptable();
         let finals: Vec<_> = history
@@ -63,6 +67,7 @@ impl Rules for Counter {
             .iter()
             .filter(|(_, value)| !acceptable.contains(*value))
             .collect();
+
         let (validity, sentence) = if !wrong.is_empty() {
             let list: Vec<_> = wrong
                 .iter()
@@ -86,16 +91,17 @@ impl Rules for Counter {
                 Some("no final read was answered, so the counter's value is unknown".into()),
             )
         } else {
-            let doubt = adds.doubt(&values);
+            let inconclusive_reason = adds.inconclusive_reason(&values);
             (
-                if doubt.is_some() {
+                if inconclusive_reason.is_some() {
                     Validity::Unknown
                 } else {
                     Validity::Valid
                 },
-                doubt,
+                inconclusive_reason,
             )
         };
+
         let details = json!({
             "acceptable": intervals(&acceptable),
             "final-reads": values.iter().map(|value| shown(*value)).collect::<Vec<_>>(),
@@ -122,7 +128,7 @@ impl Rules for Counter {
         }
     }
 
-    fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+    fn check_reads(&self, _: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let mut checks = reads::check(history);
         if !self.shrinks {
             checks.push(reads::monotonic(history));
@@ -191,29 +197,33 @@ impl Adds {
     }
 
     /// The sums that a final read may show if refused adds never count.
-    pub(super) fn acceptable_at_their_word(&self) -> AcceptableSums {
+    pub(super) fn acceptable_without_refused(&self) -> AcceptableSums {
         AcceptableSums::new(sum(&self.acknowledged), &self.open)
     }
 
-    /// Explains why acceptable final reads are inconclusive, if they are: so many adds are in doubt that the loss of a
+    /// Explains why acceptable final reads are inconclusive, if they are: so many adds are indeterminate that the loss of a
     /// large part of the acknowledged ones would not show.
-    pub(super) fn doubt(&self, finals: &[i128]) -> Option<String> {
-        let honest = self.acceptable_at_their_word();
-        let taken_at_their_word = finals.iter().all(|value| honest.contains(*value));
-        let refused = if taken_at_their_word {
+    pub(super) fn inconclusive_reason(&self, finals: &[i128]) -> Option<String> {
+        let without_refused = self.acceptable_without_refused();
+        let errors_are_definite = finals.iter().all(|value| without_refused.contains(*value));
+        let refused = if errors_are_definite {
             &[][..]
         } else {
             &self.refused
         };
+
         let count = self.open.len() + refused.len();
-        let (known, in_doubt) = (size(&self.acknowledged), size(&self.open) + size(refused));
-        (count >= DOUBTFUL_MIN && in_doubt * DOUBTFUL_SHARE >= known).then(|| {
-            format!(
-                "inconclusive: {count} of {} adds have an unknown outcome; their sum, {in_doubt}, could hide lost adds \
-                 of the same size (sum of the acknowledged adds: {known})",
-                self.acknowledged.len() + self.open.len() + self.refused.len(),
-            )
-        })
+        let known = size(&self.acknowledged);
+        let indeterminate = size(&self.open) + size(refused);
+        if count < MIN_INDETERMINATE || indeterminate * INDETERMINATE_FACTOR < known {
+            return None;
+        }
+
+        Some(format!(
+            "inconclusive: {count} of {} adds have an unknown outcome; their sum, {indeterminate}, could hide lost adds \
+         of the same size (sum of the acknowledged adds: {known})",
+            self.acknowledged.len() + self.open.len() + self.refused.len(),
+        ))
     }
 
     /// The kind of failure, determined by whether missing or repeated adds explain the wrong final reads.
@@ -224,6 +234,7 @@ impl Adds {
         // Each add may count once more; the open and refused ones may not have happened at all.
         let again = [&all[..], &self.open, &self.refused].concat();
         let repeated = AcceptableSums::new(sum(&self.acknowledged), &again);
+
         let explain = |sums: &AcceptableSums| {
             finals
                 .iter()
@@ -242,10 +253,10 @@ impl Adds {
     }
 }
 
-/// Final reads are inconclusive if at least this many adds are in doubt, and a quarter of what was acknowledged could
+/// Final reads are inconclusive if at least this many adds are indeterminate, and a quarter of what was acknowledged could
 /// be missing unnoticed. A few adds without an answer are normal, even in a short run.
-const DOUBTFUL_MIN: usize = 5;
-const DOUBTFUL_SHARE: u128 = 4;
+const MIN_INDETERMINATE: usize = 5;
+const INDETERMINATE_FACTOR: u128 = 4;
 
 fn sum(deltas: &[i64]) -> i128 {
     deltas.iter().copied().map(i128::from).sum()
@@ -269,7 +280,7 @@ pub(super) fn is_narrower(found: &str, wanted: &str) -> bool {
     }
 }
 
-/// The intervals in the form used in the results.
+/// The intervals as they appear in the results.
 pub(super) fn intervals(acceptable: &AcceptableSums) -> serde_json::Value {
     acceptable
         .intervals()

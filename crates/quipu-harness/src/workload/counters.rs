@@ -9,7 +9,7 @@ use quipu_node::{ErrorKind, Request, Time};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules};
-use crate::check::{Finding, Lives, Validity};
+use crate::check::{Finding, Incarnations, Validity};
 use crate::history::{Action, Answer, Operation};
 use crate::words::counted;
 
@@ -33,15 +33,16 @@ impl Rules for Counters {
         Some((Count { key, delta }.to_request(), ReplyShape::ReadCounter))
     }
 
-    fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
+    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
         let found = Counted::of(history, 0, |op| op.worker);
-        let mut problems = vec![
+        let mut anomalies = vec![
             (LOST, found.lost, "acknowledged add", "lost"),
             (INVENTED, found.extra, "add", "invented"),
             (APART, found.diverged, "counter", "different at the nodes"),
         ];
-        problems.retain(|(_, count, ..)| *count > 0);
-        let kinds: Vec<_> = problems.iter().map(|(kind, ..)| *kind).collect();
+        anomalies.retain(|(_, count, ..)| *count > 0);
+        let kinds: Vec<_> = anomalies.iter().map(|(kind, ..)| *kind).collect();
+
         let finals = history
             .iter()
             .filter(|op| op.is_final && op.is_ok())
@@ -49,15 +50,16 @@ impl Rules for Counters {
         let sentence = if finals == 0 {
             Some("no final read was answered, so the counters' values are unknown".to_owned())
         } else {
-            let told = |(_, count, noun, what)| format!("{} {what}", counted(count, noun));
-            let told: Vec<_> = problems.into_iter().map(told).collect();
-            (!told.is_empty()).then(|| told.join(", "))
+            let described = |(_, count, noun, what)| format!("{} {what}", counted(count, noun));
+            let described: Vec<_> = anomalies.into_iter().map(described).collect();
+            (!described.is_empty()).then(|| described.join(", "))
         };
         let validity = if finals == 0 {
             Validity::Unknown
         } else {
             Validity::of(kinds.is_empty())
         };
+
         let details = json!({
             "lost-count": found.lost,
             "invented-count": found.extra,
@@ -67,19 +69,21 @@ impl Rules for Counters {
             "backward-read-count": found.backwards,
             "own-add-missed-count": found.own_adds_missed,
         });
+
         // So many unknown adds could hide lost ones.
-        let doubt = (found.unknown >= 5 && found.unknown * 4 >= found.accepted).then(|| {
-            format!(
-                "inconclusive: {} operations have an unknown outcome",
-                found.unknown
-            )
-        });
+        let inconclusive_reason =
+            (found.unknown >= 5 && found.unknown * 4 >= found.accepted).then(|| {
+                format!(
+                    "inconclusive: {} operations have an unknown outcome",
+                    found.unknown
+                )
+            });
         Finding {
             kinds,
             final_reads: finals,
             ..Finding::new("workload", validity, details, sentence)
         }
-        .unless(doubt)
+        .unless(inconclusive_reason)
     }
 
     /// The keys are read one after the other, down to 0.
@@ -104,7 +108,7 @@ impl Rules for Counters {
         matches!(action, Action::Count { delta: ..0, .. })
     }
 
-    fn is_harmless(&self, action: &Action) -> bool {
+    fn is_read_only(&self, action: &Action) -> bool {
         matches!(action, Action::Count { delta: 0, .. })
     }
 }
@@ -145,14 +149,14 @@ pub struct Counted {
 }
 
 impl Counted {
-    /// Evaluates a history of counters that begin with `stock`. `client` tells who is behind an operation.
+    /// Evaluates a history of counters that begin with `stock`. `client` returns the client of an operation.
     pub fn of(history: &[Operation], stock: i64, client: impl Fn(&Operation) -> u32) -> Self {
         let mut counted = Self::default();
         let mut load: Vec<&Operation> = history.iter().filter(|op| !op.is_final).collect();
         load.sort_by_key(|op| op.completed);
         let sums = counted.count(&load);
         counted.compare_finals(history, stock, &sums);
-        counted.look_at_reads(&load, stock, client);
+        counted.check_staleness(&load, stock, client);
         counted
     }
 
@@ -167,7 +171,7 @@ impl Counted {
             if op.is_ok() {
                 self.accepted += 1;
                 *acknowledged += delta;
-            } else if op.answer == Answer::Refusal(ErrorKind::PreconditionFailed) {
+            } else if op.answer == Answer::Rejection(ErrorKind::PreconditionFailed) {
                 self.empty += 1;
             } else if op.is_unknown() {
                 self.unknown += 1;
@@ -189,28 +193,31 @@ impl Counted {
         for (acknowledged, _) in sums.values() {
             self.oversold += u64::try_from(-(stock + acknowledged)).unwrap_or(0);
         }
+
         let mut seen: BTreeMap<u64, Vec<i64>> = BTreeMap::new();
         for (key, value) in history.iter().filter(|op| op.is_final).filter_map(shown) {
             seen.entry(key).or_default().push(value);
         }
         for (key, values) in seen {
-            let (Some(least), Some(most)) = (values.iter().min(), values.iter().max()) else {
+            let (Some(min), Some(max)) = (values.iter().min(), values.iter().max()) else {
                 continue;
             };
-            self.diverged += u64::from(least != most);
-            self.left += u64::try_from(*least).unwrap_or(0);
+            self.diverged += u64::from(min != max);
+            self.left += u64::try_from(*min).unwrap_or(0);
             let (acknowledged, open) = sums.get(&key).copied().unwrap_or_default();
+
             // All adds have the same sign. Counted in its direction, what is missing is lost.
             let sign = if acknowledged + open < 0 { -1 } else { 1 };
-            let effects = [least, most].map(|value| sign * (value - stock));
-            let (certain, possible) = (sign * acknowledged, sign * (acknowledged + open));
+            let effects = [min, max].map(|value| sign * (value - stock));
+            let certain = sign * acknowledged;
+            let possible = sign * (acknowledged + open);
             self.lost += u64::try_from(certain - effects[0].min(effects[1])).unwrap_or(0);
             self.extra += u64::try_from(effects[0].max(effects[1]) - possible).unwrap_or(0);
         }
     }
 
     /// Compares each read with the adds acknowledged before it. `load` is in the order of completion.
-    fn look_at_reads(
+    fn check_staleness(
         &mut self,
         load: &[&Operation],
         stock: i64,
@@ -223,6 +230,7 @@ impl Counted {
                 acknowledged.entry(key).or_default().push(op.completed);
             }
         }
+
         let mut seen: BTreeMap<(u32, u64), Vec<Seen>> = BTreeMap::new();
         for op in load {
             let (Some((key, value)), Some((_, delta))) = (shown(op), op.count()) else {
@@ -235,6 +243,7 @@ impl Counted {
                 .checked_sub(1)
                 .map(|last| seen[last])
                 .unwrap_or_default();
+
             let mut next = Seen {
                 at: op.completed,
                 ..seen.last().copied().unwrap_or_default()
@@ -249,6 +258,7 @@ impl Counted {
             if delta != 0 {
                 continue;
             }
+
             self.reads += 1;
             self.backwards += u64::from(value < known.by_read);
             self.own_adds_missed += u64::from(value < known.by_own_add);

@@ -5,7 +5,7 @@ use quipu_node::{Reply, Request, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules};
-use crate::check::{Finding, Lives, Validity};
+use crate::check::{Finding, Incarnations, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::words::{are, counted};
 
@@ -23,13 +23,13 @@ pub(super) struct Echo;
 
 impl Rules for Echo {
     fn draw(&self, generator: &mut Generator) -> Action {
-        let strict = generator.strict;
+        // The ending is drawn in any case, so that the draws do not depend on `strict`.
         let ending = generator
             .details
             .pick(&ENDINGS)
-            .filter(|_| strict)
             .copied()
             .unwrap_or_default();
+        let ending = if generator.strict { ending } else { "" };
         Action::Echo(format!("Please echo {}{ending}", generator.rng.below(128)))
     }
 
@@ -40,15 +40,17 @@ impl Rules for Echo {
         Some((Request::Echo(Value::text(text.as_str())), ReplyShape::Echo))
     }
 
-    fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
+    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
         let errors: Vec<_> = history.iter().filter_map(error).collect();
         let sentence = match errors.first() {
             Some(first) => {
-                let (echoes, are) = (counted(errors.len(), "echo"), are(errors.len()));
+                let echoes = counted(errors.len(), "echo");
+                let are = are(errors.len());
                 Some(format!("{echoes} {are} wrong, e.g. {first}"))
             }
             None => history.is_empty().then(|| "no echo was requested".into()),
         };
+
         let validity = if history.is_empty() {
             Validity::Unknown
         } else {

@@ -24,14 +24,14 @@ pub(crate) struct Generator {
     pub(crate) made: u64,
     /// Number of requests to take a job so far.
     pub(crate) taken: u64,
-    /// The promise of the queue.
+    /// The delivery guarantee of the queue.
     pub(crate) delivery: Delivery,
     /// The last value drawn for a register.
     pub(crate) last_value: u64,
     /// The keys of transactions or logs.
     pub(crate) keys: Keys,
     /// The maximum number of operations in a transaction.
-    pub(crate) txn_length_max: u64,
+    pub(crate) max_txn_length: u64,
     /// The limit of the numbers that are added to counters.
     max_delta: u64,
     /// The share of reads of many counters.
@@ -46,7 +46,7 @@ pub(crate) struct Keys {
     /// Each key with the number of its writes.
     in_use: Vec<(u64, u64)>,
     next: u64,
-    writes_max: u64,
+    max_writes: u64,
 }
 
 impl Generator {
@@ -55,7 +55,7 @@ impl Generator {
         let Options {
             workload,
             strict,
-            max_txn_length: txn_length_max,
+            max_txn_length,
             max_delta,
             read_share,
             delivery,
@@ -74,7 +74,7 @@ impl Generator {
             delivery,
             last_value: 0,
             keys,
-            txn_length_max,
+            max_txn_length,
             max_delta,
             read_share,
             popularity,
@@ -128,13 +128,13 @@ impl Keys {
         Self {
             in_use,
             next: options.key_count,
-            writes_max: options.max_writes_per_key,
+            max_writes: options.max_writes_per_key,
         }
     }
 
     /// A random key.
     pub(crate) fn draw(&self, rng: &mut Rng) -> u64 {
-        self.in_use[self.draw_place(rng)].0
+        self.in_use[self.draw_slot(rng)].0
     }
 
     /// All keys in use.
@@ -144,9 +144,9 @@ impl Keys {
 
     /// A random key, and a value that was not yet written to it.
     pub(crate) fn draw_write(&mut self, rng: &mut Rng) -> (u64, u64) {
-        let place = self.draw_place(rng);
-        let entry = &mut self.in_use[place];
-        if entry.1 == self.writes_max {
+        let slot = self.draw_slot(rng);
+        let entry = &mut self.in_use[slot];
+        if entry.1 == self.max_writes {
             *entry = (self.next, 0);
             self.next += 1;
         }
@@ -154,12 +154,12 @@ impl Keys {
         *entry
     }
 
-    /// Each place is drawn twice as often as the one before it, as in Maelstrom. Of many places, only the last ones
+    /// Each slot is drawn twice as often as the one before it, as in Maelstrom. Of many slots, only the last ones
     /// are drawn.
-    fn draw_place(&self, rng: &mut Rng) -> usize {
-        let places = self.in_use.len().min(32);
-        let draw = 1 + rng.below((1 << places) - 1);
-        self.in_use.len() - places + draw.ilog2() as usize
+    fn draw_slot(&self, rng: &mut Rng) -> usize {
+        let slots = self.in_use.len().min(32);
+        let draw = 1 + rng.below((1 << slots) - 1);
+        self.in_use.len() - slots + draw.ilog2() as usize
     }
 }
 
@@ -219,7 +219,8 @@ mod tests {
 
     #[test]
     fn popular_keys_are_soon_replaced() {
-        let (mut keys, mut rng) = (Keys::new(&Options::default()), Rng::new(1));
+        let mut keys = Keys::new(&Options::default());
+        let mut rng = Rng::new(1);
         let mut writes: BTreeMap<u64, u64> = BTreeMap::new();
         for _ in 0..1600 {
             *writes.entry(keys.draw_write(&mut rng).0).or_default() += 1;

@@ -18,9 +18,13 @@ const FEW_SECONDS_MS: u64 = 5000;
 /// Measures the goals of a run's challenge, and includes them in the verdict. Does nothing if the run belongs to no
 /// challenge, or was interrupted.
 pub fn check_goals(options: &Options, run: &Run, checked: &mut Checked) {
-    let Some(challenge) = options.challenge.filter(|_| !run.interrupted) else {
+    let Some(challenge) = options.challenge else {
         return;
     };
+    if run.interrupted {
+        return;
+    }
+
     let meter = Meter {
         options,
         run,
@@ -47,7 +51,8 @@ struct Meter<'a> {
 impl Meter<'_> {
     /// The goals that Maelstrom checks too.
     fn of_maelstrom(&self) -> Vec<Goal> {
-        let (all, finding) = (self.checked.stats.all, self.checked.workload());
+        let all = self.checked.stats.all;
+        let finding = self.checked.workload();
         let succeeded = format!("{} of {} operations ok", all.ok, all.total());
         let validity_of = |name| {
             self.checked
@@ -70,6 +75,7 @@ impl Meter<'_> {
                 validity_of("stats"),
             ),
         };
+
         let detail = |name: &str| {
             finding
                 .details
@@ -107,7 +113,8 @@ impl Meter<'_> {
                 counted(finding.kinds.len(), "violation"),
             ),
         };
-        // Quipu's checkers are stricter than Maelstrom's. For example, they judge every final read of a set.
+
+        // Quipu's checkers are stricter than Maelstrom's. For example, they check every final read of a set.
         let is_beyond_maelstrom =
             finding.validity != Validity::Valid && finding.maelstrom == Validity::Valid;
         let correct = Goal::new("workload", &demand, measured, Some(finding.validity));
@@ -157,6 +164,7 @@ impl Meter<'_> {
                 self.stable_latency("maximum-latency", "maximum latency", 1.0, maximum_ms),
             ]
         };
+
         match challenge {
             Challenge::SingleNodeBroadcast => {
                 vec![self.adopt("read-your-writes", "a read lists all values received")]
@@ -284,6 +292,7 @@ impl Meter<'_> {
             .map(|limit| format!(" below {limit}"))
             .unwrap_or_default();
         let demand = format!("messages per operation{below}");
+
         let Some(value) = self.run.messages_per_operation() else {
             return Goal::unmeasured(NAME, &demand);
         };
@@ -295,8 +304,14 @@ impl Meter<'_> {
     }
 
     /// A quantile of Maelstrom's `:stable-latencies`: the time after which no read misses a value.
-    fn stable_latency(&self, name: &'static str, words: &str, share: f64, limit_ms: u64) -> Goal {
-        let demand = format!("{words} below {limit_ms} ms");
+    fn stable_latency(
+        &self,
+        name: &'static str,
+        description: &str,
+        share: f64,
+        limit_ms: u64,
+    ) -> Goal {
+        let demand = format!("{description} below {limit_ms} ms");
         let latencies = self
             .checked
             .workload()
@@ -322,6 +337,7 @@ impl Meter<'_> {
             .filter_map(|event| self.run.bodies.get(event.id))
             .map(str::len)
             .max()?;
+
         let goal = Goal::new(
             "message-bytes",
             "largest message between nodes",
@@ -338,13 +354,13 @@ impl Meter<'_> {
     fn count(
         &self,
         name: &'static str,
-        words: &str,
+        description: &str,
         is_counted: &dyn Fn(&TraceEvent) -> bool,
     ) -> Option<Goal> {
         let count = self.sent().filter(|event| is_counted(event)).count();
         let goal = Goal {
             value: Some(count as f64),
-            ..Goal::new(name, words, count.to_string(), None)
+            ..Goal::new(name, description, count.to_string(), None)
         };
         (!self.run.trace.is_empty()).then_some(goal)
     }

@@ -10,13 +10,13 @@ mod offsets;
 use std::collections::BTreeMap;
 
 use quipu_histories::log::{self, Anomaly, Message, Report};
-use quipu_histories::{Completion, Operation as Judged};
+use quipu_histories::{Completion, Operation as CheckerOperation};
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{LogRequest, Reply, Request, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules, element_of, probe_keys, with_last_reads, with_other_type};
-use crate::check::{Finding, Lives, ReadCheck, Validity};
+use crate::check::{Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Options, Outcome};
 use crate::words::counted;
 pub(super) use commits::{COMMITS_KEPT, COMMITS_SHARED};
@@ -25,8 +25,8 @@ use offsets::{Numbers, Offset, name};
 /// One operation in this many assigns other logs to a client, and one is done by a new client after a crash.
 const ASSIGN_EVERY: u64 = 64;
 
-/// The number of polls in a row without a new message after which a client stops to wait for the end of a log.
-const VAIN_POLLS_MAX: u32 = 10;
+/// The number of polls in a row without a new message after which a client stops waiting for the end of a log.
+const MAX_EMPTY_POLLS: u32 = 10;
 
 /// The name of the check of committed offsets.
 pub(crate) const COMMITTED_OFFSETS: &str = "committed-offsets";
@@ -92,11 +92,12 @@ impl Rules for Kafka {
         })
     }
 
-    fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
+    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
         let (report, numbers) = check(history);
-        let words = |found: &log::Finding| words(found, &numbers);
+        let describe = |found: &log::Finding| describe(found, &numbers);
         let has = |anomaly| report.findings.iter().any(|found| found.anomaly == anomaly);
         let is_wrong = |anomaly| anomaly != Anomaly::UncommittedOffset;
+
         // Without a poll at the end, nobody knows what the logs contain.
         let was_read = was_read(history);
         let counts = |anomaly| is_wrong(anomaly) && (was_read || anomaly != Anomaly::Unseen);
@@ -112,11 +113,15 @@ impl Rules for Kafka {
             .iter()
             .filter(|(anomaly, _)| counts(**anomaly));
         let count = found.len() + left_out.map(|(_, count)| count).sum::<usize>();
+
         let (validity, sentence) = match found.first() {
-            Some(first) if count == 1 => (Validity::Invalid, Some(words(first))),
+            Some(first) if count == 1 => (Validity::Invalid, Some(describe(first))),
             Some(first) => {
                 let more = counted(count - 1, "more problem");
-                (Validity::Invalid, Some(format!("{}; {more}", words(first))))
+                (
+                    Validity::Invalid,
+                    Some(format!("{}; {more}", describe(first))),
+                )
             }
             None if !was_read => (
                 Validity::Unknown,
@@ -129,12 +134,13 @@ impl Rules for Kafka {
         };
         let sentence =
             sentence.map(|sentence| with_other_type(sentence, history.iter().flat_map(contents)));
+
         let kinds = found.iter().map(|found| kind(found.anomaly)).collect();
         let details = json!({
             "problem-count": count,
             "problems": found
                 .iter()
-                .map(|found| json!({ "type": found.anomaly.to_string(), "ops": found.operations, "why": words(found) }))
+                .map(|found| json!({ "type": found.anomaly.to_string(), "ops": found.operations, "why": describe(found) }))
                 .collect::<Vec<_>>(),
         });
         let blamed = found
@@ -142,12 +148,14 @@ impl Rules for Kafka {
             .flat_map(|found| &found.operations)
             .copied()
             .collect();
+
         // The checker of Maelstrom fails on a message without a sender.
         let maelstrom = if has(Anomaly::UnsentMessage) {
             Validity::Unknown
         } else {
             Validity::of(!report.findings.iter().any(|found| is_wrong(found.anomaly)))
         };
+
         let polls = found
             .first()
             .into_iter()
@@ -167,7 +175,7 @@ impl Rules for Kafka {
 
     /// Checks that nodes invent no committed offsets, because new clients would skip messages, and that they
     /// lose none.
-    fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+    fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let mut invented: BTreeMap<usize, String> = BTreeMap::new();
         let (report, numbers) = check(history);
         for found in report
@@ -177,17 +185,18 @@ impl Rules for Kafka {
         {
             invented
                 .entry(found.operations[0])
-                .or_insert_with(|| words(found, &numbers));
+                .or_insert_with(|| describe(found, &numbers));
         }
+
         let mut check = ReadCheck::new(COMMITTED_OFFSETS);
         for (index, op) in history.iter().enumerate() {
             if matches!(op.action, Action::Assign { .. }) && op.is_ok() {
-                check.note(index, invented.remove(&index));
+                check.record(index, invented.remove(&index));
             }
         }
         [check]
             .into_iter()
-            .chain(commits::check(lives, history))
+            .chain(commits::check(incarnations, history))
             .collect()
     }
 
@@ -212,6 +221,7 @@ impl Rules for Kafka {
             let end = ends.entry(key).or_default();
             *end = offset.max(*end);
         };
+
         for op in history {
             if let (Action::Send { key, .. }, Some(offset)) = (&op.action, sent(op)) {
                 reaches(*key, offset);
@@ -229,17 +239,17 @@ impl Rules for Kafka {
         let Consumer {
             next,
             ends,
-            vain_polls,
+            empty_polls,
             ..
         } = &client.consumer;
         let lacks = |(key, end): (&u64, &u64)| {
             next.get(key)
                 .is_some_and(|next| *next <= Offset::from(*end))
         };
-        (*vain_polls < VAIN_POLLS_MAX && ends.iter().any(lacks)).then_some(Action::Poll)
+        (*empty_polls < MAX_EMPTY_POLLS && ends.iter().any(lacks)).then_some(Action::Poll)
     }
 
-    fn is_harmless(&self, action: &Action) -> bool {
+    fn is_read_only(&self, action: &Action) -> bool {
         matches!(action, Action::Assign { .. })
     }
 
@@ -273,12 +283,12 @@ pub(crate) struct Consumer {
     /// The offsets that the client must reach in its final polls.
     ends: BTreeMap<u64, u64>,
     /// The number of polls since the last one with a new message.
-    vain_polls: u32,
+    empty_polls: u32,
 }
 
 impl Consumer {
     /// Updates it after an operation. There is no reply if the operation failed.
-    pub(crate) fn note(&mut self, action: &Action, reply: Option<&Reply>) {
+    pub(crate) fn record(&mut self, action: &Action, reply: Option<&Reply>) {
         match (action, reply) {
             (Action::Assign { keys, .. }, reply) => {
                 // As in Maelstrom, a client begins at the committed offset, not after it. So nodes may commit the last
@@ -306,16 +316,16 @@ impl Consumer {
     }
 
     fn advance(&mut self, reply: &Reply) {
-        self.vain_polls += 1;
+        self.empty_polls += 1;
         for (key, messages) in offsets::polled(reply) {
             let last = messages.iter().map(|(offset, _)| *offset).max();
             if let (Some(next), Some(last)) = (self.next.get_mut(&key), last)
                 && last >= *next
             {
-                // Maelstrom's clients never go on below 0.
+                // Maelstrom's clients never continue below 0.
                 *next = last.saturating_add(1).max(0);
                 self.uncommitted.insert(key, last.max(0));
-                self.vain_polls = 0;
+                self.empty_polls = 0;
             }
         }
     }
@@ -371,7 +381,7 @@ fn check(history: &[Operation]) -> (Report, Numbers) {
                 _ => Completion::Ok(op.completed.as_nanos()),
             };
             operations.push(index);
-            entries.push(Judged {
+            entries.push(CheckerOperation {
                 process: op.process,
                 invoked: op.invoked.as_nanos(),
                 completion,
@@ -379,6 +389,7 @@ fn check(history: &[Operation]) -> (Report, Numbers) {
             });
         }
     }
+
     let mut report = log::check(&entries);
     for found in &mut report.findings {
         found
@@ -406,7 +417,7 @@ fn known_offsets(op: &Operation) -> Vec<Offset> {
     }
 }
 
-/// An operation in the form that the checker reads. True marks what a client does by itself, whatever the node answers.
+/// Converts an operation for the checker. True marks what a client does by itself, whatever the node answers.
 fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Action, bool)> {
     let numbered = |offsets: &BTreeMap<u64, Offset>| {
         offsets
@@ -428,6 +439,7 @@ fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Ac
             messages: polled(op).into_iter().map(log).collect(),
         }
     };
+
     match &op.action {
         Action::Send { key, message } => {
             let offset = sent(op).map(|offset| numbers.number(offset));
@@ -480,18 +492,18 @@ fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Ac
 }
 
 /// The finding in one sentence.
-fn words(found: &log::Finding, numbers: &Numbers) -> String {
-    let words = found.words(|number| numbers.offset(number).to_string());
+fn describe(found: &log::Finding, numbers: &Numbers) -> String {
+    let text = found.words(|number| numbers.offset(number).to_string());
     let offset = found
         .messages
         .first()
         .map_or(0, |message| numbers.offset(message.offset));
     match found.anomaly {
-        Anomaly::LostWrite if offset < 0 => format!("{words}; clients read logs from offset 0"),
+        Anomaly::LostWrite if offset < 0 => format!("{text}; clients read logs from offset 0"),
         Anomaly::Unseen if offset < 0 => {
-            format!("{words}; its offset is {offset}, and clients read logs from offset 0")
+            format!("{text}; its offset is {offset}, and clients read logs from offset 0")
         }
-        _ => words,
+        _ => text,
     }
 }
 

@@ -37,20 +37,21 @@ impl LastRead {
     }
 
     /// Updates it after an operation.
-    pub(crate) fn note(&mut self, action: &Action, outcome: &Outcome) {
+    pub(crate) fn record(&mut self, action: &Action, outcome: &Outcome) {
         if action.needs_new_client() {
             self.forget();
         }
-        self.jobs.note(action, outcome);
+        self.jobs.record(action, outcome);
         self.token = held(action, outcome);
         if let Action::Count { key, .. } = action {
             self.key = Some(*key);
         }
+
         match outcome {
             Outcome::Ok(reply @ (Reply::Log(_) | Reply::Custom { .. })) => {
-                self.consumer.note(action, Some(reply));
+                self.consumer.record(action, Some(reply));
             }
-            Outcome::Fail(_) => self.consumer.note(action, None),
+            Outcome::Fail(_) => self.consumer.record(action, None),
             Outcome::Ok(Reply::Siblings { values, context }) => {
                 self.context = Some(context.clone());
                 self.values = values.iter().filter_map(element_of).collect();
@@ -101,7 +102,7 @@ pub(crate) fn with_last_reads(
     history.iter().map(move |op| {
         let last_read = workers.entry(op.worker).or_default();
         let before = last_read.clone();
-        last_read.note(&op.action, &op.outcome);
+        last_read.record(&op.action, &op.outcome);
         (op, before)
     })
 }

@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 
 use quipu_histories::register::{self, Access, Verdict, Violation};
-use quipu_histories::{Completion, Operation as Judged};
+use quipu_histories::{Completion, Operation as CheckerOperation};
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{ErrorKind, KvRequest, Reply, Request, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules, with_other_type};
-use crate::check::{Finding, Lives, Proof, ReadCheck, Validity};
+use crate::check::{Finding, Incarnations, Proof, ReadCheck, Validity};
 use crate::history::{Action, Answer, Operation, Outcome};
 
 /// The name of the check that a compare-and-swap is refused only if the value differs.
 pub(super) const CAS_REFUSALS: &str = "cas-refusals";
 
 /// Each key gets this many operations, one key after the other. So clients always compete for the same register, and an
-/// operation without an answer leaves only its own key in doubt.
+/// operation without an answer affects only its own key.
 const OPERATIONS_PER_KEY: u64 = 100;
 
 /// Number of different values. It is small, so that old values return.
@@ -59,11 +59,10 @@ impl Rules for LinKv {
                 ReplyShape::WriteKey,
             ),
             Action::SwapKey { key, from, to } => {
-                let (key, from, to) = (key.into(), from.into(), to.into());
                 let request = KvRequest::CompareAndSwap {
-                    key,
-                    from,
-                    to,
+                    key: key.into(),
+                    from: from.into(),
+                    to: to.into(),
                     create_if_not_exists: false,
                 };
                 (request, ReplyShape::SwapKey)
@@ -73,7 +72,7 @@ impl Rules for LinKv {
         Some((Request::Kv(request), shape))
     }
 
-    fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
+    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
         let accesses: Vec<_> = history.iter().filter_map(access).collect();
         let verdicts = register::check(&accesses);
         let violations: Vec<&Violation> = verdicts.values().filter_map(violation).collect();
@@ -81,6 +80,7 @@ impl Rules for LinKv {
             .values()
             .filter(|verdict| **verdict == Verdict::Unknown)
             .count();
+
         let (validity, sentence) = match violations.first() {
             Some(first) => {
                 let sentence = format!("key {}: {}", first.key, first.reason);
@@ -93,9 +93,10 @@ impl Rules for LinKv {
                 Validity::Unknown,
                 Some(format!("{unknown} keys took too long to check")),
             ),
-            None if accesses.iter().any(Judged::is_ok) => (Validity::Valid, None),
+            None if accesses.iter().any(CheckerOperation::is_ok) => (Validity::Valid, None),
             None => (Validity::Unknown, Some("no operation succeeded".into())),
         };
+
         let details = json!({
             "key-count": verdicts.len(),
             "unknown-count": unknown,
@@ -125,8 +126,8 @@ impl Rules for LinKv {
 
     /// Checks the compare-and-swaps that were refused because of the register's value. A linearizability checker ignores
     /// failed operations, so it accepts a node that refuses at random.
-    fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
-        let mut by_key: BTreeMap<u64, Vec<Judged<Access>>> = BTreeMap::new();
+    fn check_reads(&self, _: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
+        let mut by_key: BTreeMap<u64, Vec<CheckerOperation<Access>>> = BTreeMap::new();
         for access in history
             .iter()
             .filter_map(access)
@@ -134,6 +135,7 @@ impl Rules for LinKv {
         {
             by_key.entry(access.action.key).or_default().push(access);
         }
+
         let mut check = ReadCheck::new(CAS_REFUSALS);
         for (index, op) in history
             .iter()
@@ -152,7 +154,7 @@ impl Rules for LinKv {
                     op.node, op.action
                 )
             };
-            check.note(
+            check.record(
                 index,
                 (held.map(i128::from) == Some(from.into())).then(text),
             );
@@ -172,7 +174,7 @@ impl Rules for LinKv {
         matches!(action, Action::ReadKey(_) | Action::SwapKey { .. })
     }
 
-    fn is_harmless(&self, action: &Action) -> bool {
+    fn is_read_only(&self, action: &Action) -> bool {
         matches!(action, Action::ReadKey(_))
     }
 }
@@ -181,20 +183,21 @@ impl Rules for LinKv {
 ///
 /// The latest operation that ended before `op` proves a value. It stays if no write of another value can have taken
 /// effect between that operation and the end of `op`.
-fn value_throughout(op: &Operation, accesses: &[Judged<Access>]) -> Option<i64> {
-    let value_after = |access: &Judged<Access>| match access.action.action {
+fn value_throughout(op: &Operation, accesses: &[CheckerOperation<Access>]) -> Option<i64> {
+    let value_after = |access: &CheckerOperation<Access>| match access.action.action {
         register::Action::Read(value) => value,
         register::Action::Write(value) | register::Action::CompareAndSwap { to: value, .. } => {
             Some(value)
         }
     };
-    let ended_before =
-        |access: &Judged<Access>, at| matches!(access.completion, Completion::Ok(end) if end < at);
+    let ended_before = |access: &CheckerOperation<Access>, at| matches!(access.completion, Completion::Ok(end) if end < at);
+
     let proof = accesses
         .iter()
         .rfind(|access| ended_before(access, op.invoked.as_nanos()))?;
     let value = value_after(proof)?;
-    let may_change = |access: &Judged<Access>| {
+
+    let may_change = |access: &CheckerOperation<Access>| {
         !matches!(access.action.action, register::Action::Read(_))
             && value_after(access) != Some(value)
             && access.invoked <= op.completed.as_nanos()
@@ -211,14 +214,15 @@ const fn shown(op: &Operation) -> Option<&Value> {
     }
 }
 
-/// An operation in the form that the checker reads.
-fn access(op: &Operation) -> Option<Judged<Access>> {
+/// Converts an operation for the checker.
+fn access(op: &Operation) -> Option<CheckerOperation<Access>> {
     let value = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
     let completion = match &op.outcome {
         Outcome::Ok(_) => Completion::Ok(op.completed.as_nanos()),
         Outcome::Fail(_) => Completion::Failed,
         Outcome::Info(_) => Completion::Indeterminate,
     };
+
     let (key, action, completion) = match op.action {
         // The error is the result: there is no value. Some nodes answer null instead.
         Action::ReadKey(key) if op.answer == ABSENT || op.outcome == NULL => (
@@ -247,7 +251,7 @@ fn access(op: &Operation) -> Option<Judged<Access>> {
         ),
         _ => return None,
     };
-    Some(Judged {
+    Some(CheckerOperation {
         process: op.process,
         invoked: op.invoked.as_nanos(),
         completion,
@@ -255,8 +259,8 @@ fn access(op: &Operation) -> Option<Judged<Access>> {
     })
 }
 
-const ABSENT: Answer = Answer::Refusal(ErrorKind::KeyDoesNotExist);
-const MISMATCH: Answer = Answer::Refusal(ErrorKind::PreconditionFailed);
+const ABSENT: Answer = Answer::Rejection(ErrorKind::KeyDoesNotExist);
+const MISMATCH: Answer = Answer::Rejection(ErrorKind::PreconditionFailed);
 const NULL: Outcome = Outcome::Ok(Reply::Kv(quipu_node::Answer::Value(Value::Null)));
 
 fn proof(found: &Violation) -> Proof {

@@ -14,7 +14,7 @@ use quipu_node::{Answer, Reply, Request, Time, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules};
-use crate::check::{Finding, Lives, Proof, ReadCheck, Validity};
+use crate::check::{Finding, Incarnations, Proof, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::words::counted;
 
@@ -71,12 +71,13 @@ impl Rules for Lock {
         ))
     }
 
-    fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding {
+    fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
         let holds = holds(history);
         let mut errors = two_holders(history, &holds);
         errors.extend(early_ends(history, &holds));
         errors.extend(refused_writes(history, &holds));
-        let refused = refusals(lives, history, &holds, false).filter(|(_, is_wrong)| *is_wrong);
+        let refused =
+            refusals(incarnations, history, &holds, false).filter(|(_, is_wrong)| *is_wrong);
         errors.extend(refused.map(|(index, _)| {
             let sentence = format!(
                 "n{} refuses the lock although nobody can hold it",
@@ -84,6 +85,7 @@ impl Rules for Lock {
             );
             (REFUSED, Proof::of(sentence, vec![index]))
         }));
+
         let mut kinds: Vec<_> = errors.iter().map(|(kind, _)| *kind).collect();
         kinds.sort_unstable();
         kinds.dedup();
@@ -106,6 +108,7 @@ impl Rules for Lock {
                 .map(|(kind, proof)| json!({ "type": kind, "ops": proof.operations, "why": proof.sentence }))
                 .collect::<Vec<_>>(),
         });
+
         let sentence = match &errors[..] {
             [] => holds.is_empty().then(|| "nobody took the lock".into()),
             [(_, first)] => Some(first.sentence.clone()),
@@ -121,6 +124,7 @@ impl Rules for Lock {
         } else {
             Validity::of(errors.is_empty())
         };
+
         let proofs: Vec<Proof> = errors.into_iter().map(|(_, proof)| proof).collect();
         let blamed = proofs
             .iter()
@@ -135,16 +139,16 @@ impl Rules for Lock {
         }
     }
 
-    fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+    fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let mut check = ReadCheck::new(RELEASED);
-        for (index, is_wrong) in refusals(lives, history, &holds(history), true) {
-            let problem = || {
+        for (index, is_wrong) in refusals(incarnations, history, &holds(history), true) {
+            let describe = || {
                 format!(
                     "n{} refuses the lock although it was released",
                     history[index].node
                 )
             };
-            check.note(index, is_wrong.then(problem));
+            check.record(index, is_wrong.then(describe));
         }
         vec![check]
     }
@@ -213,9 +217,9 @@ fn holds(history: &[Operation]) -> Vec<Hold> {
     holds
 }
 
-type Problem = (&'static str, Proof);
+type Anomaly = (&'static str, Proof);
 
-fn two_holders(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
+fn two_holders(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
     let end = |hold: &Hold| {
         hold.released
             .map_or(hold.until, |index| hold.until.min(history[index].invoked))
@@ -226,23 +230,25 @@ fn two_holders(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
         .collect();
     spans.retain(|(from, until, _)| from < until);
     spans.sort();
-    let mut problems = Vec::new();
+
+    let mut anomalies = Vec::new();
     let mut last: Option<(Time, usize)> = None;
     for (from, until, taken) in spans {
         if let Some((_, other)) = last.filter(|(end, _)| from < *end) {
             let at = from.as_secs_f64();
-            let (one, two) = (history[other].node, history[taken].node);
+            let one = history[other].node;
+            let two = history[taken].node;
             let sentence =
                 format!("at {at:.3} s, a client at n{one} and one at n{two} both hold the lock");
-            problems.push((TWO_HOLDERS, Proof::of(sentence, vec![other, taken])));
+            anomalies.push((TWO_HOLDERS, Proof::of(sentence, vec![other, taken])));
         }
         last = last.max(Some((until, taken)));
     }
-    problems
+    anomalies
 }
 
 /// Locks that the server had forgotten when their holders released them in time.
-fn early_ends(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
+fn early_ends(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
     let gone = |hold: &Hold| {
         let released = hold.released?;
         let op = &history[released];
@@ -264,18 +270,20 @@ fn early_ends(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
 }
 
 /// Lets each holder write to the storage, and the previous one write again.
-fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
-    let mut problems = Vec::new();
+fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
+    let mut anomalies = Vec::new();
     let mut by_end: Vec<_> = holds
         .iter()
         .filter_map(|hold| Some((hold.taken, hold.number?)))
         .collect();
     let numbered = by_end.clone();
     by_end.sort_by_key(|(taken, _)| history[*taken].completed);
+
     let mut earlier = by_end.into_iter().peekable();
     let mut highest: Option<(i128, usize)> = None;
     for (taken, number) in numbered {
-        let (op, node) = (&history[taken], |index: usize| history[index].node);
+        let op = &history[taken];
+        let node = |index: usize| history[index].node;
         while let Some((before, seen)) =
             earlier.next_if(|(before, _)| history[*before].completed < op.invoked)
         {
@@ -284,6 +292,7 @@ fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
         let Some((seen, before)) = highest.filter(|(seen, _)| number <= *seen) else {
             continue;
         };
+
         let (kind, sentence) = if number < seen {
             let numbers = format!(
                 "n{} gives the number {number} after n{} gave {seen}",
@@ -305,36 +314,40 @@ fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
                 format!("{numbers}: a storage accepts late writes of the first"),
             )
         };
-        problems.push((kind, Proof::of(sentence, vec![before, taken])));
+        anomalies.push((kind, Proof::of(sentence, vec![before, taken])));
     }
-    problems
+    anomalies
 }
 
-/// The requests that were refused, and whether the lock must have been free. With `heeds_releases`, a released lock is
+/// The requests that were refused, and whether the lock must have been free. With `counts_releases`, a released lock is
 /// free at once. Otherwise only its expiry counts.
 fn refusals<'a>(
-    lives: &Lives,
+    incarnations: &Incarnations,
     history: &'a [Operation],
     holds: &[Hold],
-    heeds_releases: bool,
+    counts_releases: bool,
 ) -> impl Iterator<Item = (usize, bool)> + use<'a> {
     // The latest time at which the lock may still be taken by each operation.
     let mut taken_until = vec![Time::ZERO; history.len()];
     for (index, op) in history.iter().enumerate() {
         if matches!(op.action, Action::Lock(_)) && op.is_unknown() {
-            taken_until[index] = lives.last_effect(op).map_or(Time::ZERO, |at| at + LONGEST);
+            taken_until[index] = incarnations
+                .last_effect(op)
+                .map_or(Time::ZERO, |at| at + LONGEST);
         }
     }
+
     for hold in holds {
         let released = hold
             .released
             .map(|index| &history[index])
             .filter(|op| op.counter() == Some(1));
         taken_until[hold.taken] = match released {
-            Some(release) if heeds_releases => release.completed,
+            Some(release) if counts_releases => release.completed,
             _ => history[hold.taken].completed + LONGEST,
         };
     }
+
     let mut before = Time::ZERO;
     history.iter().enumerate().filter_map(move |(index, op)| {
         before = before.max(taken_until[index]);

@@ -46,7 +46,7 @@ mod tests {
         bodies("> ").zip(bodies("< ")).collect()
     }
 
-    /// A request of each type that the clients of a workload send, and the form of its reply.
+    /// A request of each type that the clients of a workload send, and the shape of its reply.
     fn requests_of(workload: Workload) -> BTreeMap<String, (Request, ReplyShape)> {
         let options = Options {
             workload,

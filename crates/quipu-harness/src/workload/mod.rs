@@ -1,4 +1,4 @@
-//! The workloads: what clients do, and how the history is judged.
+//! The workloads: what clients do, and how the history is checked.
 //!
 //! Each workload has a file of its own with everything about it: the mix of operations, the request and the expected
 //! reply of each, and the checks. It implements `Rules`. `verdict.rs` has the verdict on a whole history, and

@@ -15,15 +15,15 @@ use quipu_node::{Reply, Request, Time, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules, element_of, with_last_reads};
-use crate::check::finals::{self, Problem};
-use crate::check::ledger::{LEFT, Ledger, View};
-use crate::check::names::{Asked, Removes};
-use crate::check::{Finding, Lives, ReadCheck};
+use crate::check::finals::{self, Anomaly};
+use crate::check::ledger::{INCOMPLETE_REMOVAL, Ledger, View};
+use crate::check::names::{Intent, Removes};
+use crate::check::{Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Outcome};
 
 const LOST: &str = "an acknowledged write is lost, although no later writer had read it";
-const BACK: &str = "a replaced value came back";
-const STRANGE: &str = "a value is shown twice, or was never written";
+const RESURRECTED: &str = "a replaced value came back";
+const NEVER_WRITTEN: &str = "a value is shown twice, or was never written";
 
 pub(super) struct MvRegister;
 
@@ -59,34 +59,36 @@ impl Rules for MvRegister {
         })
     }
 
-    fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding {
-        let mut writes = Writes::new(lives, history);
-        let mut of_all = std::mem::take(&mut writes.ledger.problems);
-        of_all.extend(writes.left_behind(lives));
+    fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
+        let mut writes = Writes::new(incarnations, history);
+        let mut of_all = std::mem::take(&mut writes.ledger.anomalies);
+        of_all.extend(writes.left_behind(incarnations));
+
         let acknowledged: BTreeSet<u64> = history
             .iter()
             .filter(|op| op.is_ok())
             .filter_map(written)
             .collect();
-        let problems =
-            |values: &Vec<Value>| writes.problems(values, View::End, acknowledged.clone());
+        let anomalies =
+            |values: &Vec<Value>| writes.anomalies(values, View::End, acknowledged.clone());
         let sorted = |op: &Operation| {
             let mut values = shown(op)?.to_vec();
             values.sort();
             Some(values)
         };
-        finals::finding(history, sorted, |values| json!(values), problems, of_all)
+        finals::finding(history, sorted, |values| json!(values), anomalies, of_all)
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been written by then.
-    fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
-        let writes = Writes::new(lives, history);
+    fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
+        let writes = Writes::new(incarnations, history);
         let mut acknowledged: Vec<&Operation> = history
             .iter()
             .filter(|op| op.is_ok() && written(op).is_some())
             .collect();
         acknowledged.sort_by_key(|op| op.completed);
         let mut acknowledged = acknowledged.into_iter().peekable();
+
         // For each node, the values that it acknowledged and that none of its reads has accounted for as replaced.
         let mut own: BTreeMap<u16, BTreeSet<u64>> = BTreeMap::new();
         let mut check = ReadCheck::new("own-changes");
@@ -96,13 +98,13 @@ impl Rules for MvRegister {
                 own.entry(write.node).or_default().extend(written(write));
             }
             let own = own.entry(read.node).or_default();
-            let problem = writes
-                .problems(values, View::At(read), own.clone())
+            let anomaly = writes
+                .anomalies(values, View::At(read), own.clone())
                 .into_iter()
                 .next();
-            check.note(
+            check.record(
                 index,
-                problem.map(|problem| format!("a read at n{} {}", read.node, problem.text)),
+                anomaly.map(|anomaly| format!("a read at n{} {}", read.node, anomaly.text)),
             );
             own.retain(|value| values.iter().any(|shown| element_of(shown) == Some(*value)));
         }
@@ -119,26 +121,28 @@ struct Writes<'a> {
     all: Vec<(usize, u64)>,
     /// The writes without an answer that may have replaced any value, each with the last time at which it may have done
     /// so.
-    wild: BTreeMap<usize, Time>,
+    blind_indeterminate: BTreeMap<usize, Time>,
 }
 
 impl<'a> Writes<'a> {
-    fn new(lives: &Lives, history: &'a [Operation]) -> Self {
+    fn new(incarnations: &Incarnations, history: &'a [Operation]) -> Self {
         let took_effect = history
             .iter()
             .enumerate()
-            .filter(|(_, op)| lives.last_effect(op).is_some());
+            .filter(|(_, op)| incarnations.last_effect(op).is_some());
         let writes: Vec<(usize, u64)> = took_effect
             .filter_map(|(index, op)| Some((index, written(op)?)))
             .collect();
         let of_value: BTreeMap<u64, usize> =
             writes.iter().map(|(op, value)| (*value, *op)).collect();
+
         // A write before the first read has no context to send.
         let based_on: Vec<Option<Vec<usize>>> = with_last_reads(history)
             .map(|(op, last_read)| {
-                let read = last_read
-                    .values()
-                    .filter(|_| matches!(op.action, Action::Write { blind: false, .. }))?;
+                if !matches!(op.action, Action::Write { blind: false, .. }) {
+                    return None;
+                }
+                let read = last_read.values()?;
                 Some(
                     read.iter()
                         .filter_map(|value| of_value.get(value))
@@ -147,11 +151,12 @@ impl<'a> Writes<'a> {
                 )
             })
             .collect();
+
         let asked = |index: usize, op: &Operation| {
             let removes = based_on[index]
                 .clone()
                 .map_or(Removes::Everything, Removes::These);
-            Some(Asked {
+            Some(Intent {
                 makes: Some(written(op)?),
                 names: 1..=1,
                 removes,
@@ -161,12 +166,13 @@ impl<'a> Writes<'a> {
             shown(read)
                 .is_some_and(|values| values.iter().any(|shown| element_of(shown) == Some(*value)))
         };
+
         let first_shown = first_shown(history);
-        let wild = writes
+        let blind_indeterminate = writes
             .iter()
             .filter(|(op, _)| history[*op].is_unknown() && based_on[*op].is_none());
-        let wild = wild.filter_map(|(op, value)| {
-            let last = lives.last_effect(&history[*op])?;
+        let blind_indeterminate = blind_indeterminate.filter_map(|(op, value)| {
+            let last = incarnations.last_effect(&history[*op])?;
             Some((
                 *op,
                 first_shown
@@ -174,59 +180,63 @@ impl<'a> Writes<'a> {
                     .map_or(last, |shown| last.min(*shown)),
             ))
         });
+
         Self {
             history,
-            wild: wild.collect(),
-            ledger: Ledger::new(lives, history, asked, shows),
+            blind_indeterminate: blind_indeterminate.collect(),
+            ledger: Ledger::new(incarnations, history, asked, shows),
             all: writes,
         }
     }
 
-    /// The problems of a read that shows these values. It must show the values in `writes`, or account for their
+    /// The anomalies of a read that shows these values. It must show the values in `writes`, or account for their
     /// replacement.
-    fn problems(
+    fn anomalies(
         &self,
         values: &[Value],
         view: View<'_>,
         mut writes: BTreeSet<u64>,
-    ) -> Vec<Problem> {
+    ) -> Vec<Anomaly> {
         let shown: BTreeSet<u64> = values.iter().filter_map(element_of).collect();
-        let mut problems = Vec::new();
-        let mut problem = |kind, text| problems.push(Problem { kind, text });
+        let mut anomalies = Vec::new();
+        let mut anomaly = |kind, text| anomalies.push(Anomaly { kind, text });
+
         self.account(&shown, &mut writes);
         for value in writes {
-            let why = "the write was acknowledged, and no later writer had read it";
-            problem(LOST, format!("lacks the value {value}: {why}"));
+            let reason = "the write was acknowledged, and no later writer had read it";
+            anomaly(LOST, format!("lacks the value {value}: {reason}"));
         }
         for value in shown
             .iter()
             .filter(|value| self.ledger.knows(value) && !self.ledger.may_show(value, view))
         {
-            problem(
-                BACK,
+            anomaly(
+                RESURRECTED,
                 format!("shows {value}, which a later write had replaced"),
             );
         }
         if shown.len() < values.len() || shown.iter().any(|value| !self.ledger.knows(value)) {
-            problem(
-                STRANGE,
+            anomaly(
+                NEVER_WRITTEN,
                 "shows a value twice, or one that was never written".into(),
             );
         }
-        problems
+        anomalies
     }
 
     /// Finds acknowledged writes that do not name the values that their clients had read, although their nodes still
     /// had them.
-    fn left_behind(&self, lives: &Lives) -> Vec<Problem> {
-        let reads = lives.last_reads(self.history);
+    fn left_behind(&self, incarnations: &Incarnations) -> Vec<Anomaly> {
+        let reads = incarnations.last_reads(self.history);
         let leaves = |write: usize, earlier: usize| {
-            let (op, by) = (&self.history[write], &self.history[earlier]);
+            let op = &self.history[write];
+            let by = &self.history[earlier];
             let name = by.change().and_then(|change| change.added.first())?;
-            let value = written(by).filter(|_| {
-                op.change()
-                    .is_some_and(|change| !change.removed.contains(name))
-            })?;
+            let value = written(by)?;
+            if op.change()?.removed.contains(name) {
+                return None;
+            }
+
             let shown = reads[write].and_then(|read| shown(&self.history[read]))?;
             let made = self.ledger.under(&value).first()?;
             let had = shown.iter().any(|shown| element_of(shown) == Some(value));
@@ -236,11 +246,12 @@ impl<'a> Writes<'a> {
                     op.node, op.action
                 )
             };
-            (had && self.ledger.is_left_to(write, made, op.completed)).then(|| Problem {
-                kind: LEFT,
+            (had && self.ledger.is_left_to(write, made, op.completed)).then(|| Anomaly {
+                kind: INCOMPLETE_REMOVAL,
                 text: text(),
             })
         };
+
         let parts = |write: usize| {
             self.ledger.taken[&write]
                 .ops
@@ -265,12 +276,15 @@ impl<'a> Writes<'a> {
         // Latest first, because most missing values were replaced recently.
         let mut open: BTreeSet<usize> = shown.iter().filter_map(write_of).collect();
         let mut seen = BTreeSet::new();
-        // Number of writes that a wild one already covers.
+        // Number of writes that an indeterminate blind write already covers.
         let mut covered = 0;
-        while let Some(write) = open.pop_last().filter(|_| !missing.is_empty()) {
+        while let Some(write) = open.pop_last()
+            && !missing.is_empty()
+        {
             if !seen.insert(write) {
                 continue;
             }
+
             let by = &self.history[write];
             missing.remove(&written(by).unwrap_or_default());
             let taken = &self.ledger.taken[&write];
@@ -280,7 +294,7 @@ impl<'a> Writes<'a> {
                 let is_unknown = |op: &Operation| op.is_unknown() && op.invoked <= by.completed;
                 open.extend(writes.clone().filter(|op| is_unknown(&self.history[*op])));
             }
-            if let Some(until) = self.wild.get(&write) {
+            if let Some(until) = self.blind_indeterminate.get(&write) {
                 let earlier = writes
                     .skip(covered)
                     .take_while(|op| self.history[*op].invoked <= *until);

@@ -7,18 +7,18 @@ use quipu_node::Request;
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules, element_of};
-use crate::check::finals::{self, Problem};
+use crate::check::finals::{self, Anomaly};
 use crate::check::ledger::{Ledger, Standing, View};
-use crate::check::names::{Asked, Removes};
-use crate::check::{Finding, Lives, ReadCheck};
+use crate::check::names::{Intent, Removes};
+use crate::check::{Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation};
 
 /// Number of different elements that are added and removed. It is small, so that operations conflict.
 const ELEMENTS: u64 = 10;
 
 const LOST: &str = "an acknowledged add is lost";
-const BACK: &str = "a removed element came back";
-const STRANGE: &str = "an element is shown twice, or was never added";
+const RESURRECTED: &str = "a removed element came back";
+const NEVER_ADDED: &str = "an element is shown twice, or was never added";
 
 pub(super) struct OrSet;
 
@@ -47,33 +47,39 @@ impl Rules for OrSet {
         })
     }
 
-    fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding {
-        let mut ledger = ledger(lives, history);
-        let of_all = std::mem::take(&mut ledger.problems);
-        let judge = |elements: &Vec<u64>| {
-            problems(&ledger, elements, View::End, &|element| {
+    fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
+        let mut ledger = ledger(incarnations, history);
+        let of_all = std::mem::take(&mut ledger.anomalies);
+        let check_read = |elements: &Vec<u64>| {
+            anomalies(&ledger, elements, View::End, &|element| {
                 ledger.must_end_with(element)
             })
         };
-        finals::finding(history, shown, |elements| json!(elements), judge, of_all)
-            .unless(ledger.doubt(shows))
+        finals::finding(
+            history,
+            shown,
+            |elements| json!(elements),
+            check_read,
+            of_all,
+        )
+        .unless(ledger.inconclusive_reason(shows))
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.
-    fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
-        let ledger = ledger(lives, history);
+    fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
+        let ledger = ledger(incarnations, history);
         let mut standing = Standing::new(&ledger);
         let mut check = ReadCheck::new("own-changes");
         for (index, read) in history.iter().enumerate() {
             if let Some(elements) = shown(read) {
                 standing.advance(index);
                 let must = |element: &u64| standing.must_show(read, element);
-                let problem = problems(&ledger, &elements, View::At(read), &must)
+                let anomaly = anomalies(&ledger, &elements, View::At(read), &must)
                     .into_iter()
                     .next();
-                check.note(
+                check.record(
                     index,
-                    problem.map(|problem| format!("a read at n{} {}", read.node, problem.text)),
+                    anomaly.map(|anomaly| format!("a read at n{} {}", read.node, anomaly.text)),
                 );
             }
         }
@@ -82,21 +88,21 @@ impl Rules for OrSet {
 }
 
 /// The additions and removals of each element.
-fn ledger<'a>(lives: &Lives, history: &'a [Operation]) -> Ledger<'a, u64> {
+fn ledger<'a>(incarnations: &Incarnations, history: &'a [Operation]) -> Ledger<'a, u64> {
     let asked = |_, op: &Operation| match op.action {
-        Action::AddElement(element) => Some(Asked {
+        Action::AddElement(element) => Some(Intent {
             makes: Some(element),
             names: 1..=1,
             removes: Removes::Merged(element),
         }),
-        Action::RemoveElement(element) => Some(Asked {
+        Action::RemoveElement(element) => Some(Intent {
             makes: None,
             names: 0..=0,
             removes: Removes::Under(element),
         }),
         _ => None,
     };
-    Ledger::new(lives, history, asked, shows)
+    Ledger::new(incarnations, history, asked, shows)
 }
 
 #[expect(
@@ -110,49 +116,51 @@ fn shows(read: &Operation, element: &u64) -> bool {
         .any(|shown| element_of(shown) == Some(*element))
 }
 
-/// Stands for every value that is not a number, and that no client can have added.
-const NO_NUMBER: u64 = u64::MAX;
+/// A placeholder for any value that is not a number, which no client can have added.
+const NOT_A_NUMBER: u64 = u64::MAX;
 
 fn shown(op: &Operation) -> Option<Vec<u64>> {
-    let id = |value| element_of(value).unwrap_or(NO_NUMBER);
+    let id = |value| element_of(value).unwrap_or(NOT_A_NUMBER);
     let mut shown: Vec<u64> = op.elements()?.iter().map(id).collect();
     shown.sort_unstable();
     Some(shown)
 }
 
-/// The problems of a read that shows these elements. `must` returns whether an element must be shown.
-fn problems(
+/// The anomalies of a read that shows these elements. `must` returns whether an element must be shown.
+fn anomalies(
     ledger: &Ledger<'_, u64>,
     elements: &[u64],
     view: View<'_>,
     must: &dyn Fn(&u64) -> bool,
-) -> Vec<Problem> {
+) -> Vec<Anomaly> {
     let shown: BTreeSet<u64> = elements.iter().copied().collect();
-    let mut problems = Vec::new();
-    let mut problem = |kind, text| problems.push(Problem { kind, text });
+    let mut anomalies = Vec::new();
+    let mut anomaly = |kind, text| anomalies.push(Anomaly { kind, text });
     if shown.len() < elements.len() {
-        problem(STRANGE, "shows an element twice".into());
+        anomaly(NEVER_ADDED, "shows an element twice".into());
     }
+
     for (element, _) in ledger.keys() {
         if shown.contains(element) {
             if !ledger.may_show(element, view) {
-                problem(
-                    BACK,
+                anomaly(
+                    RESURRECTED,
                     format!("shows {element}, although removes had seen every add of it"),
                 );
             }
         } else if must(element) {
-            let why = "an add of it was acknowledged, and no remove had seen it";
-            problem(LOST, format!("lacks element {element}: {why}"));
+            let reason = "an add of it was acknowledged, and no remove had seen it";
+            anomaly(LOST, format!("lacks element {element}: {reason}"));
         }
     }
-    if let Some(stranger) = shown.iter().find(|element| !ledger.knows(element)) {
-        let what = if *stranger == NO_NUMBER {
-            "a value that is no number".into()
+
+    if let Some(unknown) = shown.iter().find(|element| !ledger.knows(element)) {
+        let what = if *unknown == NOT_A_NUMBER {
+            "a value that is not a number".into()
         } else {
-            stranger.to_string()
+            unknown.to_string()
         };
-        problem(STRANGE, format!("shows {what}, which was never added"));
+        anomaly(NEVER_ADDED, format!("shows {what}, which was never added"));
     }
-    problems
+    anomalies
 }

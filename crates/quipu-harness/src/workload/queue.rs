@@ -14,12 +14,12 @@ use quipu_node::{Answer, Reply, Request, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules, element_of, with_last_reads};
-use crate::check::reads::{ANSWERS_MIN, SERVED_SHARE};
-use crate::check::{Finding, Lives, Proof, Validity};
+use crate::check::reads::{MIN_ANSWERS, SERVED_SHARE};
+use crate::check::{Finding, Incarnations, Proof, Validity};
 use crate::history::{Action, Delivery, Operation, Outcome};
 use crate::words::counted;
 
-const NOWHERE: &str = "a job is done that was never accepted";
+const NEVER_ENQUEUED: &str = "a job is done that was never accepted";
 const TWICE: &str = "a job is done twice";
 const LOST: &str = "an acknowledged job is lost";
 const NEARLY_ALL: &str = "nearly all jobs are lost";
@@ -38,6 +38,7 @@ impl Rules for Queue {
             Ordering::Equal => generator.rng.below(4) > 0,
             Ordering::Greater => true,
         };
+
         if enqueues {
             return Action::Enqueue(generator.next_number());
         }
@@ -77,18 +78,20 @@ impl Rules for Queue {
         ))
     }
 
-    fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding {
-        let delivery = lives.options().delivery;
+    fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
+        let delivery = incarnations.options().delivery;
         let found = Found::new(history);
-        let mut errors = vec![(NOWHERE, &found.nowhere)];
+
+        let mut errors = vec![(NEVER_ENQUEUED, &found.never_enqueued)];
         if delivery != Delivery::AtLeastOnce {
             errors.push((TWICE, &found.twice));
         }
-        let doubt = found.doubt(history);
-        if delivery != Delivery::AtMostOnce && doubt.is_none() {
+        let inconclusive_reason = found.inconclusive_reason(history);
+        if delivery != Delivery::AtMostOnce && inconclusive_reason.is_none() {
             errors.push((LOST, &found.lost));
         }
         errors.retain(|(_, proofs)| !proofs.is_empty());
+
         let mut kinds: Vec<_> = errors.iter().map(|(kind, _)| *kind).collect();
         if delivery == Delivery::AtMostOnce && found.is_useless() {
             kinds.push(NEARLY_ALL);
@@ -98,13 +101,14 @@ impl Rules for Queue {
             .flat_map(|(_, proofs)| *proofs)
             .cloned()
             .collect();
+
         let details = json!({
             "acknowledged-count": found.accepted,
             "done-count": found.done,
             "late-count": found.late,
             "lost-count": found.lost.len(),
             "repeated-count": found.twice.len(),
-            "unknown-count": found.nowhere.len(),
+            "unknown-count": found.never_enqueued.len(),
             "problems": proofs
                 .iter()
                 .take(10)
@@ -128,7 +132,11 @@ impl Rules for Queue {
             kinds,
             ..Finding::new("workload", validity, details, sentence)
         };
-        finding.unless(doubt.filter(|_| delivery != Delivery::AtMostOnce))
+        if delivery == Delivery::AtMostOnce {
+            finding
+        } else {
+            finding.unless(inconclusive_reason)
+        }
     }
 
     /// A server can accept jobs and report an empty queue although it hands out none.
@@ -158,12 +166,13 @@ pub(crate) struct Jobs {
 
 impl Jobs {
     /// Updates them after an operation. The worker does each job as soon as it has it.
-    pub(super) fn note(&mut self, action: &Action, outcome: &Outcome) {
+    pub(super) fn record(&mut self, action: &Action, outcome: &Outcome) {
         self.miscount = match (action, outcome) {
             (Action::Enqueue(_), Outcome::Fail(_)) => 1,
             (Action::Dequeue | Action::Reserve, Outcome::Fail(_)) => -1,
             _ => 0,
         };
+
         let Outcome::Ok(reply) = outcome else {
             self.may_have_more = false;
             return;
@@ -199,7 +208,7 @@ fn jobs(reply: &Reply) -> &[Value] {
 /// The anomalies of a history, and the numbers of jobs.
 #[derive(Default)]
 struct Found {
-    nowhere: Vec<Proof>,
+    never_enqueued: Vec<Proof>,
     twice: Vec<Proof>,
     lost: Vec<Proof>,
     /// Acknowledged jobs.
@@ -227,11 +236,12 @@ impl Found {
                     None => {
                         let sentence =
                             format!("n{} handed out {job}, which nobody had enqueued", op.node);
-                        found.nowhere.push(Proof::of(sentence, vec![index]));
+                        found.never_enqueued.push(Proof::of(sentence, vec![index]));
                     }
                 }
             }
         }
+
         let emptied = history.iter().rposition(|op| op.is_final && is_empty(op));
         for (index, op) in history.iter().enumerate() {
             let Action::Enqueue(job) = op.action else {
@@ -240,12 +250,13 @@ impl Found {
             let times = done.remove(&job).unwrap_or_default();
             found.count(op, index, job, &times, emptied, history);
         }
+
         for (job, times) in done {
             let sentence = format!(
                 "n{} handed out job {job}, which nobody had enqueued",
                 history[times[0]].node
             );
-            found.nowhere.push(Proof::of(sentence, times));
+            found.never_enqueued.push(Proof::of(sentence, times));
         }
         found
     }
@@ -262,7 +273,8 @@ impl Found {
     ) {
         let node = |index: usize| history[index].node;
         if let [one, other, ..] = times {
-            let (one_node, other_node) = (node(*one), node(*other));
+            let one_node = node(*one);
+            let other_node = node(*other);
             let sentence = if one_node == other_node {
                 format!("n{one_node} handed out job {job} twice")
             } else {
@@ -271,6 +283,7 @@ impl Found {
             self.twice
                 .push(Proof::of(sentence, vec![index, *one, *other]));
         }
+
         match (&op.outcome, times) {
             (Outcome::Fail(_), [first, ..]) => {
                 let sentence = format!(
@@ -278,7 +291,8 @@ impl Found {
                     op.node,
                     node(*first)
                 );
-                self.nowhere.push(Proof::of(sentence, vec![index, *first]));
+                self.never_enqueued
+                    .push(Proof::of(sentence, vec![index, *first]));
             }
             (Outcome::Ok(_), []) => {
                 let sentence = format!("n{} acknowledged job {job}, but nobody got it", op.node);
@@ -297,10 +311,11 @@ impl Found {
     }
 
     /// The reason why the missing jobs may not be lost, if there is one.
-    fn doubt(&self, history: &[Operation]) -> Option<String> {
+    fn inconclusive_reason(&self, history: &[Operation]) -> Option<String> {
         if self.lost.is_empty() {
             return None;
         }
+
         let missing = format!("{} missing", counted(self.lost.len(), "job"));
         let finals = || history.iter().filter(|op| op.is_final);
         if let Some(unread) = finals().find(|op| op.action == Action::Recover && !op.is_ok()) {
@@ -314,6 +329,7 @@ impl Found {
                 "{missing}, but the queue was not emptied at the end"
             ));
         }
+
         // An answer with a job may have been lost after the job was removed.
         let unanswered = history
             .iter()
@@ -329,19 +345,19 @@ impl Found {
 
     /// True if the queue delivers hardly anything.
     const fn is_useless(&self) -> bool {
-        self.accepted >= ANSWERS_MIN as usize && self.done * (SERVED_SHARE as usize) < self.accepted
+        self.accepted >= MIN_ANSWERS as usize && self.done * (SERVED_SHARE as usize) < self.accepted
     }
 
-    /// The numbers of anomalies, also of those that the promise allows, and the first error.
+    /// The numbers of anomalies, also of those that the delivery guarantee allows, and the first error.
     fn sentence(&self, first: Option<&Proof>) -> String {
         let counts = [
-            (&self.nowhere, "from nowhere"),
+            (&self.never_enqueued, "from nowhere"),
             (&self.twice, "done twice"),
             (&self.lost, "lost"),
         ];
         let counts = counts.iter().filter(|(found, _)| !found.is_empty());
         let counts: Vec<_> = counts
-            .map(|(found, words)| format!("{} {words}", counted(found.len(), "job")))
+            .map(|(found, description)| format!("{} {description}", counted(found.len(), "job")))
             .collect();
         match first {
             Some(first) => format!("{}; {}", counts.join(", "), first.sentence),

@@ -133,7 +133,8 @@ fn elements(elements: &[u64]) -> Reply {
 
 #[test]
 fn an_element_is_there_exactly_if_an_add_of_it_was_not_seen_by_a_remove() {
-    let (add, remove) = (Action::AddElement(1), Action::RemoveElement(1));
+    let add = Action::AddElement(1);
+    let remove = Action::RemoveElement(1);
     let added = || History::default().then(0, add.clone(), changed(&["a"], &[]));
     added()
         .ends(1, elements(&[1]))
@@ -145,6 +146,7 @@ fn an_element_is_there_exactly_if_an_add_of_it_was_not_seen_by_a_remove() {
         .ends(0, elements(&[1]))
         .ends(1, elements(&[]))
         .assert_wrong(Workload::OrSet, "differ");
+
     let removed = |seen: &[&str]| added().then(1, remove.clone(), changed(&[], seen));
     removed(&["a"])
         .ends(1, elements(&[]))
@@ -158,6 +160,7 @@ fn an_element_is_there_exactly_if_an_add_of_it_was_not_seen_by_a_remove() {
     removed(&[])
         .ends(1, elements(&[]))
         .assert_wrong(Workload::OrSet, "add is lost");
+
     added()
         .then(1, add.clone(), changed(&["a"], &[]))
         .ends(0, elements(&[1]))
@@ -195,7 +198,8 @@ fn a_removal_without_names_takes_what_its_node_had_and_perhaps_the_rest() {
 
 #[test]
 fn what_had_no_answer_may_have_happened_to_a_set_or_not() {
-    let (add, remove) = (Action::AddElement(1), Action::RemoveElement(1));
+    let add = Action::AddElement(1);
+    let remove = Action::RemoveElement(1);
     let added = || History::default().then(0, add.clone(), changed(&["a"], &[]));
     for shown in [elements(&[1]), elements(&[])] {
         added()
@@ -213,6 +217,7 @@ fn what_had_no_answer_may_have_happened_to_a_set_or_not() {
                 .then(1, remove.clone(), changed(&[], &["b"]));
         replaced.ends(1, shown).assert_valid(Workload::OrSet);
     }
+
     added()
         .then(0, add.clone(), lost())
         .ends(1, elements(&[]))
@@ -225,13 +230,15 @@ fn what_had_no_answer_may_have_happened_to_a_set_or_not() {
 
 #[test]
 fn a_set_names_what_it_has_made_and_all_that_it_removes() {
-    let (add, remove) = (Action::AddElement(1), Action::RemoveElement(1));
+    let add = Action::AddElement(1);
+    let remove = Action::RemoveElement(1);
     let workload = Workload::OrSet;
     let added = || History::default().then(0, add.clone(), changed(&["a"], &[]));
     added()
         .then(0, add.clone(), changed(&[], &[]))
         .ends(0, elements(&[1]))
         .assert_wrong(workload, "does not name the new change");
+
     let removed = |node, seen: &[&str]| added().then(node, remove.clone(), changed(&[], seen));
     removed(0, &[])
         .ends(0, elements(&[1]))
@@ -242,6 +249,7 @@ fn a_set_names_what_it_has_made_and_all_that_it_removes() {
     removed(1, &["b"])
         .ends(0, elements(&[1]))
         .assert_wrong(workload, "cannot have been present");
+
     // A node must also remove what it has shown, unless somebody else may have removed it meanwhile, or the node died.
     let shown = || added().then(1, Action::Read, Outcome::Ok(elements(&[1])));
     let leaves = |history: History| {
@@ -255,14 +263,16 @@ fn a_set_names_what_it_has_made_and_all_that_it_removes() {
 }
 
 #[test]
-fn doubt_ends_with_the_life_of_the_node_that_was_asked() {
-    let (add, remove) = (Action::AddElement(1), Action::RemoveElement(1));
+fn an_indeterminate_operation_cannot_outlive_its_node() {
+    let add = Action::AddElement(1);
+    let remove = Action::RemoveElement(1);
     let asked = || History::default().then(1, remove.clone(), lost());
     let added = |history: History| {
         history
             .then(0, add.clone(), changed(&["a"], &[]))
             .ends(0, elements(&[]))
     };
+
     added(asked()).assert_valid(Workload::OrSet);
     added(asked().dies(0)).assert_valid(Workload::OrSet);
     added(asked().dies(1)).assert_wrong(Workload::OrSet, "add is lost");
@@ -272,7 +282,8 @@ fn doubt_ends_with_the_life_of_the_node_that_was_asked() {
 
 #[test]
 fn a_node_shows_what_it_has_acknowledged_itself() {
-    let (add, remove) = (Action::AddElement(1), Action::RemoveElement(1));
+    let add = Action::AddElement(1);
+    let remove = Action::RemoveElement(1);
     let read = |node, history: History, shown: &[u64]| {
         history.then(node, Action::Read, Outcome::Ok(elements(shown)))
     };
@@ -283,6 +294,7 @@ fn a_node_shows_what_it_has_acknowledged_itself() {
         read(1, added(), &[]).own_changes_are_shown(Workload::OrSet),
         "it need not have arrived"
     );
+
     let removed = || added().then(1, remove.clone(), changed(&[], &["a"]));
     assert!(!read(1, removed(), &[1]).own_changes_are_shown(Workload::OrSet));
     for shown in [&[1][..], &[]] {
@@ -313,6 +325,7 @@ fn a_value_is_replaced_by_those_alone_who_have_read_it() {
             .then(1, Action::Read, Outcome::Ok(siblings(shown)))
             .then(1, write(2), changed(&["b"], &["a"]))
     };
+
     written(&[1])
         .ends(0, siblings(&[2]))
         .assert_valid(Workload::MvRegister);
@@ -328,6 +341,7 @@ fn a_value_is_replaced_by_those_alone_who_have_read_it() {
     written(&[])
         .ends(0, siblings(&[1, 2, 3]))
         .assert_wrong(Workload::MvRegister, "was never written");
+
     // Without a context, the reply determines what was replaced.
     let blind = |outcome| {
         let write = Action::Write {
@@ -376,6 +390,7 @@ fn a_write_without_a_context_replaces_what_its_node_had() {
     read.then(1, write(2), changed(&["b"], &[]))
         .ends(0, kept)
         .assert_wrong(workload, "was incomplete");
+
     // A write that left no trace replaced nothing.
     written()
         .then(1, write(2), lost())
@@ -404,12 +419,14 @@ fn nothing_is_sold_that_is_not_there() {
         .then(1, Action::Add(-3), done())
         .ends(0, count(3))
         .assert_wrong(workload, "not the sum");
+
     let twice = stocked()
         .then(1, Action::Add(-2), done())
         .then(0, Action::Add(-2), done());
     twice
         .ends(0, count(-1))
         .assert_wrong(workload, "more was sold");
+
     // The sale came before the stock.
     let early = History::default()
         .then(1, Action::Add(-1), done())
@@ -417,6 +434,7 @@ fn nothing_is_sold_that_is_not_there() {
     early
         .ends(0, count(0))
         .assert_wrong(workload, "more was sold");
+
     let perhaps =
         History::default()
             .then(0, Action::Add(1), lost())
@@ -445,6 +463,7 @@ fn quantities_add_up_and_the_largest_setting_counts() {
         product: product(),
         quantity,
     };
+
     let added = || {
         History::default()
             .then(0, add(2), changed(&["a"], &[]))
@@ -454,6 +473,7 @@ fn quantities_add_up_and_the_largest_setting_counts() {
     added()
         .ends(0, lines(3))
         .assert_wrong(workload, "addition is lost");
+
     let removed = added().then(0, Action::RemoveItem(product()), changed(&[], &["a"]));
     removed.ends(0, lines(3)).assert_valid(workload);
     let ordered = || added().then(0, Action::Checkout, changed(&["o"], &["a", "b"]));
@@ -461,6 +481,7 @@ fn quantities_add_up_and_the_largest_setting_counts() {
     ordered()
         .ends(0, lines(2))
         .assert_wrong(workload, "came back");
+
     let settings = || {
         added().then(0, set(4), changed(&["s"], &["a", "b"])).then(
             1,
@@ -472,6 +493,7 @@ fn quantities_add_up_and_the_largest_setting_counts() {
     settings()
         .ends(0, lines(11))
         .assert_wrong(workload, "counts twice");
+
     for quantity in [0, 2, 3, 5] {
         added()
             .then(0, Action::RemoveItem(product()), lost())
@@ -488,6 +510,7 @@ fn quantities_add_up_and_the_largest_setting_counts() {
         .then(0, add(4), lost())
         .ends(0, lines(7))
         .assert_wrong(workload, "no sum");
+
     // An add that works by setting: the contributions that it names as replaced are removed together with it.
     let folded = added().then(0, add(1), changed(&["c"], &["a", "b"]));
     folded

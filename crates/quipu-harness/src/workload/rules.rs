@@ -4,7 +4,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request};
 
 use super::{Generator, LastRead};
-use crate::check::{Finding, Lives, ReadCheck};
+use crate::check::{Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Options, Outcome};
 
 /// The rules of a workload.
@@ -17,15 +17,15 @@ pub(crate) trait Rules {
         self.draw(generator)
     }
 
-    /// The request for an operation, and the form of a successful reply. `None` if clients of this workload do not do
+    /// The request for an operation, and the shape of a successful reply. `None` if clients of this workload do not do
     /// the operation.
     fn request(&self, action: &Action, last_read: &LastRead) -> Option<(Request, ReplyShape)>;
 
-    /// Judges a history.
-    fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding;
+    /// Checks a history.
+    fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding;
 
     /// Checks every read, not only the final ones. These checks count only under `--strict`.
-    fn check_reads(&self, _lives: &Lives, _history: &[Operation]) -> Vec<ReadCheck> {
+    fn check_reads(&self, _lives: &Incarnations, _history: &[Operation]) -> Vec<ReadCheck> {
         Vec::new()
     }
 
@@ -76,7 +76,7 @@ pub(crate) trait Rules {
     }
 
     /// For each operation, true if a correct node may refuse it.
-    fn refusable(&self, _lives: &Lives, history: &[Operation]) -> Vec<bool> {
+    fn refusable(&self, _lives: &Incarnations, history: &[Operation]) -> Vec<bool> {
         history
             .iter()
             .map(|op| self.may_refuse(&op.action))
@@ -89,7 +89,7 @@ pub(crate) trait Rules {
     }
 
     /// True if the operation changes nothing, so that it counts as failed after any error.
-    fn is_harmless(&self, _action: &Action) -> bool {
+    fn is_read_only(&self, _action: &Action) -> bool {
         false
     }
 
@@ -108,7 +108,7 @@ pub(crate) trait Rules {
 
     /// The outcome of an operation without a successful reply.
     fn error(&self, action: &Action, definite: bool, text: String) -> Outcome {
-        let failed = self.trusts_errors() && (definite || self.is_harmless(action));
+        let failed = self.trusts_errors() && (definite || self.is_read_only(action));
         if failed {
             Outcome::Fail(text)
         } else {
@@ -118,10 +118,10 @@ pub(crate) trait Rules {
 }
 
 /// The maximum number of keys that the probes of a node read.
-const PROBED_KEYS_MAX: usize = 200;
+const MAX_PROBED_KEYS: usize = 200;
 
 /// Selects the keys to probe, at even distances. Keys are numbered in order of use, so the sample covers the whole load.
 pub(super) fn probe_keys(keys: Vec<u64>) -> Vec<u64> {
-    let distance = keys.len().div_ceil(PROBED_KEYS_MAX).max(1);
+    let distance = keys.len().div_ceil(MAX_PROBED_KEYS).max(1);
     keys.into_iter().step_by(distance).collect()
 }

@@ -2,7 +2,7 @@
 //!
 //! The check is Jepsen's full-set check, as used by Maelstrom, applied to every final read.
 //!
-//! Maelstrom reads every node at the end, in random order, and judges only by the read that was invoked last. If one
+//! Maelstrom reads every node at the end, in random order, and checks only by the read that was invoked last. If one
 //! node in five lacks elements, it notices in one run out of five. Here every final read counts, so the verdict is the
 //! one that Maelstrom gives in the least favourable order. A final read must also not show elements that were never
 //! added, which Maelstrom does not check.
@@ -16,13 +16,13 @@ use quipu_node::{Request, Time, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules, element_of, other_type};
-use crate::check::{Finding, Lives, ReadCheck, Validity};
+use crate::check::{Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::words::counted;
 
 const LOST: &str = "elements lost";
 const REFUSED: &str = "a refused element is shown";
-const STRANGE: &str = "a read shows an element that was never added";
+const NEVER_ADDED: &str = "a read shows an element that was never added";
 
 /// Maximum number of elements named in a sentence.
 const EXAMPLES: usize = 5;
@@ -44,11 +44,11 @@ impl Rules for GSet {
         })
     }
 
-    fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
-        judge(history)
+    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
+        check_history(history)
     }
 
-    fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+    fn check_reads(&self, _: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         reads::check(history)
     }
 
@@ -73,9 +73,9 @@ struct Element {
     missing: bool,
 }
 
-/// The fate of one element.
+/// The outcome for one element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum ElementOutcome {
     Lost,
     NeverRead,
     Stable { latency_ms: u64 },
@@ -86,12 +86,12 @@ struct FinalRead<'a> {
     read: &'a Operation,
     shown: usize,
     missing: Vec<u64>,
-    strange: Vec<&'a Value>,
+    never_added: Vec<&'a Value>,
 }
 
 /// Checks that the final reads show all elements that were added, and no others.
-pub(super) fn judge(history: &[Operation]) -> Finding {
-    let (elements, finals) = judged(history);
+pub(super) fn check_history(history: &[Operation]) -> Finding {
+    let (elements, finals) = analyze(history);
     let ids = |wanted: fn(&Element) -> bool| -> Vec<u64> {
         elements
             .iter()
@@ -99,42 +99,46 @@ pub(super) fn judge(history: &[Operation]) -> Finding {
             .map(|(id, _)| *id)
             .collect()
     };
-    let lost = ids(|element| element.missing || element.fate() == Fate::Lost);
+
+    let lost = ids(|element| element.missing || element.outcome() == ElementOutcome::Lost);
     let refused = ids(|element| element.refused && element.last_present.is_some());
-    let never_read = ids(|element| element.fate() == Fate::NeverRead).len();
+    let never_read = ids(|element| element.outcome() == ElementOutcome::NeverRead).len();
     let mut latencies: Vec<_> = elements
         .iter()
         .filter(|(_, element)| !element.missing)
-        .filter_map(|(_, element)| match element.fate() {
-            Fate::Stable { latency_ms } => Some(latency_ms),
+        .filter_map(|(_, element)| match element.outcome() {
+            ElementOutcome::Stable { latency_ms } => Some(latency_ms),
             _ => None,
         })
         .collect();
     latencies.sort_unstable();
+
     let short: Vec<_> = finals
         .iter()
         .filter(|found| !found.missing.is_empty())
         .collect();
-    let strange_values = || {
+    let never_added_values = || {
         finals
             .iter()
-            .flat_map(|found| found.strange.iter().copied())
+            .flat_map(|found| found.never_added.iter().copied())
     };
-    let mut strange: Vec<String> = strange_values().map(to_json).collect();
-    strange.sort();
-    strange.dedup();
-    let told = [
+    let mut never_added: Vec<String> = never_added_values().map(to_json).collect();
+    never_added.sort();
+    never_added.dedup();
+
+    let described = [
         (
             LOST,
             sentence(&lost, "lost").map(|text| text + &by_node(&short)),
         ),
         (REFUSED, sentence(&refused, "refused but shown")),
-        (STRANGE, sentence(&strange, "shown but never added")),
+        (NEVER_ADDED, sentence(&never_added, "shown but never added")),
     ];
-    let (kinds, mut sentences): (Vec<_>, Vec<_>) = told
+    let (kinds, mut sentences): (Vec<_>, Vec<_>) = described
         .into_iter()
         .filter_map(|(kind, text)| Some((kind, text?)))
         .unzip();
+
     // This explains the others.
     let was_added = |value: &&Value| {
         value
@@ -142,9 +146,10 @@ pub(super) fn judge(history: &[Operation]) -> Finding {
             .parse()
             .is_ok_and(|id| find(&elements, id).is_some())
     };
-    if let Some(other_type) = strange_values().filter(was_added).find_map(other_type) {
+    if let Some(other_type) = never_added_values().filter(was_added).find_map(other_type) {
         sentences.insert(0, other_type);
     }
+
     let validity = match (kinds.is_empty(), latencies.is_empty()) {
         (false, _) => Validity::Invalid,
         (true, true) => Validity::Unknown,
@@ -153,6 +158,7 @@ pub(super) fn judge(history: &[Operation]) -> Finding {
     if validity == Validity::Unknown {
         sentences.push("no element appears in the last reads".into());
     }
+
     let details = json!({
         "attempt-count": elements.len(),
         "stable-count": latencies.len(),
@@ -161,7 +167,7 @@ pub(super) fn judge(history: &[Operation]) -> Finding {
         "lost-count": lost.len(),
         "lost": lost,
         "refused": refused,
-        "strange": strange,
+        "strange": never_added,
         "stable-latencies": quantiles(&latencies),
         "final-reads": finals.iter().map(|found| found.shown).collect::<Vec<_>>(),
         "errors": short.iter().map(|found| found.to_json()).collect::<Vec<_>>(),
@@ -194,16 +200,16 @@ fn sentence<T: std::fmt::Display>(elements: &[T], what: &str) -> Option<String> 
 
 /// The element with this number.
 fn find(elements: &[(u64, Element)], wanted: u64) -> Option<&Element> {
-    let place = elements.binary_search_by_key(&wanted, |(id, _)| *id).ok()?;
-    Some(&elements[place].1)
+    let index = elements.binary_search_by_key(&wanted, |(id, _)| *id).ok()?;
+    Some(&elements[index].1)
 }
 
 /// Maelstrom's verdict on this order of final reads.
 fn maelstrom(elements: &[(u64, Element)]) -> Validity {
-    let fates = || elements.iter().map(|(_, element)| element.fate());
-    if fates().any(|fate| fate == Fate::Lost) {
+    let outcomes = || elements.iter().map(|(_, element)| element.outcome());
+    if outcomes().any(|outcome| outcome == ElementOutcome::Lost) {
         Validity::Invalid
-    } else if fates().any(|fate| matches!(fate, Fate::Stable { .. })) {
+    } else if outcomes().any(|outcome| matches!(outcome, ElementOutcome::Stable { .. })) {
         Validity::Valid
     } else {
         Validity::Unknown
@@ -212,20 +218,21 @@ fn maelstrom(elements: &[(u64, Element)]) -> Validity {
 
 /// The number of elements that each final read lacks.
 fn by_node(short: &[&FinalRead<'_>]) -> String {
-    let mut most: BTreeMap<u16, usize> = BTreeMap::new();
+    let mut max_missing: BTreeMap<u16, usize> = BTreeMap::new();
     for found in short {
-        let missing = most.entry(found.read.node).or_default();
+        let missing = max_missing.entry(found.read.node).or_default();
         *missing = found.missing.len().max(*missing);
     }
-    let mut list: Vec<_> = most
+
+    let mut list: Vec<_> = max_missing
         .iter()
         .take(10)
         .map(|(node, missing)| format!("n{node} {missing}"))
         .collect();
-    if most.len() > list.len() {
+    if max_missing.len() > list.len() {
         list.push(format!(
             "and {}",
-            counted(most.len() - list.len(), "more node")
+            counted(max_missing.len() - list.len(), "more node")
         ));
     }
     if list.is_empty() {
@@ -236,9 +243,10 @@ fn by_node(short: &[&FinalRead<'_>]) -> String {
 }
 
 /// All elements in ascending order, and all final reads that were answered.
-fn judged(history: &[Operation]) -> (Vec<(u64, Element)>, Vec<FinalRead<'_>>) {
+fn analyze(history: &[Operation]) -> (Vec<(u64, Element)>, Vec<FinalRead<'_>>) {
     let mut elements: Vec<_> = attempts(history).into_iter().collect();
     let mut finals = Vec::new();
+
     // In order of invocation, because the last read decides.
     let mut reads: Vec<_> = history
         .iter()
@@ -267,17 +275,18 @@ fn judged(history: &[Operation]) -> (Vec<(u64, Element)>, Vec<FinalRead<'_>>) {
                 }
             }
         }
+
         if read.is_final {
             let is_known = |value: &&Value| {
                 let element = element_of(value).and_then(|id| find(&elements, id));
                 element.is_some_and(|element| element.invoked <= read.completed)
             };
-            let strange = values.iter().filter(|value| !is_known(value)).collect();
+            let never_added = values.iter().filter(|value| !is_known(value)).collect();
             finals.push(FinalRead {
                 read,
                 shown: shown.len(),
                 missing,
-                strange,
+                never_added,
             });
         }
     }
@@ -318,20 +327,22 @@ impl Element {
         self.known = Some(self.known.map_or(at, |known| known.min(at)));
     }
 
-    /// Jepsen's judgement, which depends on the read invoked last.
-    fn fate(&self) -> Fate {
+    /// Jepsen's classification, which depends on the read invoked last.
+    fn outcome(&self) -> ElementOutcome {
         match (self.last_present, self.last_absent) {
             (Some(present), absent) if absent.is_none_or(|absent| absent < present) => {
                 let settled = absent.unwrap_or(Time::ZERO);
                 let latency = self
                     .known
                     .map_or(0, |known| settled.since(known).as_millis());
-                Fate::Stable {
+                ElementOutcome::Stable {
                     latency_ms: u64::try_from(latency).unwrap_or(u64::MAX),
                 }
             }
-            (_, Some(absent)) if self.known.is_some_and(|known| known < absent) => Fate::Lost,
-            _ => Fate::NeverRead,
+            (_, Some(absent)) if self.known.is_some_and(|known| known < absent) => {
+                ElementOutcome::Lost
+            }
+            _ => ElementOutcome::NeverRead,
         }
     }
 }

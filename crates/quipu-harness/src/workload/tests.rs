@@ -142,8 +142,8 @@ fn a_counter_may_show_an_indeterminate_add_or_not_but_nothing_else() {
 
 #[test]
 fn a_counter_proves_little_when_a_quarter_of_what_it_acknowledged_could_be_missing_unseen() {
-    let judged = |in_doubt: &[i64], answer, shown| {
-        let mut history: Vec<_> = in_doubt
+    let verdict_with = |indeterminate: &[i64], answer, shown| {
+        let mut history: Vec<_> = indeterminate
             .iter()
             .map(|delta| op(0, Action::Add(*delta), 2, 3, lost()))
             .collect();
@@ -157,26 +157,27 @@ fn a_counter_proves_little_when_a_quarter_of_what_it_acknowledged_could_be_missi
             violations(Workload::GCounter, &history, "refusals"),
         )
     };
+
     assert_eq!(
-        judged(&[5, 5, 5, 5, 4], Answer::Missing, 100),
+        verdict_with(&[5, 5, 5, 5, 4], Answer::Missing, 100),
         (Validity::Valid, 0)
     );
     assert_eq!(
-        judged(&[5, 5, 5, 5, 5], Answer::Missing, 100),
+        verdict_with(&[5, 5, 5, 5, 5], Answer::Missing, 100),
         (Validity::Unknown, 0)
     );
-    // A few adds in doubt are normal in a short run.
+    // A few adds indeterminate are normal in a short run.
     assert_eq!(
-        judged(&[25, 25, 25, 25], Answer::Missing, 100),
+        verdict_with(&[25, 25, 25, 25], Answer::Missing, 100),
         (Validity::Valid, 0)
     );
-    // The node refused the adds and did not count them, so nothing is in doubt.
+    // The node refused the adds and did not count them, so nothing is indeterminate.
     assert_eq!(
-        judged(&[5, 5, 5, 5, 5], Answer::Refusal(ErrorKind::Abort), 100),
+        verdict_with(&[5, 5, 5, 5, 5], Answer::Rejection(ErrorKind::Abort), 100),
         (Validity::Valid, 0)
     );
     assert_eq!(
-        judged(&[5, 5, 5, 5, 5], Answer::Refusal(ErrorKind::Abort), 125),
+        verdict_with(&[5, 5, 5, 5, 5], Answer::Rejection(ErrorKind::Abort), 125),
         (Validity::Unknown, 1)
     );
 }
@@ -197,6 +198,7 @@ fn a_wrong_sum_is_named_after_the_adds_that_explain_it() {
         )
         .kinds[0]
     };
+
     assert!(
         kind(Workload::PnCounter, &[-5], &[0, 0]).contains("lost updates"),
         "too much, and yet lost"
@@ -253,7 +255,7 @@ fn a_few_refused_swaps_prove_nothing() {
     let refused = |count: u64| {
         let swap = |at| {
             let outcome = Outcome::Fail("PreconditionFailed: another value".into());
-            let answer = Answer::Refusal(ErrorKind::PreconditionFailed);
+            let answer = Answer::Rejection(ErrorKind::PreconditionFailed);
             Operation {
                 answer,
                 ..op(
@@ -278,6 +280,7 @@ fn a_few_refused_swaps_prove_nothing() {
         let checked = check(&options(Workload::LinKv, false), &history, &[]);
         (checked.verdict, checked.maelstrom)
     };
+
     assert_eq!(refused(2), (Validity::Unknown, Validity::Invalid));
     assert_eq!(refused(20), (Validity::Invalid, Validity::Invalid));
 }
@@ -447,7 +450,7 @@ fn agreement_is_not_reported_if_a_wrong_final_read_of_a_counter_differs() {
 #[test]
 fn what_was_refused_must_not_be_shown() {
     let mut refused = op(0, Action::Broadcast(1), 0, 1, Outcome::Fail("no".into()));
-    refused.answer = Answer::Refusal(ErrorKind::Abort);
+    refused.answer = Answer::Rejection(ErrorKind::Abort);
     let added = op(0, Action::Broadcast(0), 0, 1, done());
     let history = [
         added,
@@ -461,7 +464,7 @@ fn what_was_refused_must_not_be_shown() {
 #[test]
 fn a_number_that_is_shown_as_text_has_another_type() {
     let shows = |values: &[Value]| Outcome::Ok(Reply::Messages(values.into()));
-    let told = |values: &[Value]| {
+    let sentence_of = |values: &[Value]| {
         let added = op(0, Action::Broadcast(7), 0, 1, done());
         let history = [added, last(op(1, Action::Read, 9, 10, shows(values)))];
         let checked = check(&options(Workload::Broadcast, false), &history, &[]);
@@ -482,7 +485,8 @@ fn a_number_that_is_shown_as_text_has_another_type() {
             examples.collect::<Vec<_>>(),
         )
     };
-    let (sentence, examples) = told(&["7".into()]);
+
+    let (sentence, examples) = sentence_of(&["7".into()]);
     assert!(
         sentence.starts_with("reads show \"7\" instead of 7: the type differs; "),
         "{sentence}"
@@ -496,25 +500,31 @@ fn a_number_that_is_shown_as_text_has_another_type() {
         ["n1 shows \"7\", which had not been added by then"]
     );
     assert!(
-        !told(&[Value::from(7_u64), "8".into()]).0.contains("type"),
+        !sentence_of(&[Value::from(7_u64), "8".into()])
+            .0
+            .contains("type"),
         "nobody added 8"
     );
-    assert_eq!(told(&[Value::from(7_u64)]), (String::new(), Vec::new()));
+    assert_eq!(
+        sentence_of(&[Value::from(7_u64)]),
+        (String::new(), Vec::new())
+    );
 }
 
 #[test]
 fn values_of_another_type_are_named_as_they_are() {
-    let told = |workload, action: Action, reply: Reply| {
+    let sentence_of = |workload, action: Action, reply: Reply| {
         let history = [op(0, action, 0, 1, Outcome::Ok(reply))];
         let checked = check(&options(workload, false), &history, &[]);
         assert_eq!(checked.verdict, Validity::Invalid);
         checked.workload().sentence.clone().unwrap()
     };
+
     let text = "reads show \"4\" instead of 4: the type differs; ";
     let answer = |value: Value| Reply::Kv(quipu_node::Answer::Value(value));
-    let sentence = told(Workload::LinKv, Action::ReadKey(1), answer("4".into()));
+    let sentence = sentence_of(Workload::LinKv, Action::ReadKey(1), answer("4".into()));
     assert!(sentence.starts_with(text), "{sentence}");
-    let sentence = told(Workload::LinKv, Action::ReadKey(1), answer("four".into()));
+    let sentence = sentence_of(Workload::LinKv, Action::ReadKey(1), answer("four".into()));
     assert!(
         sentence.starts_with("a read shows \"four\", but clients write only integers; "),
         "{sentence}"
@@ -527,13 +537,13 @@ fn values_of_another_type_are_named_as_they_are() {
     };
     let transact = |workload, value| {
         let asked = Action::Transact(vec![read(Value::Null)]);
-        told(workload, asked, Reply::Transacted([read(value)].into()))
+        sentence_of(workload, asked, Reply::Transacted([read(value)].into()))
     };
     assert!(transact(Workload::TxnRwRegister, "4".into()).starts_with(text));
     assert!(transact(Workload::TxnListAppend, Value::List(["4".into()].into())).starts_with(text));
 
     let logs = [("1".into(), vec![(0, "4".into())])].into_iter().collect();
-    let sentence = told(
+    let sentence = sentence_of(
         Workload::Kafka,
         Action::Poll,
         Reply::Log(LogReply::Polled(logs)),
@@ -738,7 +748,7 @@ fn a_server_that_does_not_run_may_refuse_all_requests() {
         )
     };
     let refused = |at| Operation {
-        answer: Answer::Refusal(ErrorKind::TemporarilyUnavailable),
+        answer: Answer::Rejection(ErrorKind::TemporarilyUnavailable),
         ..op(
             0,
             Action::Generate,

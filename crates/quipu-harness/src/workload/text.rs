@@ -1,13 +1,13 @@
 //! `text`: a text that all clients edit. Every acknowledged character that was not deleted must be present once, and
 //! all reads must agree on an order.
 //!
-//! Clients insert each character once, so a character identifies its insertion ([`letters`]). This allows an exact
+//! Clients insert each character once, so a character identifies its insertion ([`chars`]). This allows an exact
 //! check of the *strong list specification* (Attiya et al., 2016) in [`order`]. Each edit is also compared with what
-//! its node showed before and after it ([`places`]).
+//! its node showed before and after it ([`positions`]).
 
-mod letters;
+mod chars;
 mod order;
-mod places;
+mod positions;
 #[cfg(test)]
 mod tests;
 
@@ -18,9 +18,9 @@ use quipu_node::{Reply, Request, Time};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules};
-use crate::check::{Finding, Lives, ReadCheck, finals};
+use crate::check::{Finding, Incarnations, ReadCheck, finals};
 use crate::history::{Action, Operation, Outcome};
-use letters::{Letter, Letters};
+use chars::{Chars, InsertedChar};
 
 pub(super) struct Text;
 
@@ -31,7 +31,9 @@ impl Rules for Text {
         if draw < 8 {
             return Action::Read;
         }
-        let (at, length) = (generator.rng.below(1001) as u16, 1 + generator.rng.below(3));
+
+        let at = generator.rng.below(1001) as u16;
+        let length = 1 + generator.rng.below(3);
         if draw >= 15 {
             return Action::Delete { at, length };
         }
@@ -68,74 +70,83 @@ impl Rules for Text {
         })
     }
 
-    fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding {
-        let letters = Letters::new(lives, history);
-        let is_deleted = |letter: &Letter| !letter.deleted_by.is_empty();
-        let stays = |letter: &Letter| history[letter.op].is_ok() && !is_deleted(letter);
-        let expected: Vec<usize> = (0..letters.all.len())
-            .filter(|id| stays(&letters.all[*id]))
+    fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
+        let chars = Chars::new(incarnations, history);
+        let is_deleted = |inserted_char: &InsertedChar| !inserted_char.deleted_by.is_empty();
+        let stays = |inserted_char: &InsertedChar| {
+            history[inserted_char.op].is_ok() && !is_deleted(inserted_char)
+        };
+        let expected: Vec<usize> = (0..chars.all.len())
+            .filter(|id| stays(&chars.all[*id]))
             .collect();
-        let problems = |text: &String| {
-            letters.problems(
+        let anomalies = |text: &String| {
+            chars.anomalies(
                 text,
                 Time::from_nanos(u64::MAX),
                 expected.iter(),
                 is_deleted,
             )
         };
-        let mut of_all = places::problems(lives, &letters);
-        of_all.extend(order::problem(history));
+
+        let mut of_all = positions::anomalies(incarnations, &chars);
+        of_all.extend(order::anomaly(history));
         finals::finding(
             history,
             |op| shown(op).map(String::from),
             |text| json!(text),
-            problems,
+            anomalies,
             of_all,
         )
     }
 
-    fn refusable(&self, lives: &Lives, history: &[Operation]) -> Vec<bool> {
-        places::beyond_end(lives, &Letters::new(lives, history))
+    fn refusable(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<bool> {
+        positions::beyond_end(incarnations, &Chars::new(incarnations, history))
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been inserted by then.
-    fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
-        let letters = Letters::new(lives, history);
-        let mut acknowledged: Vec<usize> = (0..letters.all.len())
-            .filter(|id| history[letters.all[*id].op].is_ok())
+    fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
+        let chars = Chars::new(incarnations, history);
+        let mut acknowledged: Vec<usize> = (0..chars.all.len())
+            .filter(|id| history[chars.all[*id].op].is_ok())
             .collect();
-        acknowledged.sort_by_key(|id| history[letters.all[*id].op].completed);
+        acknowledged.sort_by_key(|id| history[chars.all[*id].op].completed);
         let mut acknowledged = acknowledged.into_iter().peekable();
+
         // For each node, the characters that it acknowledged and that no client has asked to delete yet.
         let mut own: BTreeMap<u16, Vec<usize>> = BTreeMap::new();
         let mut check = ReadCheck::new("own-changes");
         for (index, read) in history.iter().enumerate() {
             let Some(text) = shown(read) else { continue };
-            let by = |id: &usize| &history[letters.all[*id].op];
+            let by = |id: &usize| &history[chars.all[*id].op];
             while let Some(id) = acknowledged.next_if(|id| by(id).completed < read.invoked) {
                 own.entry(by(&id).node).or_default().push(id);
             }
+
             let own = own.entry(read.node).or_default();
             let deleted = |id: &usize, when: Time| {
-                letters.all[*id]
+                chars.all[*id]
                     .deleted_by
                     .iter()
                     .any(|deletion| history[*deletion].invoked <= when)
             };
             own.retain(|id| !deleted(id, read.invoked));
-            let deleted_here = |letter: &Letter| {
-                let mut deletions = letter.deleted_by.iter().map(|deletion| &history[*deletion]);
+            let deleted_here = |inserted_char: &InsertedChar| {
+                let mut deletions = inserted_char
+                    .deleted_by
+                    .iter()
+                    .map(|deletion| &history[*deletion]);
                 deletions
                     .any(|deletion| deletion.node == read.node && deletion.completed < read.invoked)
             };
+
             let expected = own.iter().filter(|id| !deleted(id, read.completed));
-            let problem = letters
-                .problems(text, read.completed, expected, deleted_here)
+            let anomaly = chars
+                .anomalies(text, read.completed, expected, deleted_here)
                 .into_iter()
                 .next();
-            check.note(
+            check.record(
                 index,
-                problem.map(|problem| format!("n{} {}", read.node, problem.text)),
+                anomaly.map(|anomaly| format!("n{} {}", read.node, anomaly.text)),
             );
         }
         vec![check]

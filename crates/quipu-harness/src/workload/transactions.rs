@@ -1,4 +1,4 @@
-//! `txn-list-append` and `txn-rw-register`: transactions over lists or registers, judged by consistency models.
+//! `txn-list-append` and `txn-rw-register`: transactions over lists or registers, checked against consistency models.
 
 mod maelstrom;
 mod replication;
@@ -7,14 +7,14 @@ use quipu_histories::transaction::{
     self, Anomaly, Cause, ConsistencyModel, Cycle, Order, RepeatedWrite, Report, Transaction,
     check_lists, check_registers, find_write_cycles,
 };
-use quipu_histories::{Completion, Operation as Judged};
+use quipu_histories::{Completion, Operation as CheckerOperation};
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{MicroKind, MicroOperation, Reply, Request, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules, with_other_type};
-use crate::check::reads::ANSWERS_MIN;
-use crate::check::{Finding, Link, Lives, Proof, ReadCheck, Validity};
+use crate::check::reads::MIN_ANSWERS;
+use crate::check::{Finding, Incarnations, Link, Proof, ReadCheck, Validity};
 use crate::history::{Action, Operation, Options, Outcome};
 pub(super) use replication::REPLICATION;
 
@@ -34,10 +34,10 @@ impl Rules for Transactions {
         let Generator {
             rng,
             keys,
-            txn_length_max,
+            max_txn_length,
             ..
         } = generator;
-        let length = 1 + rng.below(*txn_length_max);
+        let length = 1 + rng.below(*max_txn_length);
         let draw = |_| {
             if rng.below(2) == 0 {
                 let (key, value) = keys.draw_write(rng);
@@ -68,6 +68,7 @@ impl Rules for Transactions {
             number(&operation.key).is_some()
                 && (is_read || operation.kind == self.change && is_number(&operation.value))
         };
+
         let shape = if self.change == MicroKind::Append {
             ReplyShape::TransactLists
         } else {
@@ -77,11 +78,11 @@ impl Rules for Transactions {
         operations.iter().all(is_known).then(request)
     }
 
-    fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding {
+    fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
         if let Some(index) = history.iter().position(|op| results(op).is_none()) {
-            let place = place(&history[index]);
+            let location = location(&history[index]);
             let sentence = format!(
-                "the reply of {place} does not repeat the operations of its request; `txn_ok` must list the same \
+                "the reply of {location} does not repeat the operations of its request; `txn_ok` must list the same \
                  operations in the same order, and only fill in the values of reads"
             );
             let kinds = vec!["a reply does not repeat the operations of its request"];
@@ -94,7 +95,8 @@ impl Rules for Transactions {
                 ..finding
             };
         }
-        let models = lives.options().consistency_models.list();
+
+        let models = incarnations.options().consistency_models.list();
         let reports = if self.change == MicroKind::Append {
             let list = |value: &Value| {
                 value
@@ -114,6 +116,7 @@ impl Rules for Transactions {
                 check_registers,
             )
         };
+
         match reports {
             Ok(reports) => {
                 let mut finding = finding(models, &reports, history);
@@ -134,7 +137,7 @@ impl Rules for Transactions {
         }
     }
 
-    fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
+    fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let mut check = ReadCheck::new(ABSENT_REGISTERS);
         let is_absent = is_absent(history);
         for (index, op) in history.iter().enumerate() {
@@ -145,13 +148,13 @@ impl Rules for Transactions {
                         op.node
                     )
                 };
-                check.note(index, (*value != Value::Null).then(text));
+                check.record(index, (*value != Value::Null).then(text));
             }
         }
-        [check, self.write_cycles(lives.options(), history)]
+        [check, self.write_cycles(incarnations.options(), history)]
             .into_iter()
             .filter(|check| check.violations > 0)
-            .chain(replication::check(lives, history))
+            .chain(replication::check(incarnations, history))
             .collect()
     }
 
@@ -159,8 +162,8 @@ impl Rules for Transactions {
         if options.node_count == 1 {
             return Vec::new();
         }
-        let length_max = usize::try_from(options.max_txn_length).unwrap_or(usize::MAX);
-        replication::probes(history, self.change, length_max, node)
+        let max_length = usize::try_from(options.max_txn_length).unwrap_or(usize::MAX);
+        replication::probes(history, self.change, max_length, node)
     }
 
     fn has_final_reads(&self) -> bool {
@@ -187,12 +190,16 @@ impl Transactions {
         {
             return check;
         }
+
         let is_absent = is_absent(history);
         let register = |value: &Value| (!is_absent(value)).then(|| integer(value));
-        let transactions: Vec<_> = history.iter().map(|op| judged(op, register)).collect();
+        let transactions: Vec<_> = history
+            .iter()
+            .map(|op| to_transaction(op, register))
+            .collect();
         // The finding of the workload reports a repeated write.
         for cycle in find_write_cycles(&transactions).unwrap_or_default() {
-            check.note(cycle.transactions()[0], Some(sentence(&cycle, history)));
+            check.record(cycle.transactions()[0], Some(sentence(&cycle, history)));
         }
         check
     }
@@ -205,7 +212,7 @@ fn reports<R>(
     read: impl Fn(&Value) -> R,
     check: fn(&[Transaction<R>], &ConsistencyModel) -> Result<Report, RepeatedWrite>,
 ) -> Result<Vec<Report>, RepeatedWrite> {
-    let history: Vec<_> = history.iter().map(|op| judged(op, &read)).collect();
+    let history: Vec<_> = history.iter().map(|op| to_transaction(op, &read)).collect();
     models.iter().map(|model| check(&history, model)).collect()
 }
 
@@ -243,8 +250,8 @@ fn shown(op: &Operation) -> impl Iterator<Item = &Value> {
     })
 }
 
-/// An operation in the form that the checkers read.
-fn judged<R>(op: &Operation, read: impl Fn(&Value) -> R) -> Transaction<R> {
+/// Converts an operation for the checkers.
+fn to_transaction<R>(op: &Operation, read: impl Fn(&Value) -> R) -> Transaction<R> {
     let action = |operation: &MicroOperation| {
         let key = number(&operation.key).unwrap_or(u64::MAX);
         match operation.kind {
@@ -258,7 +265,7 @@ fn judged<R>(op: &Operation, read: impl Fn(&Value) -> R) -> Transaction<R> {
             },
         }
     };
-    Judged {
+    CheckerOperation {
         process: op.process,
         invoked: op.invoked.as_nanos(),
         completion: match op.outcome {
@@ -289,6 +296,7 @@ fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation
             found.push(finding);
         }
     }
+
     let is_blank = found.is_empty() && is_blank(history);
     let (validity, sentence) = match found.first() {
         Some(first) => (Validity::Invalid, Some(sentence(first, history))),
@@ -305,6 +313,7 @@ fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation
         ),
         None => (Validity::Valid, None),
     };
+
     let violated = models
         .iter()
         .zip(reports)
@@ -344,7 +353,7 @@ fn is_absent(history: &[Operation]) -> impl Fn(&Value) -> bool {
 
 /// True if many transactions succeeded, but their reads found all keys absent. Weak models allow it.
 fn is_blank(history: &[Operation]) -> bool {
-    history.iter().filter(|op| op.is_ok()).count() >= ANSWERS_MIN as usize
+    history.iter().filter(|op| op.is_ok()).count() >= MIN_ANSWERS as usize
         && history.iter().flat_map(shown).all(is_absent(history))
 }
 
@@ -361,9 +370,10 @@ fn proof(found: &transaction::Finding) -> Proof {
         Link {
             from,
             label,
-            words: cause.words(from + 1, (from + 1) % operations.len() + 1),
+            description: cause.words(from + 1, (from + 1) % operations.len() + 1),
         }
     };
+
     let links = match found {
         transaction::Finding::Cycle { dependencies, .. } => dependencies
             .iter()
@@ -394,16 +404,17 @@ fn proof(found: &transaction::Finding) -> Proof {
 /// The anomaly in words, and where its transactions are.
 fn sentence(found: &transaction::Finding, history: &[Operation]) -> String {
     let transactions = found.transactions();
-    let places = transactions.iter().enumerate();
-    let places = places.map(|(index, op)| format!("T{}: {}", index + 1, place(&history[*op])));
+    let locations = transactions.iter().enumerate();
+    let locations =
+        locations.map(|(index, op)| format!("T{}: {}", index + 1, location(&history[*op])));
     format!(
         "{}: {found}; {}",
         found.anomaly(),
-        places.collect::<Vec<_>>().join(", ")
+        locations.collect::<Vec<_>>().join(", ")
     )
 }
 
-fn place(op: &Operation) -> String {
+fn location(op: &Operation) -> String {
     format!(
         "n{} at {:.3} ms",
         op.node,

@@ -7,7 +7,7 @@ use quipu_node::{Reply, Request, Value};
 use serde_json::json;
 
 use super::{Generator, LastRead, Rules};
-use crate::check::{Finding, Lives, Validity};
+use crate::check::{Finding, Incarnations, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::words::counted;
 
@@ -22,13 +22,14 @@ impl Rules for UniqueIds {
         (*action == Action::Generate).then_some((Request::Generate, ReplyShape::Generate))
     }
 
-    fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
+    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
         let mut times: BTreeMap<_, u64> = BTreeMap::new();
         for op in history {
             if let Outcome::Ok(Reply::Id(id)) = &op.outcome {
                 *times.entry(id).or_default() += 1;
             }
         }
+
         let twice: Vec<_> = times.iter().filter(|(_, count)| **count > 1).collect();
         let sentence = match twice.first() {
             Some((id, count)) => Some(format!(
@@ -43,6 +44,7 @@ impl Rules for UniqueIds {
         } else {
             Validity::of(twice.is_empty())
         };
+
         let details = json!({
             "attempted-count": history.len(),
             "acknowledged-count": times.values().sum::<u64>(),

@@ -9,39 +9,41 @@ use super::kafka::{COMMITS_KEPT, COMMITS_SHARED};
 use super::lin_kv::CAS_REFUSALS;
 use super::transactions::{ABSENT_REGISTERS, REPLICATION, WRITE_CYCLES};
 use super::{COMMITTED_OFFSETS, RELEASED, counter, rules};
-use crate::check::{Checked, Finding, Lives, ReadCheck, Stats, Validity, reads, stats};
+use crate::check::{Checked, Finding, Incarnations, ReadCheck, Stats, Validity, reads, stats};
 use crate::history::{Operation, Options};
 
 /// Checks a whole history. `faults` are those of the run in order of time. They are needed because an operation without
-/// an answer stays in doubt only while its node lives.
+/// an answer can take effect only while its node runs.
 pub fn check(options: &Options, history: &[Operation], faults: &[(Time, Fault)]) -> Checked {
-    let lives = Lives::new(options, faults);
+    let incarnations = Incarnations::new(options, faults);
     let rules = rules(options.workload);
     let stats = Stats::of(history);
-    let of_workload = rules.judge(&lives, history);
+    let of_workload = rules.check_history(&incarnations, history);
+
     let mut findings = vec![stats.finding(), stats::availability(options, &stats)];
-    findings.extend(stats::node_availability(&lives, history, || {
-        rules.refusable(&lives, history)
+    findings.extend(stats::node_availability(&incarnations, history, || {
+        rules.refusable(&incarnations, history)
     }));
     findings.push(of_workload);
-    let mut reads = rules.check_reads(&lives, history);
+
+    let mut reads = rules.check_reads(&incarnations, history);
     reads.extend(reads::of_all_workloads(
         rules.has_final_reads(),
-        &lives,
+        &incarnations,
         history,
     ));
+
     let worst =
         |of: fn(&Finding) -> Validity| findings.iter().map(of).max().unwrap_or(Validity::Unknown);
-    let (by_default, maelstrom) = (
-        worst(|finding| finding.validity),
-        worst(|finding| finding.maelstrom),
-    );
+    let by_default = worst(|finding| finding.validity);
+    let maelstrom = worst(|finding| finding.maelstrom);
     let strict = Validity::of(reads.iter().all(|check| check.violations == 0));
     let verdict = if options.strict {
         by_default.max(strict)
     } else {
         by_default
     };
+
     let kinds = kinds(options, &findings, &reads);
     Checked {
         findings,
@@ -64,6 +66,7 @@ fn kinds(options: &Options, findings: &[Finding], reads: &[ReadCheck]) -> Vec<&'
     {
         kinds.extend(&finding.kinds);
     }
+
     if options.strict {
         kinds.extend(reads.iter().filter(|check| check.violations > 0).map(
             |check| match check.name {
@@ -88,6 +91,7 @@ fn kinds(options: &Options, findings: &[Finding], reads: &[ReadCheck]) -> Vec<&'
             },
         ));
     }
+
     let mut seen = BTreeSet::new();
     kinds.retain(|kind| seen.insert(*kind));
     kinds

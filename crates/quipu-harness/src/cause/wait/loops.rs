@@ -14,10 +14,10 @@ use crate::history::Answer;
 use crate::words::counted;
 
 /// Minimum number of equal requests that count as a loop.
-const LOOP_MIN: usize = 4;
+const MIN_LOOP: usize = 4;
 
 /// Minimum number of reads that count as a loop. A node may also poll in the background.
-const READS_MIN: usize = 50;
+const MIN_READS: usize = 50;
 
 /// The shortest time without a retry that counts as a stall, in seconds.
 const STALL_SECONDS: f64 = 0.9;
@@ -33,9 +33,10 @@ impl<'a> Wait<'_, 'a> {
         let key = key_of(last)?;
         let taken = last_change(self.timeline, (last.service, key), self.end)?;
         let count = tries.iter().filter(|it| it.served > taken.served).count();
-        if count < LOOP_MIN || self.seconds_left(taken.served) < STALL_SECONDS {
+        if count < MIN_LOOP || self.seconds_left(taken.served) < STALL_SECONDS {
             return None;
         }
+
         let is_killed = self
             .timeline
             .crash_after(taken.node, taken.served)
@@ -60,7 +61,7 @@ impl<'a> Wait<'_, 'a> {
         })
     }
 
-    /// True if the key of a request is a lock rather than data, judged by its name or by its values.
+    /// True if the key of a request is a lock rather than data, according to its name or its values.
     fn is_of_lock(&self, exchange: &Exchange<'_>) -> bool {
         let name = key_of(exchange)
             .map(ToString::to_string)
@@ -92,19 +93,25 @@ impl<'a> Wait<'_, 'a> {
             .iter()
             .filter(|it| it.is_refused() && !self.is_of_lock(it));
         let same = most_frequent(refused, |it| it.seen.request.to_string());
-        let (first, last) = (
-            *same.first()?,
-            *same.last().filter(|_| same.len() >= LOOP_MIN)?,
-        );
+        if same.len() < MIN_LOOP {
+            return None;
+        }
+        let first = *same.first()?;
+        let last = *same.last()?;
         let KvRequest::CompareAndSwap { key, from, .. } = &last.seen.request else {
             return None;
         };
+
         let rereads = asked.iter().filter(|it| {
             let shows_it = it.seen.held.as_ref().is_none_or(|held| held == from);
             it.is_read() && key_of(it) == Some(key) && it.served > first.served && shows_it
         });
-        let (node, service, count) = (self.op.node, last.service, same.len());
-        let (swap, ending) = (quoted(&last.seen.request), self.ending());
+
+        let node = self.op.node;
+        let service = last.service;
+        let count = same.len();
+        let swap = quoted(&last.seen.request);
+        let ending = self.ending();
         let sentence = match &last.seen.latest {
             None => format!(
                 "Endless retries: {service} refused n{node}'s {swap} {count} times, because the key does not exist and \
@@ -136,9 +143,11 @@ impl<'a> Wait<'_, 'a> {
         let reads = most_frequent(after().filter(|it| it.is_read()), |it| key_of(it));
         // Other requests read the key too, once each and again after each of their swaps.
         let explained = 2 * self.other_requests() + after().filter(|it| !it.is_read()).count();
-        let last = *reads
-            .last()
-            .filter(|_| reads.len() >= READS_MIN + explained)?;
+        if reads.len() < MIN_READS + explained {
+            return None;
+        }
+        let last = *reads.last()?;
+
         let since = refusal.map(|it| {
             format!(
                 "after {} refused its {}, ",
@@ -154,6 +163,7 @@ impl<'a> Wait<'_, 'a> {
             reads.len(),
             self.ending()
         );
+
         let mut cause = Self::found(
             CauseKind::EndlessRetries,
             "compare-and-swap",
@@ -181,8 +191,12 @@ impl<'a> Wait<'_, 'a> {
             .enumerate()
             .map(pause)
             .max_by(|a, b| a.0.total_cmp(&b.0))?;
+
         let last = refused.last()?;
-        let (node, service, ending) = (self.op.node, last.service, self.ending());
+        let node = self.op.node;
+        let service = last.service;
+        let ending = self.ending();
+
         if seconds >= STALL_SECONDS {
             // A lost message explains the pause better.
             if self
@@ -203,10 +217,11 @@ impl<'a> Wait<'_, 'a> {
                 &before_pause,
             ));
         }
+
         let has_given_up = self.op.answer != Answer::Missing && !self.op.is_ok();
         let (kind, name) = match refused.len() {
             _ if has_given_up => (CauseKind::Unserved, "Gave up too early"),
-            LOOP_MIN.. => (CauseKind::EndlessRetries, "Endless retries"),
+            MIN_LOOP.. => (CauseKind::EndlessRetries, "Endless retries"),
             _ => return None,
         };
         let swaps = counted(refused.len(), "compare-and-swap");

@@ -3,7 +3,7 @@
 use quipu_sim::Endpoint;
 
 use super::Wait;
-use crate::cause::flow::why;
+use crate::cause::flow::loss_reason;
 use crate::cause::timeline::{Exchange, Passage, quoted};
 use crate::cause::{Cause, CauseKind};
 use crate::words::counted;
@@ -15,7 +15,7 @@ const REACTION_SECONDS: f64 = 0.2;
 const IN_READ_LOOP: &str = "its handler probably waits on the thread or task that reads stdin";
 
 impl<'a> Wait<'_, 'a> {
-    /// A service answered the node's first question, and the node has never acted on any answer.
+    /// A service answered the node's first request, and the node has never acted on any answer.
     pub(super) fn unread_answer(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
         let first = asked.first()?;
         let known = self.timeline.known(first)?;
@@ -23,9 +23,11 @@ impl<'a> Wait<'_, 'a> {
         if !has_waited || self.acts_on_answers(asked) || self.has_used_an_answer() {
             return None;
         }
-        let (node, question) = (self.op.node, quoted(&first.seen.request));
+
+        let node = self.op.node;
+        let request = quoted(&first.seen.request);
         let answered = format!(
-            "{} answered n{node}'s {question}, but n{node} {}",
+            "{} answered n{node}'s {request}, but n{node} {}",
             first.service,
             self.ending()
         );
@@ -47,7 +49,7 @@ impl<'a> Wait<'_, 'a> {
         Some(Self::found(CauseKind::Blocked, "", sentence, first))
     }
 
-    /// True if more questions follow right after an answer than the requests of other clients explain.
+    /// True if more requests follow right after an answer than the requests of other clients explain.
     fn acts_on_answers(&self, asked: &[Exchange<'a>]) -> bool {
         let mut answers: Vec<usize> = asked
             .iter()
@@ -94,9 +96,11 @@ impl<'a> Wait<'_, 'a> {
 
     /// The numbers of requests after a position that the node ignored, and to which it reacted.
     fn later_requests(&self, since: usize) -> (usize, usize) {
-        let (timeline, node) = (self.timeline, self.op.node);
+        let timeline = self.timeline;
+        let node = self.op.node;
         let crash = timeline.crash_after(node, since).unwrap_or(usize::MAX);
-        // Gossip on a timer is no reaction.
+
+        // Gossip on a timer is not a reaction.
         let reactions = timeline
             .sent_by(node)
             .filter(|(_, it)| !it.is_between_nodes());
@@ -110,6 +114,7 @@ impl<'a> Wait<'_, 'a> {
         let later = requests
             .filter_map(|(_, asked)| asked.received)
             .filter(|at| (since..crash).contains(at));
+
         let (noticed, ignored): (Vec<usize>, Vec<usize>) = later.partition(|at| {
             let next = reactions.get(reactions.partition_point(|sent| sent < at));
             next.is_some_and(|sent| self.is_reaction(*at, *sent))
@@ -130,12 +135,13 @@ impl<'a> Wait<'_, 'a> {
         let is_lost = |(_, it): &(u64, &Passage)| it.lost.is_some() && it.received.is_empty();
         let lost: Vec<_> = self.sent().chain(answers).filter(is_lost).collect();
         let (id, first) = *lost.iter().min_by_key(|(id, _)| *id)?;
+
         let sentence = format!(
             "Waiting for a lost message: {} from {} to {} was lost ({}){}, and n{} {}",
             self.timeline.label(Some(id)),
             first.from,
             first.to,
-            why(first.lost?),
+            loss_reason(first.lost?),
             if lost.len() > 1 {
                 format!(", like {} more", lost.len() - 1)
             } else {
@@ -144,6 +150,7 @@ impl<'a> Wait<'_, 'a> {
             self.op.node,
             self.ending()
         );
+
         // Gossip in the background is lost too, whether or not the request depends on it.
         let sure = !first.is_between_nodes() || self.is_reaction(self.start, first.sent);
         Some(Cause {
@@ -168,7 +175,11 @@ impl<'a> Wait<'_, 'a> {
             self.ending(),
             counted(ignored, "later request")
         );
-        (ignored > 0 && noticed == 0 && self.is_reaction(self.start, sent.sent)).then(|| Cause {
+
+        if ignored == 0 || noticed > 0 || !self.is_reaction(self.start, sent.sent) {
+            return None;
+        }
+        Some(Cause {
             message: Some(id),
             ..Cause::possible(CauseKind::Blocked, "", sentence)
         })

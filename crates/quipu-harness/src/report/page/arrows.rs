@@ -2,13 +2,13 @@
 
 use std::fmt::Write;
 
-use super::diagram::{CHARACTER, Canvas, label_of};
+use super::diagram::{CHAR_WIDTH, Canvas, label_of};
 use super::rows::Flight;
 use super::text::{escape, shorten, span};
 
 /// The labels of a diagram. They are drawn after all arrows, so that no line crosses them.
 ///
-/// Labels never overlap. One that has no free place is shortened, and then left out; the arrow's tooltip and the story
+/// Labels never overlap. One that has no free position is shortened, and then left out; the arrow's tooltip and the story
 /// still have its text.
 #[derive(Debug, Default)]
 pub(super) struct Labels {
@@ -33,10 +33,10 @@ const LINE_POINTS: u32 = 80;
 const LENGTHS: [usize; 4] = [usize::MAX, 20, 12, 7];
 
 /// The centres of the characters of a text with its middle at `(x, y)`, along the unit vector `(ux, uy)`.
-fn characters(words: &str, (x, y): Point, (ux, uy): Point) -> impl Iterator<Item = Point> {
-    let count = words.chars().count();
+fn characters(text: &str, (x, y): Point, (ux, uy): Point) -> impl Iterator<Item = Point> {
+    let count = text.chars().count();
     let offsets =
-        (0..count).map(move |index| (index as f64 + 0.5 - count as f64 / 2.0) * CHARACTER);
+        (0..count).map(move |index| (index as f64 + 0.5 - count as f64 / 2.0) * CHAR_WIDTH);
     offsets.map(move |offset| (x + ux * offset, y + uy * offset))
 }
 
@@ -77,6 +77,7 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
     if canvas.data.is_decisive(message.id) {
         class.push_str(" decisive");
     }
+
     let mut markup = String::new();
     let fate = match (&message.lost, message.received.first()) {
         (_, Some(&at)) => format!("arrives after {}", span(at.saturating_sub(message.sent))),
@@ -91,6 +92,7 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
             if index == 0 { "line" } else { "line again" },
         ));
     }
+
     let end = if let Some(moment) = flight.received.first() {
         (target, canvas.rows.y(*moment))
     } else {
@@ -111,6 +113,7 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
         }
         stop
     };
+
     let title = format!(
         "{} to {}: {} ({fate})",
         message.from, message.to, message.label
@@ -121,22 +124,27 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
         escape(&title)
     )
     .expect("writing to a string cannot fail");
-    let mut words = label_of(&message.label);
+
+    let mut text = label_of(&message.label);
     if message.lost.is_some() && message.received.is_empty() {
-        words.push_str(" ✗ lost");
+        text.push_str(" ✗ lost");
     }
-    labels.along(&words, from, end, &class);
+    labels.along(&text, from, end, &class);
     labels.lines.push((from, end));
 }
 
 /// A line with an arrowhead that just touches the lane.
 fn arrow(from: (f64, f64), to: (f64, f64), class: &str) -> String {
-    let (dx, dy) = (to.0 - from.0, to.1 - from.1);
+    let dx = to.0 - from.0;
+    let dy = to.1 - from.1;
     let length = dx.hypot(dy).max(1.0);
-    let (ux, uy) = (dx / length, dy / length);
+    let ux = dx / length;
+    let uy = dy / length;
     let tip = (to.0 - ux * 2.0, to.1 - uy * 2.0);
     let back = (tip.0 - ux * 9.0, tip.1 - uy * 9.0);
-    let (wx, wy) = (-uy * 4.0, ux * 4.0);
+    let wx = -uy * 4.0;
+    let wy = ux * 4.0;
+
     format!(
         "<path class='{class}' d='M{:.1} {:.1}L{:.1} {:.1}'/><path class='tip' d='M{:.1} {:.1}L{:.1} {:.1}L{:.1} {:.1}z'/>",
         from.0,
@@ -173,8 +181,8 @@ fn badge((x, y): (f64, f64), step: u32) -> String {
 
 impl Labels {
     /// Keeps labels away from a horizontal text with its middle at `middle`.
-    pub(super) fn avoid(&mut self, words: &str, middle: Point) {
-        self.taken.extend(characters(words, middle, (1.0, 0.0)));
+    pub(super) fn avoid(&mut self, text: &str, middle: Point) {
+        self.taken.extend(characters(text, middle, (1.0, 0.0)));
     }
 
     /// Keeps labels away from a badge or a cross, which is slightly wider than a character.
@@ -190,7 +198,7 @@ impl Labels {
 
     /// Places a label as near to `right` as possible, in the first line from `top` on that is free of labels and arrows. No label
     /// of an arrow can be placed afterwards.
-    pub(super) fn at_right(&mut self, words: &str, (right, top): Point, class: &str) {
+    pub(super) fn at_right(&mut self, text: &str, (right, top): Point, class: &str) {
         for (from, to) in std::mem::take(&mut self.lines) {
             let at = |share: f64| {
                 (
@@ -202,28 +210,31 @@ impl Labels {
                 (0..=LINE_POINTS).map(|point| at(f64::from(point) / f64::from(LINE_POINTS))),
             );
         }
-        let candidates = |words: &str| {
-            let x = right - words.chars().count() as f64 * CHARACTER / 2.0;
+
+        let candidates = |text: &str| {
+            let x = right - text.chars().count() as f64 * CHAR_WIDTH / 2.0;
             // The left margin holds the times.
-            let places = (0..20)
+            let positions = (0..20)
                 .map(|step| x - 40.0 * f64::from(step))
                 .filter(|left| *left >= 64.0 + right - x);
-            places
+            positions
                 .flat_map(|x| (0..10).map(move |line| (x, top + 7.0 * f64::from(line))))
                 .collect()
         };
-        self.put(words, &candidates, 0.0, class);
+        self.put(text, &candidates, 0.0, class);
     }
 
     /// Places a label above or below a line, rotated like it, as near to its middle as possible.
-    fn along(&mut self, words: &str, from: Point, to: Point, class: &str) {
-        let (dx, dy) = (to.0 - from.0, to.1 - from.1);
+    fn along(&mut self, text: &str, from: Point, to: Point, class: &str) {
+        let dx = to.0 - from.0;
+        let dy = to.1 - from.1;
         let angle = if dx.abs() < 1.0 {
             0.0
         } else {
             (dy / dx).atan()
         };
         let (sin, cos) = angle.sin_cos();
+
         let mut candidates = Vec::new();
         for lift in [9.0, -9.0] {
             for share in [
@@ -235,47 +246,51 @@ impl Labels {
                 ));
             }
         }
-        self.put(words, &|_| candidates.clone(), angle, class);
+        self.put(text, &|_| candidates.clone(), angle, class);
     }
 
     /// Places a label to the right or to the left of a point.
-    pub(super) fn beside(&mut self, words: &str, (x, y): Point, class: &str) {
-        let candidates = |words: &str| {
-            let reach = words.chars().count() as f64 * CHARACTER / 2.0 + 12.0;
+    pub(super) fn beside(&mut self, text: &str, (x, y): Point, class: &str) {
+        let candidates = |text: &str| {
+            let reach = text.chars().count() as f64 * CHAR_WIDTH / 2.0 + 12.0;
             [0.0, 15.0, -15.0]
                 .iter()
                 .flat_map(|dy| [(x + reach, y + dy), (x - reach, y + dy)])
                 .collect()
         };
-        self.put(words, &candidates, 0.0, class);
+        self.put(text, &candidates, 0.0, class);
     }
 
     /// Places the middle of a label at the first free candidate. `angle` is its rotation in radians.
     fn put(
         &mut self,
-        words: &str,
+        text: &str,
         candidates: &dyn Fn(&str) -> Vec<Point>,
         angle: f64,
         class: &str,
     ) {
         let direction = (angle.cos(), angle.sin());
+        if text.is_empty() {
+            return;
+        }
         let found = LENGTHS.iter().find_map(|length| {
-            let words = shorten(words, *length);
+            let text = shorten(text, *length);
             let fits = |middle: &Point| {
-                characters(&words, *middle, direction).all(|point| self.is_free(point))
+                characters(&text, *middle, direction).all(|point| self.is_free(point))
             };
-            Some((candidates(&words).into_iter().find(fits)?, words))
+            Some((candidates(&text).into_iter().find(fits)?, text))
         });
-        let Some(((x, y), words)) = found.filter(|_| !words.is_empty()) else {
+        let Some(((x, y), text)) = found else {
             return;
         };
-        self.taken.extend(characters(&words, (x, y), direction));
+
+        self.taken.extend(characters(&text, (x, y), direction));
         writeln!(
             self.markup,
             "<text class='label {class}' transform='translate({x:.1} {y:.1}) rotate({:.1})' y='3.5' \
              text-anchor='middle'>{}</text>",
             angle.to_degrees(),
-            escape(&words)
+            escape(&text)
         )
         .expect("writing to a string cannot fail");
     }

@@ -17,8 +17,8 @@ pub(super) enum Role {
 
 /// The role of a participant, derived from its name.
 pub(super) fn role_of(name: &str) -> Role {
-    let numbered = |letter| {
-        name.strip_prefix(letter)
+    let numbered = |prefix| {
+        name.strip_prefix(prefix)
             .and_then(|digits: &str| digits.parse().ok())
     };
     if let Some(number) = numbered('n') {
@@ -51,6 +51,7 @@ pub(super) fn columns(data: &PageData) -> Vec<Column> {
             on_left,
         });
     };
+
     for (_, node) in &nodes[..half] {
         for (_, client) in clients.remove(node).into_iter().flatten() {
             push(&client, true);
@@ -89,14 +90,15 @@ fn participants(data: &PageData) -> Participants {
         .messages
         .iter()
         .flat_map(|message| [(&message.from, &message.to), (&message.to, &message.from)]);
-    let places = data.events.iter().map(|event| (&event.place, &event.place));
-    for (name, other) in pairs.chain(places) {
+    let at_events = data.events.iter().map(|event| (&event.place, &event.place));
+    for (name, other) in pairs.chain(at_events) {
         match role_of(name) {
             role @ Role::Node(_) => _ = nodes.insert((role, name.clone())),
             Role::Service => _ = services.insert(name.clone()),
             Role::Client(_) => _ = node_of.entry(name.clone()).or_insert_with(|| other.clone()),
         }
     }
+
     let mut clients: BTreeMap<String, Named> = BTreeMap::new();
     for (client, node) in node_of {
         clients

@@ -64,7 +64,7 @@ pub struct PageData {
     pub proofs: Vec<PageProof>,
     /// The story in sentences; empty for long runs.
     pub story: Vec<String>,
-    /// The paths of the other result files, relative to the user's folder.
+    /// The paths of the other result files, relative to the user's directory.
     pub files: Vec<String>,
 }
 
@@ -119,7 +119,7 @@ pub struct PageFinding {
     pub verdict: Verdict,
     /// A sentence for people about the finding.
     pub sentence: Option<String>,
-    /// The main details in words, for a finding without a sentence.
+    /// The main details as text, for a finding without a sentence.
     pub details: String,
 }
 

@@ -13,12 +13,12 @@ use super::rows::{Flight, Rows, flights};
 use super::text::{counted, escape, shorten, span};
 
 /// Maximum number of messages for which this diagram is drawn.
-pub const SMALL_RUN_MESSAGES_MAX: usize = 60;
+pub const MAX_SMALL_RUN_MESSAGES: usize = 60;
 
 /// Width of a character, at the larger of the two text sizes and rounded up.
-pub(super) const CHARACTER: f64 = 6.7;
-const LABEL_CHARACTERS_MAX: usize = 34;
-const BESIDE_CHARACTERS_MAX: usize = 16;
+pub(super) const CHAR_WIDTH: f64 = 6.7;
+const MAX_LABEL_CHARACTERS: usize = 34;
+const MAX_BESIDE_CHARACTERS: usize = 16;
 const HEADER_TOP: f64 = 18.0;
 const HEADER_HEIGHT: f64 = 28.0;
 const LANE_TOP: f64 = HEADER_TOP + HEADER_HEIGHT;
@@ -27,22 +27,24 @@ const LANE_TOP: f64 = HEADER_TOP + HEADER_HEIGHT;
 pub(super) struct Canvas<'a> {
     pub(super) data: &'a PageData,
     pub(super) columns: Vec<Column>,
-    pub(super) spots: Vec<f64>,
+    pub(super) column_xs: Vec<f64>,
     pub(super) rows: Rows,
     pub(super) width: f64,
     pub(super) svg: String,
 }
 
 /// The message diagram of a run as a standalone SVG. Returns none if the run has no messages or more than
-/// [`SMALL_RUN_MESSAGES_MAX`]. Messages from before the load (set-up) are left out.
+/// [`MAX_SMALL_RUN_MESSAGES`]. Messages from before the load (set-up) are left out.
 pub fn diagram_svg(data: &PageData) -> Option<String> {
     if !is_drawn(data) {
         return None;
     }
+
     let mut shown = data.clone();
     shown.messages.retain(|message| message.sent >= data.began);
     shown.events.retain(|event| event.at >= data.began);
-    shown.operations.truncate(SMALL_RUN_MESSAGES_MAX);
+    shown.operations.truncate(MAX_SMALL_RUN_MESSAGES);
+
     let flights = flights(&shown.messages);
     let mut canvas = Canvas::new(&shown, &flights);
     let mut labels = Labels::default();
@@ -51,10 +53,11 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
     canvas.lanes();
     canvas.breaks(&mut labels);
     canvas.operations(&flights, &mut labels);
+
     for flight in &flights {
         arrows::reserve(&canvas, flight, &mut labels);
     }
-    // The decisive message has the first choice of a place for its label.
+    // The decisive message has the first choice of a position for its label.
     for is_decisive in [true, false] {
         for flight in flights
             .iter()
@@ -63,9 +66,10 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
             arrows::draw(&mut canvas, flight, &mut labels);
         }
     }
+
     canvas.events(&mut labels);
-    for (words, top) in faults {
-        labels.at_right(&words, (canvas.width - 14.0, top + 9.0), "fault-text");
+    for (text, top) in faults {
+        labels.at_right(&text, (canvas.width - 14.0, top + 9.0), "fault-text");
     }
     labels.write_into(&mut canvas.svg);
     Some(canvas.finish())
@@ -78,13 +82,13 @@ pub(super) fn is_drawn(data: &PageData) -> bool {
         .iter()
         .filter(|message| message.sent >= data.began)
         .count();
-    (1..=SMALL_RUN_MESSAGES_MAX).contains(&of_load)
+    (1..=MAX_SMALL_RUN_MESSAGES).contains(&of_load)
 }
 
 impl<'a> Canvas<'a> {
     fn new(data: &'a PageData, flights: &[Flight<'_>]) -> Self {
         let columns = columns(data);
-        let rows = Rows::place(data, flights, LANE_TOP + 26.0);
+        let rows = Rows::new(data, flights, LANE_TOP + 26.0);
         let longest = data
             .messages
             .iter()
@@ -92,15 +96,23 @@ impl<'a> Canvas<'a> {
             .max()
             .unwrap_or(0);
         // Two short labels fit side by side, as on arrows that cross.
-        let label = longest as f64 * CHARACTER;
+        let label = longest as f64 * CHAR_WIDTH;
         let pitch = (label + 60.0)
             .max((2.0 * label + 70.0).min(200.0))
             .clamp(120.0, 280.0);
-        let words =
+
+        let width_in_chars =
             |op: &PageOperation| asked(op).chars().count().max(answered(op).chars().count());
         // A wrong answer is set in a larger size.
-        let beside =
-            20.0 + 1.2 * CHARACTER * data.operations.iter().map(words).max().unwrap_or(4) as f64;
+        let beside = 20.0
+            + 1.2
+                * CHAR_WIDTH
+                * data
+                    .operations
+                    .iter()
+                    .map(width_in_chars)
+                    .max()
+                    .unwrap_or(4) as f64;
         let margin = |left: bool| {
             let outermost = if left {
                 columns.first()
@@ -113,15 +125,16 @@ impl<'a> Canvas<'a> {
                 50.0
             }
         };
+
         let left = 56.0 + margin(true);
-        let spots: Vec<f64> = (0..columns.len())
+        let column_xs: Vec<f64> = (0..columns.len())
             .map(|index| left + pitch * index as f64)
             .collect();
-        let width = spots.last().copied().unwrap_or(left) + margin(false) + 10.0;
+        let width = column_xs.last().copied().unwrap_or(left) + margin(false) + 10.0;
         Self {
             data,
             columns,
-            spots,
+            column_xs,
             rows,
             width,
             svg: String::new(),
@@ -131,7 +144,7 @@ impl<'a> Canvas<'a> {
     /// The x coordinate of a participant.
     pub(super) fn x(&self, name: &str) -> f64 {
         let index = self.columns.iter().position(|column| column.name == name);
-        index.map_or(0.0, |index| self.spots[index])
+        index.map_or(0.0, |index| self.column_xs[index])
     }
 
     fn put(&mut self, arguments: std::fmt::Arguments<'_>) {
@@ -146,20 +159,19 @@ impl<'a> Canvas<'a> {
         let data = self.data;
         let mut shaded = Vec::new();
         for fault in &data.faults {
-            let (from, to) = (
-                self.rows.y((fault.from, 0)),
-                self.rows.y((fault.to, 0)).min(self.rows.bottom + 8.0),
-            );
+            let from = self.rows.y((fault.from, 0));
+            let to = self.rows.y((fault.to, 0)).min(self.rows.bottom + 8.0);
             if to - from < 2.0 {
                 continue;
             }
-            let (width, height) = (self.width - 70.0, to - from);
-            let words = format!("{}: {}", fault.kind, fault.text);
+            let width = self.width - 70.0;
+            let height = to - from;
+            let text = format!("{}: {}", fault.kind, fault.text);
             self.put(format_args!(
                 "<rect class='fault' x='60' y='{from:.1}' width='{width:.1}' height='{height:.1}'><title>{}</title></rect>",
-                escape(&words)
+                escape(&text)
             ));
-            shaded.push((shorten(&words, 60), from));
+            shaded.push((shorten(&text, 60), from));
         }
         shaded
     }
@@ -167,18 +179,21 @@ impl<'a> Canvas<'a> {
     /// Draws the times on the left. After a break, they are relative to the first event after it, because these
     /// differences are the interesting ones.
     fn times(&mut self) {
-        let (mut free_from, mut origin) = (0.0, self.data.began);
+        let mut free_from = 0.0;
+        let mut origin = self.data.began;
         let mut breaks = self.rows.breaks.clone().into_iter().peekable();
         let times: Vec<_> = self.rows.times().collect();
         for (at, y) in times {
             let mut mark = String::new();
             while breaks.next_if(|gap| gap.y < y).is_some() {
-                (mark, origin) = (span(at.saturating_sub(self.data.began)), at);
+                mark = span(at.saturating_sub(self.data.began));
+                origin = at;
             }
             if mark.is_empty() {
                 let sign = if origin == self.data.began { "" } else { "+" };
                 mark = format!("{sign}{}", span(at.saturating_sub(origin)));
             }
+
             if y >= free_from {
                 self.put(format_args!(
                     "<text class='time' x='56' y='{:.1}' text-anchor='end'>{mark}</text>",
@@ -190,9 +205,11 @@ impl<'a> Canvas<'a> {
     }
 
     fn lanes(&mut self) {
-        let (top, bottom) = (LANE_TOP, self.rows.bottom + 22.0);
+        let top = LANE_TOP;
+        let bottom = self.rows.bottom + 22.0;
         for index in 0..self.columns.len() {
-            let (x, column) = (self.spots[index], self.columns[index].clone());
+            let x = self.column_xs[index];
+            let column = self.columns[index].clone();
             let name = escape(&column.name);
             let half = (column.name.chars().count() as f64 * 8.0 / 2.0 + 14.0).max(26.0);
             let class = match column.role {
@@ -205,6 +222,7 @@ impl<'a> Canvas<'a> {
             } else {
                 5.0
             };
+
             self.put(format_args!(
                 "<path class='lane' d='M{x:.1} {top:.1}V{bottom:.1}'/>"
             ));
@@ -237,6 +255,7 @@ impl<'a> Canvas<'a> {
                 PageEventKind::Observed | PageEventKind::Stale => {}
             }
         }
+
         if let Some(from) = since {
             let bottom = self.rows.bottom + 22.0;
             self.put(format_args!(
@@ -246,13 +265,16 @@ impl<'a> Canvas<'a> {
     }
 
     fn breaks(&mut self, labels: &mut Labels) {
-        let right = self.spots.last().copied().unwrap_or(0.0) + 16.0;
-        let left = self.spots.first().copied().unwrap_or(0.0) - 16.0;
+        let right = self.column_xs.last().copied().unwrap_or(0.0) + 16.0;
+        let left = self.column_xs.first().copied().unwrap_or(0.0) - 16.0;
         for gap in self.rows.breaks.clone() {
-            let (y, words) = (gap.y, format!("{} later", span(gap.nanos)));
-            let half = half_width(&words) + 12.0;
-            let (middle, height) = (f64::midpoint(left, right), 22.0);
-            labels.avoid(&words, (middle, y));
+            let y = gap.y;
+            let text = format!("{} later", span(gap.nanos));
+            let half = half_width(&text) + 12.0;
+            let middle = f64::midpoint(left, right);
+            let height = 22.0;
+            labels.avoid(&text, (middle, y));
+
             let wave = |y: f64| {
                 let mut path = format!("M{left:.1} {y:.1}q3 -4 6 0t6 0");
                 let mut x = left + 24.0;
@@ -262,10 +284,11 @@ impl<'a> Canvas<'a> {
                 }
                 path
             };
+
             self.put(format_args!(
                 "<path class='cover' d='M{left:.1} {y:.1}H{right:.1}'/><path class='wave' d='{}'/><path class='wave' d='{}'/>\
                  <rect class='pill' x='{:.1}' y='{:.1}' width='{:.1}' height='{height}' rx='11'/>\
-                 <text class='pill-text' x='{middle:.1}' y='{:.1}' text-anchor='middle'>{words}</text>",
+                 <text class='pill-text' x='{middle:.1}' y='{:.1}' text-anchor='middle'>{text}</text>",
                 wave(y - 4.0),
                 wave(y + 4.0),
                 middle - half,
@@ -288,11 +311,9 @@ impl<'a> Canvas<'a> {
                     && matches!(super::columns::role_of(&message.from), Role::Client(_))
             });
             if let Some(flight) = request {
-                let (x, from, to) = (
-                    self.x(&flight.message.from),
-                    self.rows.y(flight.sent),
-                    self.rows.y((operation.completed, 0)),
-                );
+                let x = self.x(&flight.message.from);
+                let from = self.rows.y(flight.sent);
+                let to = self.rows.y((operation.completed, 0));
                 let on_left = self
                     .columns
                     .iter()
@@ -315,11 +336,13 @@ impl<'a> Canvas<'a> {
             (PageOutcome::Info, None) => "info",
             (PageOutcome::Fail, None) => "failed",
         };
-        let (asked, answered) = (asked(operation), answered(operation));
+        let asked = asked(operation);
+        let answered = answered(operation);
         let whole = match &operation.wrong {
             Some(wrong) => format!("{asked} {answered}: {wrong}"),
             None => format!("{asked} {answered}"),
         };
+
         let (anchor, text_x) = if on_left {
             ("end", x - 12.0)
         } else {
@@ -331,19 +354,20 @@ impl<'a> Canvas<'a> {
         } else {
             from + 16.0
         };
-        for (words, y) in [(&asked, from), (&answered, second - 3.5)] {
+        for (text, y) in [(&asked, from), (&answered, second - 3.5)] {
             labels.avoid(
-                words,
+                text,
                 (
                     if on_left {
-                        text_x - half_width(words)
+                        text_x - half_width(text)
                     } else {
-                        text_x + half_width(words)
+                        text_x + half_width(text)
                     },
                     y,
                 ),
             );
         }
+
         self.put(format_args!(
             "<g class='op {class}'><title>{}</title><rect x='{:.1}' y='{from:.1}' width='9' height='{:.1}' rx='3'/>\
              <text x='{text_x:.1}' y='{:.1}' text-anchor='{anchor}'>{}</text>\
@@ -360,7 +384,8 @@ impl<'a> Canvas<'a> {
     fn events(&mut self, labels: &mut Labels) {
         let data = self.data;
         for event in &data.events {
-            let (x, y) = (self.x(&event.place), self.rows.y((event.at, 0)));
+            let x = self.x(&event.place);
+            let y = self.rows.y((event.at, 0));
             let (class, shape) = match event.kind {
                 PageEventKind::Crashed => (
                     "crashed",
@@ -382,7 +407,8 @@ impl<'a> Canvas<'a> {
                     ("stale", format!("M{x:.1} {:.1}l7 7l-7 7l-7 -7z", y - 7.0))
                 }
             };
-            let text = shorten(&event.text, LABEL_CHARACTERS_MAX);
+
+            let text = shorten(&event.text, MAX_LABEL_CHARACTERS);
             self.put(format_args!(
                 "<g class='event {class}'><title>{}</title><path d='{shape}'/></g>",
                 escape(&format!("{}: {}", event.place, event.text))
@@ -394,7 +420,8 @@ impl<'a> Canvas<'a> {
     }
 
     fn finish(self) -> String {
-        let (width, height) = (self.width, self.rows.bottom + 38.0);
+        let width = self.width;
+        let height = self.rows.bottom + 38.0;
         let summary = format!(
             "Message diagram of {}: {} between {}; time runs down",
             self.data.title,
@@ -406,6 +433,7 @@ impl<'a> Canvas<'a> {
                 .join(", ")
         );
         let summary = escape(&summary);
+
         format!(
             "<svg xmlns='http://www.w3.org/2000/svg' class='quipu-diagram' role='img' aria-label='{summary}' \
              viewBox='0 0 {width:.0} {height:.0}' width='{width:.0}' height='{height:.0}'>\n<title>{summary}</title>\n\
@@ -416,31 +444,31 @@ impl<'a> Canvas<'a> {
     }
 }
 
-fn half_width(words: &str) -> f64 {
-    words.chars().count() as f64 * CHARACTER / 2.0
+fn half_width(text: &str) -> f64 {
+    text.chars().count() as f64 * CHAR_WIDTH / 2.0
 }
 
 /// The request, as shown next to the client's lane.
 fn asked(operation: &PageOperation) -> String {
     shorten(
         format!("{} {}", operation.function, operation.argument).trim(),
-        BESIDE_CHARACTERS_MAX,
+        MAX_BESIDE_CHARACTERS,
     )
 }
 
 /// The result of an operation, as shown next to the client's lane.
 fn answered(operation: &PageOperation) -> String {
-    let words = match (operation.outcome, &operation.wrong) {
+    let text = match (operation.outcome, &operation.wrong) {
         (PageOutcome::Ok, Some(_)) => format!("✗ {}", operation.result),
         (PageOutcome::Ok, None) if operation.result.is_empty() => "✓ ok".to_owned(),
         (PageOutcome::Ok, None) => format!("✓ {}", operation.result),
         (PageOutcome::Info, _) => "? no answer".to_owned(),
         (PageOutcome::Fail, _) => "✗ refused".to_owned(),
     };
-    shorten(&words, BESIDE_CHARACTERS_MAX)
+    shorten(&text, MAX_BESIDE_CHARACTERS)
 }
 
 /// A message's label, shortened to fit an arrow.
 pub(super) fn label_of(label: &str) -> String {
-    shorten(label, LABEL_CHARACTERS_MAX)
+    shorten(label, MAX_LABEL_CHARACTERS)
 }

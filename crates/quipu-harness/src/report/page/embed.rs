@@ -10,18 +10,18 @@ use super::diagram::is_drawn;
 use super::plots::{Cell, RateBin, cells, rate_bins};
 use super::text::shorten;
 
-pub(super) const OPERATIONS_MAX: usize = 2000;
-pub(super) const WRONG_OPERATIONS_MAX: usize = 200;
-pub(super) const LANES_MAX: usize = 60;
-pub(super) const MESSAGES_MAX: usize = 400;
+pub(super) const MAX_OPERATIONS: usize = 2000;
+pub(super) const MAX_WRONG_OPERATIONS: usize = 200;
+pub(super) const MAX_LANES: usize = 60;
+pub(super) const MAX_MESSAGES: usize = 400;
 /// The title of the excerpt around the decisive message. The script opens this excerpt first.
 const CAUSE: &str = "Cause";
-const MESSAGES_AROUND_MAX: usize = 120;
-const EXCERPTS_MAX: usize = 3;
-const PLACES_MAX: usize = 60;
-const TEXT_MAX: usize = 90;
-const EVENTS_MAX: usize = 600;
-pub(super) const FAULTS_MAX: usize = 500;
+const MAX_MESSAGES_AROUND: usize = 120;
+const MAX_EXCERPTS: usize = 3;
+const MAX_PARTICIPANTS: usize = 60;
+const MAX_TEXT: usize = 90;
+const MAX_EVENTS: usize = 600;
+pub(super) const MAX_FAULTS: usize = 500;
 
 /// The data for the scripts. Times are milliseconds since the load began.
 #[derive(Debug, Serialize)]
@@ -100,7 +100,7 @@ pub(super) struct Excerpt {
 
 impl Embedded {
     /// Number of participants in the message diagram.
-    pub(super) const fn place_count(&self) -> usize {
+    pub(super) const fn participant_count(&self) -> usize {
         self.places.len()
     }
 }
@@ -114,9 +114,10 @@ pub(super) fn embed(data: &PageData) -> Embedded {
     } else {
         messages(data, clock)
     };
-    let (places, sent) = placed(data, &chosen, clock);
+    let (places, sent) = with_participants(data, &chosen, clock);
     let (rate, rate_width) = rate_bins(data);
     let lane_names = lanes.values().map(|(_, name)| name.clone()).collect();
+
     Embedded {
         healed: clock.millis(data.healed),
         ended: clock.millis(data.ended),
@@ -127,7 +128,7 @@ pub(super) fn embed(data: &PageData) -> Embedded {
         faults: data
             .faults
             .iter()
-            .take(FAULTS_MAX)
+            .take(MAX_FAULTS)
             .map(|fault| ShownFault {
                 kind: fault.kind.clone(),
                 text: shorten(&fault.text, 160),
@@ -153,10 +154,8 @@ struct Clock {
 impl Clock {
     /// Milliseconds since the load began, rounded to a tenth of a microsecond.
     fn millis(self, nanos: u64) -> f64 {
-        let (span, sign) = (
-            nanos.abs_diff(self.began),
-            if nanos < self.began { -1.0 } else { 1.0 },
-        );
+        let span = nanos.abs_diff(self.began);
+        let sign = if nanos < self.began { -1.0 } else { 1.0 };
         sign * (span as f64 / 100.0).round() / 1e4
     }
 }
@@ -174,7 +173,7 @@ fn lanes(data: &PageData) -> (Lanes, usize) {
         .map(|op| ((role_of(&op.node), op.worker), op.node.as_str()))
         .collect();
     let total = workers.len();
-    let named = workers.into_iter().take(LANES_MAX).enumerate();
+    let named = workers.into_iter().take(MAX_LANES).enumerate();
     (
         named
             .map(|(lane, (key, node))| (key, (lane, format!("{node} · worker {}", key.1))))
@@ -195,22 +194,23 @@ fn operations(data: &PageData, lanes: &Lanes, clock: Clock) -> Vec<ShownOperatio
             .iter()
             .filter_map(|op| lane_of(op).map(|lane| (op, lane)))
     };
-    let later = on_lanes().skip(OPERATIONS_MAX);
+
+    let later = on_lanes().skip(MAX_OPERATIONS);
     let special = later
         .filter(|(op, _)| op.wrong.is_some() || op.is_final)
-        .take(WRONG_OPERATIONS_MAX);
-    let shown = on_lanes().take(OPERATIONS_MAX).chain(special);
+        .take(MAX_WRONG_OPERATIONS);
+    let shown = on_lanes().take(MAX_OPERATIONS).chain(special);
     shown
         .map(|(op, lane)| ShownOperation {
             lane,
             process: op.process,
-            action: shorten(format!("{} {}", op.function, op.argument).trim(), TEXT_MAX),
-            result: shorten(&op.result, TEXT_MAX),
+            action: shorten(format!("{} {}", op.function, op.argument).trim(), MAX_TEXT),
+            result: shorten(&op.result, MAX_TEXT),
             outcome: op.outcome,
             from: clock.millis(op.invoked),
             to: clock.millis(op.completed),
             last: op.is_final,
-            wrong: op.wrong.as_ref().map(|wrong| shorten(wrong, 2 * TEXT_MAX)),
+            wrong: op.wrong.as_ref().map(|wrong| shorten(wrong, 2 * MAX_TEXT)),
         })
         .collect()
 }
@@ -221,41 +221,44 @@ fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) 
         .messages
         .partition_point(|message| message.sent < data.began);
     let loaded = &data.messages[load..];
-    let mut ids: BTreeSet<usize> = (0..loaded.len().min(MESSAGES_MAX)).collect();
+    let mut ids: BTreeSet<usize> = (0..loaded.len().min(MAX_MESSAGES)).collect();
     let end = |index: usize| {
         loaded
             .get(index)
             .map_or(0.0, |message| clock.millis(message.sent))
     };
-    let first = |title: &str, from: usize, to: usize| Excerpt {
+    let excerpt = |title: &str, from: usize, to: usize| Excerpt {
         title: title.into(),
         from: end(from),
         to: end(to),
     };
+
     let mut excerpts = Vec::new();
     if let Some(last) = ids.last() {
-        excerpts.push(first("Beginning", 0, *last));
+        excerpts.push(excerpt("Beginning", 0, *last));
     }
+
     if let Some(decisive) = loaded
         .iter()
         .position(|message| data.is_decisive(message.id))
     {
-        let half = MESSAGES_AROUND_MAX / 4;
+        let half = MAX_MESSAGES_AROUND / 4;
         let window = decisive.saturating_sub(half)..(decisive + half).min(loaded.len());
-        excerpts.push(first(CAUSE, window.start, window.end - 1));
+        excerpts.push(excerpt(CAUSE, window.start, window.end - 1));
         ids.extend(window);
     }
+
     let wrong = data
         .operations
         .iter()
         .filter(|op| op.wrong.is_some())
-        .take(EXCERPTS_MAX);
+        .take(MAX_EXCERPTS);
     for (number, op) in wrong.enumerate() {
         let after = loaded.partition_point(|message| message.sent <= op.completed);
-        let window = after.saturating_sub(MESSAGES_AROUND_MAX * 3 / 4)
-            ..(after + MESSAGES_AROUND_MAX / 4).min(loaded.len());
+        let window = after.saturating_sub(MAX_MESSAGES_AROUND * 3 / 4)
+            ..(after + MAX_MESSAGES_AROUND / 4).min(loaded.len());
         if !window.is_empty() {
-            excerpts.push(first(
+            excerpts.push(excerpt(
                 &format!("Wrong read {}", number + 1),
                 window.start,
                 window.end - 1,
@@ -263,6 +266,7 @@ fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) 
             ids.extend(window);
         }
     }
+
     (
         ids.into_iter().map(|index| &loaded[index]).collect(),
         excerpts,
@@ -270,7 +274,7 @@ fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) 
 }
 
 /// The participants of the chosen messages, and the messages with participants as indices.
-fn placed(
+fn with_participants(
     data: &PageData,
     chosen: &[&PageMessage],
     clock: Clock,
@@ -278,6 +282,7 @@ fn placed(
     if chosen.is_empty() {
         return (Vec::new(), Vec::new());
     }
+
     let seen: BTreeSet<&str> = chosen
         .iter()
         .flat_map(|message| [message.from.as_str(), message.to.as_str()])
@@ -285,13 +290,14 @@ fn placed(
     let all = columns(data).into_iter().map(|column| column.name);
     let places: Vec<String> = all
         .filter(|name| seen.contains(name.as_str()))
-        .take(PLACES_MAX)
+        .take(MAX_PARTICIPANTS)
         .collect();
     let index: BTreeMap<&str, usize> = places
         .iter()
         .enumerate()
         .map(|(index, name)| (name.as_str(), index))
         .collect();
+
     let messages = chosen.iter().filter_map(|message| {
         Some(ShownMessage {
             id: message.id,
@@ -305,7 +311,7 @@ fn placed(
                 .map(|at| clock.millis(*at))
                 .collect(),
             lost: message.lost.clone(),
-            label: shorten(&message.label, TEXT_MAX),
+            label: shorten(&message.label, MAX_TEXT),
             stale: message.stale,
             decisive: data.is_decisive(message.id),
         })
@@ -321,8 +327,8 @@ fn events(data: &PageData, places: &[String], clock: Clock) -> Vec<ShownEvent> {
             at: clock.millis(event.at),
             place,
             kind: event.kind,
-            text: shorten(&event.text, TEXT_MAX),
+            text: shorten(&event.text, MAX_TEXT),
         })
     });
-    located.take(EVENTS_MAX).collect()
+    located.take(MAX_EVENTS).collect()
 }

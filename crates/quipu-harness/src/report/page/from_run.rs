@@ -117,13 +117,13 @@ fn brief(finding: &Finding) -> String {
         .iter()
         .filter(|(name, _)| *name != "valid?")
         .filter_map(|(name, value)| {
-            let words = match value {
+            let text = match value {
                 Json::Number(number) if number.is_f64() => format!("{:.4}", number.as_f64()?),
                 Json::String(text) => text.clone(),
                 Json::Number(_) | Json::Bool(_) => value.to_string(),
                 Json::Null | Json::Array(_) | Json::Object(_) => return None,
             };
-            Some(format!("{name} {words}"))
+            Some(format!("{name} {text}"))
         });
     plain.collect::<Vec<_>>().join(", ")
 }
@@ -155,7 +155,7 @@ impl From<&crate::history::Mistake> for PageMistake {
     }
 }
 
-/// The final reads. The polls that end a test of logs are not among them, because they are only judged together.
+/// The final reads. The polls that end a test of logs are not among them, because they are only checked together.
 fn finals(run: &Run, checked: &Checked) -> Vec<FinalRead> {
     let wrong = &checked.workload().wrong_finals;
     let finals = run
@@ -191,6 +191,7 @@ fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
         .map(|example| (example.operation, example.text.as_str()))
         .chain(blamed)
         .collect();
+
     let finals = finals(run, checked);
     let bad_final = |op: &Operation| {
         op.is_final
@@ -198,6 +199,7 @@ fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
                 .iter()
                 .any(|read| read.worker == op.worker && !read.right && op.is_ok())
     };
+
     let operation = |(index, op): (usize, &Operation)| {
         let text = op.action.to_string();
         let (function, argument) = text.split_once(' ').unwrap_or((&text, ""));
@@ -259,7 +261,7 @@ pub(crate) fn from_trace<'a>(
             }
             TraceKind::Lost(cause) => {
                 if let Some(message) = messages.get_mut(&event.id) {
-                    message.lost = Some(why(*cause).into());
+                    message.lost = Some(loss_reason(*cause).into());
                 }
             }
             // Only seq-kv can have old states.
@@ -290,7 +292,7 @@ pub(crate) fn from_trace<'a>(
 }
 
 fn message(event: &TraceEvent, stale: bool, story: &[Sentence]) -> PageMessage {
-    let told = story
+    let position = story
         .iter()
         .position(|sentence| sentence.messages.contains(&event.id));
     PageMessage {
@@ -302,7 +304,7 @@ fn message(event: &TraceEvent, stale: bool, story: &[Sentence]) -> PageMessage {
         lost: None,
         label: event.label.clone(),
         stale,
-        step: told.and_then(|index| u32::try_from(index + 1).ok()),
+        step: position.and_then(|index| u32::try_from(index + 1).ok()),
     }
 }
 
@@ -315,7 +317,7 @@ fn node_event(event: &TraceEvent, kind: PageEventKind) -> PageEvent {
     }
 }
 
-const fn why(cause: LossCause) -> &'static str {
+const fn loss_reason(cause: LossCause) -> &'static str {
     match cause {
         LossCause::Partition => "partition",
         LossCause::Loss => "loss",

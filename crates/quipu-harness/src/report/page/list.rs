@@ -12,8 +12,8 @@ const TEMPLATE: &str = include_str!("list.html");
 /// A run in the list.
 #[derive(Clone, Debug)]
 pub struct ListedRun {
-    /// The path of its folder, relative to the list.
-    pub place: String,
+    /// The path of its directory, relative to the list.
+    pub path: String,
     /// The challenge, or else the workload.
     pub workload: String,
     /// The node or the program.
@@ -30,17 +30,17 @@ pub struct ListedRun {
     pub ended: u64,
 }
 
-/// Renders the list of runs, of which the first `most` are shown.
-pub fn render_list(runs: &[ListedRun], most: usize) -> String {
+/// Renders the list of runs, of which the first `max_shown` are shown.
+pub fn render_list(runs: &[ListedRun], max_shown: usize) -> String {
     fill(TEMPLATE, |name| match name {
         "style" => STYLE.to_owned(),
-        "summary" => summary(runs, most),
-        "rows" => runs.iter().take(most).map(row).collect(),
+        "summary" => summary(runs, max_shown),
+        "rows" => runs.iter().take(max_shown).map(row).collect(),
         _ => unreachable!("the template names only the parts above"),
     })
 }
 
-fn summary(runs: &[ListedRun], most: usize) -> String {
+fn summary(runs: &[ListedRun], max_shown: usize) -> String {
     let mut summary = counted(runs.len() as u64, "run");
     for verdict in [Verdict::Valid, Verdict::Invalid, Verdict::Unknown] {
         let number = runs.iter().filter(|run| run.verdict == verdict).count() as u64;
@@ -54,8 +54,8 @@ fn summary(runs: &[ListedRun], most: usize) -> String {
             .expect(TO_STRING);
         }
     }
-    if runs.len() > most {
-        write!(summary, ". The newest {most} are shown").expect(TO_STRING);
+    if runs.len() > max_shown {
+        write!(summary, ". The newest {max_shown} are shown").expect(TO_STRING);
     }
     summary + "."
 }
@@ -63,14 +63,14 @@ fn summary(runs: &[ListedRun], most: usize) -> String {
 const TO_STRING: &str = "writing to a string cannot fail";
 
 fn row(run: &ListedRun) -> String {
-    let place: String = run
-        .place
+    let path: String = run
+        .path
         .split('/')
         .map(encoded)
         .collect::<Vec<_>>()
         .join("/");
     format!(
-        "<tr><th scope='row'><a href='{place}/index.html'>{} <span class='on'>on {}</span></a></th><td>{}</td>\
+        "<tr><th scope='row'><a href='{path}/index.html'>{} <span class='on'>on {}</span></a></th><td>{}</td>\
          <td class='remark'>{}</td><td class='number seed'>{}</td><td class='number operations'>{}</td>\
          <td class='when'><time datetime='{}'>{}</time></td></tr>\n",
         escape(&run.workload),
@@ -84,7 +84,7 @@ fn row(run: &ListedRun) -> String {
     )
 }
 
-/// A folder's name as a part of a link.
+/// A directory's name as a part of a link.
 fn encoded(name: &str) -> String {
     let mut encoded = String::new();
     for byte in name.bytes() {
@@ -99,15 +99,18 @@ fn encoded(name: &str) -> String {
 
 /// A time as date, separator, hour and minute.
 fn utc(seconds: u64, separator: char) -> String {
-    let (mut days, minutes) = (seconds / 86_400, seconds / 60 % 1440);
+    let mut days = seconds / 86_400;
+    let minutes = seconds / 60 % 1440;
     let is_leap = |year: u64| {
         year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
     };
+
     let mut year = 1970;
     while days >= 365 + u64::from(is_leap(year)) {
         days -= 365 + u64::from(is_leap(year));
         year += 1;
     }
+
     let lengths = [
         31,
         28 + u64::from(is_leap(year)),
@@ -127,6 +130,7 @@ fn utc(seconds: u64, separator: char) -> String {
         days -= lengths[month];
         month += 1;
     }
+
     format!(
         "{year}-{:02}-{:02}{separator}{:02}:{:02}",
         month + 1,
@@ -151,7 +155,7 @@ mod tests {
     #[test]
     fn hostile_names_stay_text() {
         let run = ListedRun {
-            place: "echo/a b'\">%".into(),
+            path: "echo/a b'\">%".into(),
             workload: "<b>".into(),
             node: "<script>".into(),
             seed: Some(1),

@@ -36,7 +36,7 @@ pub use data::{
     PageGoal, PageLog, PageMessage, PageMistake, PageOperation, PageOutcome, PageProof,
     PageReadCheck, Verdict,
 };
-pub use diagram::{SMALL_RUN_MESSAGES_MAX, diagram_svg};
+pub use diagram::{MAX_SMALL_RUN_MESSAGES, diagram_svg};
 pub use from_run::RunLabels;
 pub(crate) use from_run::from_trace;
 #[cfg(not(target_family = "wasm"))]

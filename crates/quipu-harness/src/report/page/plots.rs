@@ -11,7 +11,7 @@ const COLUMNS: u64 = 240;
 const ROWS_PER_DECADE: f64 = 24.0;
 const RATE_BINS: u64 = 100;
 /// Maximum number of functions with their own panel.
-pub(super) const FUNCTIONS_MAX: usize = 6;
+pub(super) const MAX_FUNCTIONS: usize = 6;
 
 /// A mark of the latency plot: operations with the same outcome and similar times of invocation and latencies.
 ///
@@ -35,19 +35,21 @@ pub(super) struct RateBin {
 }
 
 /// The outcome, column and row of a mark.
-type Place = (PageOutcome, u64, i64);
+type CellKey = (PageOutcome, u64, i64);
 /// Number of operations, sum of their invocation times, and sum of their latencies.
 type Sums = (u64, f64, f64);
 
 /// The marks of the latency plot for each function.
 pub(super) fn cells(data: &PageData) -> BTreeMap<String, Vec<Cell>> {
     let width = span(data).div_ceil(COLUMNS).max(1);
-    let mut sums: BTreeMap<&str, BTreeMap<Place, Sums>> = BTreeMap::new();
+    let mut sums: BTreeMap<&str, BTreeMap<CellKey, Sums>> = BTreeMap::new();
     for op in &data.operations {
-        if !sums.contains_key(&op.function.as_str()) && sums.len() == FUNCTIONS_MAX {
+        if !sums.contains_key(&op.function.as_str()) && sums.len() == MAX_FUNCTIONS {
             continue;
         }
-        let (at, took) = (op.invoked.saturating_sub(data.began), latency(op));
+
+        let at = op.invoked.saturating_sub(data.began);
+        let took = latency(op);
         #[expect(
             clippy::cast_possible_truncation,
             reason = "a logarithm of a 64 bit number is small"
@@ -59,7 +61,8 @@ pub(super) fn cells(data: &PageData) -> BTreeMap<String, Vec<Cell>> {
             .or_insert((0, 0.0, 0.0));
         *cell = (cell.0 + 1, cell.1 + at as f64, cell.2 + took as f64);
     }
-    let mark = |((outcome, _, _), (count, at, took)): (Place, Sums)| {
+
+    let mark = |((outcome, _, _), (count, at, took)): (CellKey, Sums)| {
         let mean = |sum: f64| (sum / count as f64 / 100.0).round() / 1e4;
         Cell {
             at: mean(at),
@@ -68,7 +71,7 @@ pub(super) fn cells(data: &PageData) -> BTreeMap<String, Vec<Cell>> {
             count,
         }
     };
-    let named = |(function, cells): (&str, BTreeMap<Place, Sums>)| {
+    let named = |(function, cells): (&str, BTreeMap<CellKey, Sums>)| {
         (function.to_owned(), cells.into_iter().map(mark).collect())
     };
     sums.into_iter().map(named).collect()
@@ -80,6 +83,7 @@ pub(super) fn rate_bins(data: &PageData) -> (Vec<RateBin>, f64) {
     let width = round_width(span.div_ceil(RATE_BINS).max(1_000_000));
     let length = usize::try_from(span / width + 1).expect("at most RATE_BINS bins");
     let mut bins = vec![RateBin::default(); length];
+
     for op in &data.operations {
         let index =
             usize::try_from(op.completed.saturating_sub(data.began) / width).unwrap_or(usize::MAX);
@@ -93,12 +97,12 @@ pub(super) fn rate_bins(data: &PageData) -> (Vec<RateBin>, f64) {
     (bins, width as f64 / 1e6)
 }
 
-/// The smallest 1, 2 or 5 times a power of ten that is at least `least`.
-fn round_width(least: u64) -> u64 {
+/// The smallest 1, 2 or 5 times a power of ten that is at least `min`.
+fn round_width(min: u64) -> u64 {
     let mut power = 1;
     loop {
         for factor in [1, 2, 5] {
-            if factor * power >= least {
+            if factor * power >= min {
                 return factor * power;
             }
         }
@@ -137,8 +141,9 @@ pub(super) fn function_rows(data: &PageData) -> BTreeMap<String, FunctionRow> {
             match op.outcome {
                 PageOutcome::Ok => {
                     row.ok += 1;
-                    row.latencies
-                        .extend((!data.lacks_times).then(|| latency(op)));
+                    if !data.lacks_times {
+                        row.latencies.push(latency(op));
+                    }
                 }
                 PageOutcome::Info => row.info += 1,
                 PageOutcome::Fail => row.fail += 1,

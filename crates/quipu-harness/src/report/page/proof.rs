@@ -9,17 +9,17 @@ use std::fmt::Write;
 use super::data::{PageData, PageProof};
 use super::sections::items;
 use super::text::escape;
-use crate::check::{Checked, Proof, words};
+use crate::check::{Checked, Proof, describe_operation};
 use crate::history::{Operation, Outcome};
 
 /// The number of contradictions on the page.
-const PROOFS_MAX: usize = 5;
+const MAX_PROOFS: usize = 5;
 
 /// Width of a character, rounded up.
-const CHARACTER: f64 = 7.2;
+const CHAR_WIDTH: f64 = 7.2;
 
 /// Pictures with more operations than this would be too dense.
-const DRAWN_MAX: usize = 16;
+const MAX_DRAWN: usize = 16;
 
 pub(super) fn proofs(history: &[Operation], checked: &Checked) -> Vec<PageProof> {
     let proof = |proof: &Proof| {
@@ -35,10 +35,9 @@ pub(super) fn proofs(history: &[Operation], checked: &Checked) -> Vec<PageProof>
                 "Time runs to the right, but not to scale. Without colour: an operation that explains a value.",
             )
         };
-        let (sentence, story) = (proof.sentence.clone(), proof.story(history));
         PageProof {
-            sentence,
-            story,
+            sentence: proof.sentence.clone(),
+            story: proof.story(history),
             picture,
             caption: caption.into(),
         }
@@ -47,7 +46,7 @@ pub(super) fn proofs(history: &[Operation], checked: &Checked) -> Vec<PageProof>
         .workload()
         .proofs
         .iter()
-        .take(PROOFS_MAX)
+        .take(MAX_PROOFS)
         .map(proof)
         .collect()
 }
@@ -57,6 +56,7 @@ pub(super) fn section(data: &PageData) -> String {
     if data.proofs.is_empty() {
         return String::new();
     }
+
     let mut section = String::from(
         "<section aria-labelledby='proofs-title'><h2 id='proofs-title'>What cannot be true</h2>\
          <p class='lead'>The fewest operations that contradict each other.</p>",
@@ -99,29 +99,40 @@ const BARS_WIDTH: f64 = 300.0;
 
 /// Each operation as a bar from its request to its answer. Only the order of these moments is true to scale.
 fn bars(proof: &Proof, history: &[Operation]) -> Option<String> {
-    let told = proof.told(history);
-    if told.len() < 2 || told.len() > DRAWN_MAX {
+    let shown = proof.story_order(history);
+    if shown.len() < 2 || shown.len() > MAX_DRAWN {
         return None;
     }
+
     let is_open = |op: &Operation| matches!(op.outcome, Outcome::Info(_));
-    let mut times: Vec<_> = told
+    let mut times: Vec<_> = shown
         .iter()
         .flat_map(|index| [history[*index].invoked, history[*index].completed])
         .collect();
     times.sort();
     times.dedup();
-    let name = |index: &usize| format!("{} n{}", words(&history[*index]), history[*index].node);
-    let longest = told
+
+    let name = |index: &usize| {
+        format!(
+            "{} n{}",
+            describe_operation(&history[*index]),
+            history[*index].node
+        )
+    };
+    let longest = shown
         .iter()
         .map(|index| name(index).chars().count())
         .max()
         .unwrap_or(0);
-    let left = 16.0 + CHARACTER * longest as f64;
-    let (right, step) = (left + BARS_WIDTH, BARS_WIDTH / times.len().max(2) as f64);
+    let left = 16.0 + CHAR_WIDTH * longest as f64;
+    let right = left + BARS_WIDTH;
+    let step = BARS_WIDTH / times.len().max(2) as f64;
     let x = |time| left + step * (0.5 + times.partition_point(|other| *other < time) as f64);
+
     let mut svg = String::new();
-    for (row, index) in told.iter().enumerate() {
-        let (op, y) = (&history[*index], 16.0 + 34.0 * row as f64);
+    for (row, index) in shown.iter().enumerate() {
+        let op = &history[*index];
+        let y = 16.0 + 34.0 * row as f64;
         let class = if proof.operations.contains(index) {
             "bar wrong"
         } else {
@@ -137,7 +148,7 @@ fn bars(proof: &Proof, history: &[Operation]) -> Option<String> {
                  <rect class='{class}{open}' x='{:.1}' y='{y}' width='{:.1}' height='20' rx='5'/>",
                 left - 6.0,
                 y + 14.5,
-                escape(&words(op)),
+                escape(&describe_operation(op)),
                 op.node,
                 x(op.invoked),
                 (end - x(op.invoked)).max(6.0),
@@ -145,7 +156,8 @@ fn bars(proof: &Proof, history: &[Operation]) -> Option<String> {
             ),
         );
     }
-    let height = 16.0 + 34.0 * told.len() as f64;
+
+    let height = 16.0 + 34.0 * shown.len() as f64;
     Some(format!(
         "<svg class='proof' width='{width:.0}' viewBox='0 0 {width:.0} {height:.0}' role='img' aria-label='Operations from request to answer; \
          time runs to the right'>{svg}</svg>",
@@ -156,12 +168,14 @@ fn bars(proof: &Proof, history: &[Operation]) -> Option<String> {
 /// The transactions on a circle, each with an arrow to the one that has to come later.
 fn circle(proof: &Proof) -> Option<String> {
     let count = proof.operations.len();
-    if proof.links.is_empty() || !(2..=DRAWN_MAX).contains(&count) {
+    if proof.links.is_empty() || !(2..=MAX_DRAWN).contains(&count) {
         return None;
     }
+
     let radius = 62.0 + 12.0 * count as f64;
-    let (middle_x, middle_y) = (radius + 110.0, radius + 34.0);
-    let place = |turn: f64, radius: f64| {
+    let middle_x = radius + 110.0;
+    let middle_y = radius + 34.0;
+    let point = |turn: f64, radius: f64| {
         // The first transaction is on the left, and the circle turns clockwise.
         let angle = TAU * (turn / count as f64 + 0.5);
         (
@@ -170,12 +184,13 @@ fn circle(proof: &Proof) -> Option<String> {
         )
     };
     let gap = 29.0 / (radius * TAU / count as f64);
+
     let mut svg = String::new();
     for link in &proof.links {
         let turn = link.from as f64;
-        let ((from_x, from_y), (to_x, to_y)) =
-            (place(turn + gap, radius), place(turn + 1.0 - gap, radius));
-        let (label_x, label_y) = place(turn + 0.5, radius + 14.0);
+        let (from_x, from_y) = point(turn + gap, radius);
+        let (to_x, to_y) = point(turn + 1.0 - gap, radius);
+        let (label_x, label_y) = point(turn + 0.5, radius + 14.0);
         let side = label_x - middle_x;
         let anchor = if side > 8.0 {
             "start"
@@ -189,14 +204,15 @@ fn circle(proof: &Proof) -> Option<String> {
             format_args!(
                 "<path class='link' marker-end='url(#proof-tip)' d='M{from_x:.1} {from_y:.1}A{radius} {radius} 0 0 1 {to_x:.1} {to_y:.1}'>\
                  <title>{}</title></path><text x='{label_x:.1}' y='{:.1}' text-anchor='{anchor}'>{}</text>",
-                escape(&link.words),
+                escape(&link.description),
                 label_y + 4.0,
                 escape(&link.label)
             ),
         );
     }
+
     for number in 0..count {
-        let (x, y) = place(number as f64, radius);
+        let (x, y) = point(number as f64, radius);
         put(
             &mut svg,
             format_args!(
@@ -207,6 +223,7 @@ fn circle(proof: &Proof) -> Option<String> {
             ),
         );
     }
+
     Some(format!(
         "<svg class='proof' width='{:.0}' viewBox='0 0 {0:.0} {:.0}' role='img' aria-label='Transactions, each with an arrow to one that \
          has to come later'><defs><marker id='proof-tip' viewBox='0 0 8 8' refX='7' refY='4' markerWidth='7' markerHeight='7' \

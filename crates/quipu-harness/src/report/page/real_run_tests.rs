@@ -82,7 +82,7 @@ fn the_shrunk_real_failure_has_a_picture_with_the_old_state_in_it() {
 }
 
 fn write_if_asked(name: &str, page: &str) {
-    if let Some(folder) = std::env::var_os("QUIPU_PAGES").map(std::path::PathBuf::from) {
-        std::fs::write(folder.join(format!("{name}.html")), page).unwrap();
+    if let Some(directory) = std::env::var_os("QUIPU_PAGES").map(std::path::PathBuf::from) {
+        std::fs::write(directory.join(format!("{name}.html")), page).unwrap();
     }
 }

@@ -25,7 +25,7 @@ pub(super) struct Break {
 #[derive(Clone, Debug)]
 pub(super) struct Rows {
     /// In ascending order.
-    places: Vec<(Moment, f64)>,
+    positions: Vec<(Moment, f64)>,
     pub(super) breaks: Vec<Break>,
     pub(super) bottom: f64,
 }
@@ -39,7 +39,7 @@ pub(super) struct Flight<'a> {
 }
 
 const ROW_HEIGHT: f64 = 27.0;
-const STRETCH_MAX: f64 = 32.0;
+const MAX_STRETCH: f64 = 32.0;
 const BREAK_HEIGHT: f64 = 52.0;
 
 /// Computes the ranks of messages that are sent and received at the same time.
@@ -53,10 +53,10 @@ pub(super) fn flights(messages: &[PageMessage]) -> Vec<Flight<'_>> {
             .unwrap_or(0);
         let mut received = Vec::new();
         for &at in &message.received {
-            let least = if at == message.sent { rank + 1 } else { 0 };
+            let min_rank = if at == message.sent { rank + 1 } else { 0 };
             let known = ranks.entry((&message.to, at)).or_insert(0);
-            *known = (*known).max(least);
-            received.push((at, least));
+            *known = (*known).max(min_rank);
+            received.push((at, min_rank));
         }
         flights.push(Flight {
             message,
@@ -69,13 +69,15 @@ pub(super) fn flights(messages: &[PageMessage]) -> Vec<Flight<'_>> {
 
 impl Rows {
     /// Places the moments of all flights, events and client operations, and of the faults within the shown time span.
-    pub(super) fn place(data: &PageData, flights: &[Flight<'_>], top: f64) -> Self {
+    pub(super) fn new(data: &PageData, flights: &[Flight<'_>], top: f64) -> Self {
         let mut moments: Vec<Moment> = flights
             .iter()
             .flat_map(|flight| flight.received.iter().copied().chain([flight.sent]))
             .collect();
         moments.extend(data.events.iter().map(|event| (event.at, 0)));
-        let (first, last) = (moments.iter().min().copied(), moments.iter().max().copied());
+
+        let first = moments.iter().min().copied();
+        let last = moments.iter().max().copied();
         let shown = first.map_or(0, |m| m.0)..=last.map_or(0, |m| m.0);
         let ends = data.faults.iter().flat_map(|fault| [fault.from, fault.to]);
         moments.extend(ends.filter(|at| shown.contains(at)).map(|at| (at, 0)));
@@ -88,9 +90,10 @@ impl Rows {
         );
         moments.sort_unstable();
         moments.dedup();
+
         let typical = typical_gap(&moments);
         let mut rows = Self {
-            places: Vec::new(),
+            positions: Vec::new(),
             breaks: Vec::new(),
             bottom: top,
         };
@@ -99,7 +102,7 @@ impl Rows {
             if let Some(previous) = previous {
                 rows.descend(moment.0 - previous.0, typical);
             }
-            rows.places.push((moment, rows.bottom));
+            rows.positions.push((moment, rows.bottom));
             previous = Some(moment);
         }
         rows
@@ -114,16 +117,17 @@ impl Rows {
             });
             self.bottom += BREAK_HEIGHT;
         } else {
-            self.bottom += ROW_HEIGHT + STRETCH_MAX * ((1.0 + times).log2() / 6.0).min(1.0);
+            self.bottom += ROW_HEIGHT + MAX_STRETCH * ((1.0 + times).log2() / 6.0).min(1.0);
         }
     }
 
     /// The vertical position of a moment; interpolated if it lies between two rows.
     pub(super) fn y(&self, moment: Moment) -> f64 {
-        let above = self.places[..self.places.partition_point(|(row, _)| *row <= moment)].last();
+        let above =
+            self.positions[..self.positions.partition_point(|(row, _)| *row <= moment)].last();
         let below = self
-            .places
-            .get(self.places.partition_point(|(row, _)| *row < moment));
+            .positions
+            .get(self.positions.partition_point(|(row, _)| *row < moment));
         match (above, below) {
             (Some((from, low)), Some((to, high))) if to.0 > from.0 => {
                 low + (high - low) * ((moment.0 - from.0) as f64 / (to.0 - from.0) as f64)
@@ -135,7 +139,7 @@ impl Rows {
 
     /// The distinct times with their vertical positions, from top to bottom.
     pub(super) fn times(&self) -> impl Iterator<Item = (u64, f64)> {
-        self.places
+        self.positions
             .iter()
             .filter(|((_, rank), _)| *rank == 0)
             .map(|((at, _), y)| (*at, *y))

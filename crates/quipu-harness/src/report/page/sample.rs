@@ -18,6 +18,7 @@ pub(super) fn long_run(count: u64, valid: bool) -> PageData {
     let ended = healed + 10 * SECOND + 3 * MILLI;
     let mut data = empty(if valid { "chain" } else { "cas" }, BEGAN, healed, ended);
     data.faults = partitions(&mut rng, healed);
+
     let mut total = 0;
     let mut busy_until = [0; 12];
     for index in 0..count {
@@ -37,11 +38,13 @@ pub(super) fn long_run(count: u64, valid: bool) -> PageData {
         );
         busy_until[worker] = data.operations.last().unwrap().completed;
     }
+
     for worker in 0..12 {
         let wrong = !valid && worker % 3 == 1;
         final_read(&mut data, worker, total, wrong);
     }
-    judge(&mut data, valid, total);
+
+    add_verdict(&mut data, valid, total);
     data.messages_total = data.messages.len() as u64;
     data.figures.push(Figure {
         name: "Messages per operation".into(),
@@ -111,6 +114,7 @@ fn operation(
     } else {
         MILLI + rng.below(1 + rng_tail(index))
     };
+
     let is_read = rng.below(2) == 0;
     let delta = i64::try_from(rng.below(5)).unwrap();
     let outcome = match (silent, refused) {
@@ -122,7 +126,8 @@ fn operation(
     if outcome == PageOutcome::Ok && !is_read {
         *total += delta;
     }
-    talk(
+
+    add_messages(
         data,
         rng,
         &node,
@@ -168,13 +173,13 @@ const fn rng_tail(index: u64) -> u64 {
     }
 }
 
-fn talk(
+fn add_messages(
     data: &mut PageData,
     rng: &mut Rng,
     node: &str,
     worker: u32,
     (from, to): (u64, u64),
-    words: &str,
+    request: &str,
     cut: bool,
 ) {
     let client = format!("c{}", 6 + worker);
@@ -196,13 +201,20 @@ fn talk(
             step: None,
         });
     };
-    send(&client, node, from, words.to_owned(), false);
+
+    send(&client, node, from, request.to_owned(), false);
     send(node, "seq-kv", from + step, "read counter".into(), cut);
     if !cut {
         send("seq-kv", node, from + 2 * step, "read_ok 41".into(), false);
         send(node, "seq-kv", from + 3 * step, "cas 41 → 44".into(), false);
         send("seq-kv", node, from + 4 * step, "cas_ok".into(), false);
-        send(node, &client, from + 5 * step, format!("{words} ok"), false);
+        send(
+            node,
+            &client,
+            from + 5 * step,
+            format!("{request} ok"),
+            false,
+        );
     }
     data.messages.sort_by_key(|message| message.sent);
 }
@@ -231,14 +243,16 @@ fn final_read(data: &mut PageData, worker: u32, total: i64, is_wrong: bool) {
     });
 }
 
-fn judge(data: &mut PageData, valid: bool, total: i64) {
+fn add_verdict(data: &mut PageData, valid: bool, total: i64) {
     let verdict = if valid {
         Verdict::Valid
     } else {
         Verdict::Invalid
     };
-    (data.verdict, data.maelstrom, data.acceptable) =
-        (verdict, verdict, format!("[{total}, {}]", total + 12));
+    data.verdict = verdict;
+    data.maelstrom = verdict;
+    data.acceptable = format!("[{total}, {}]", total + 12);
+
     let finding = |name: &str, verdict, sentence: Option<String>, details: &str| PageFinding {
         name: name.into(),
         verdict,
@@ -265,6 +279,7 @@ fn judge(data: &mut PageData, valid: bool, total: i64) {
             "errors 0",
         ),
     ];
+
     let violations = u64::from(!valid) * 6;
     let check = |name: &str, violations: u64, example: &str| PageReadCheck {
         name: name.into(),
@@ -287,6 +302,7 @@ fn judge(data: &mut PageData, valid: bool, total: i64) {
         check("monotonic", violations, "n1 read 44 after it had read 47"),
         check("final-reads-present", 0, ""),
     ];
+
     if !valid {
         data.mistakes = vec![PageMistake {
             node: "n1".into(),
@@ -325,6 +341,7 @@ pub(super) fn shrunk_run() -> PageData {
                 step: (step > 0).then_some(step),
             });
         };
+
     message("c4", "n0", at(0), 1000, "add 3", false, 1);
     message("n0", "seq-kv", at(1000), 900, "read counter", false, 0);
     message(
@@ -348,6 +365,7 @@ pub(super) fn shrunk_run() -> PageData {
     message("n1", "n0", at(3100), 0, "heartbeat", false, 0);
     message("seq-kv", "n0", at(4000), 1200, "cas_ok", false, 3);
     message("n0", "c4", at(5200), 800, "add_ok", false, 0);
+
     let late = at(10_000) + quiet;
     message("c5", "n1", late, 900, "read", false, 4);
     message(
@@ -401,6 +419,7 @@ fn shrunk_operations(data: &mut PageData, late: u64) {
             "shows state 0 of 1",
         ),
     ];
+
     let read = PageOperation {
         worker: 1,
         process: 1,
@@ -427,9 +446,10 @@ fn shrunk_operations(data: &mut PageData, late: u64) {
         wrong: None,
         ..read.clone()
     };
+
     data.operations = vec![add, read];
     data.ended = late + 3_900_000;
-    judge(data, false, 3);
+    add_verdict(data, false, 3);
     data.acceptable = "[3]".into();
     data.finals = vec![FinalRead {
         worker: 1,

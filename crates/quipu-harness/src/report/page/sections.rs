@@ -5,11 +5,11 @@ use std::fmt::Write;
 
 use super::data::{PageData, Verdict};
 use super::diagram::{diagram_svg, is_drawn};
-use super::embed::{Embedded, FAULTS_MAX, LANES_MAX};
+use super::embed::{Embedded, MAX_FAULTS, MAX_LANES};
 use super::plots::function_rows;
 use super::text::{count, counted, escape, shorten, span};
 
-const ROWS_MAX: usize = 60;
+const MAX_ROWS: usize = 60;
 /// Runs with fewer operations have no plots.
 const SHORT_RUN: usize = 12;
 
@@ -48,6 +48,7 @@ pub(super) fn header(data: &PageData) -> String {
         .seed
         .map(|seed| format!("<div><dt>Seed</dt><dd>{seed}</dd></div>"))
         .unwrap_or_default();
+
     format!(
         "<p class='kicker'>Quipu run report</p><h1>{}</h1>\
          <div class='verdict {}' role='status'><svg viewBox='0 0 24 24' aria-hidden='true'>{}</svg>\
@@ -75,8 +76,8 @@ fn reason(data: &PageData) -> String {
     };
     match data.verdict {
         Verdict::Invalid => {
-            let said = failed(Verdict::Invalid).find_map(|finding| finding.sentence.clone());
-            said.unwrap_or_else(|| match failed(Verdict::Invalid).next() {
+            let sentence = failed(Verdict::Invalid).find_map(|finding| finding.sentence.clone());
+            sentence.unwrap_or_else(|| match failed(Verdict::Invalid).next() {
                 Some(finding) => format!("The check “{}” failed.", finding.name),
                 None => {
                     format!(
@@ -105,6 +106,7 @@ pub(super) fn story(data: &PageData) -> String {
     if data.story.is_empty() && picture.is_none() {
         return String::new();
     }
+
     let mut section = String::from(
         "<section aria-labelledby='story-title'><h2 id='story-title'>What happened</h2>",
     );
@@ -128,6 +130,7 @@ pub(super) fn story(data: &PageData) -> String {
         )
         .expect(TO_STRING);
     }
+
     section.push_str("</div></section>");
     section
 }
@@ -148,6 +151,7 @@ pub(super) fn figures(data: &PageData) -> String {
         )
         .expect(TO_STRING);
     };
+
     if let Some(all) = rows.get("") {
         let share = 100.0 * all.ok as f64 / all.total() as f64;
         let share = if all.ok == all.total() {
@@ -155,23 +159,25 @@ pub(super) fn figures(data: &PageData) -> String {
         } else {
             format!("{:.2} %", (share * 100.0).floor() / 100.0)
         };
-        let (failed, open) = (count(all.fail), count(all.info));
+        let failed = count(all.fail);
+        let open = count(all.info);
         tile(
             "Operations",
             &count(all.total()),
             &format!("{failed} failed, {open} without an answer"),
         );
         tile("Availability", &share, "operations that succeeded");
-        if let (Some(median), Some(high), Some(most)) =
+        if let (Some(median), Some(high), Some(max)) =
             (all.latency(0.5), all.latency(0.99), all.latency(1.0))
         {
             tile(
                 "Median latency",
                 &span(median),
-                &format!("99 %: {}, maximum {}", span(high), span(most)),
+                &format!("99 %: {}, maximum {}", span(high), span(max)),
             );
         }
     }
+
     for figure in &data.figures {
         tile(&figure.name, &figure.value, &figure.note);
     }
@@ -198,6 +204,7 @@ pub(super) fn checks(data: &PageData) -> String {
             &escape(&found),
         );
     }
+
     for check in &data.reads {
         let (verdict, word) = match check.violations {
             _ if !check.is_recorded => (Verdict::Unknown, "Not recorded"),
@@ -221,6 +228,7 @@ pub(super) fn checks(data: &PageData) -> String {
             &found,
         );
     }
+
     let counts = if data.strict {
         "With <code>--strict</code>, a violation in one of them fails the run"
     } else if data.goals.is_empty() {
@@ -260,6 +268,7 @@ pub(super) fn finals(data: &PageData) -> String {
     if data.finals.is_empty() {
         return String::new();
     }
+
     let mut groups: BTreeMap<(bool, &str), Vec<String>> = BTreeMap::new();
     for read in &data.finals {
         groups
@@ -267,8 +276,10 @@ pub(super) fn finals(data: &PageData) -> String {
             .or_default()
             .push(format!("{} (worker {})", read.node, read.worker));
     }
-    let (mut rows, total) = (String::new(), groups.len());
-    for ((right, value), readers) in groups.into_iter().take(ROWS_MAX) {
+
+    let mut rows = String::new();
+    let total = groups.len();
+    for ((right, value), readers) in groups.into_iter().take(MAX_ROWS) {
         let (verdict, word) = if right {
             (Verdict::Valid, "Correct")
         } else {
@@ -284,6 +295,7 @@ pub(super) fn finals(data: &PageData) -> String {
         )
         .expect(TO_STRING);
     }
+
     let acceptable = match data.acceptable.as_str() {
         "" => String::new(),
         values => {
@@ -297,16 +309,16 @@ pub(super) fn finals(data: &PageData) -> String {
         "<section aria-labelledby='finals-title'><h2 id='finals-title'>Final reads</h2>{acceptable}<div class='scroll'><table class='narrow'>\
          <thead><tr><th scope='col' class='number'>Value read</th><th scope='col'>Verdict</th><th scope='col' class='number'>Reads</th><th scope='col'>Read by</th></tr></thead>\
          <tbody>{rows}</tbody></table></div>{}</section>",
-        first_of(total, ROWS_MAX, "different value")
+        first_of(total, MAX_ROWS, "different value")
     )
 }
 
-fn first_of(total: usize, most: usize, word: &str) -> String {
-    if total <= most {
+fn first_of(total: usize, max: usize, word: &str) -> String {
+    if total <= max {
         return String::new();
     }
     format!(
-        "<p class='quiet'>The first {most} of {}.</p>",
+        "<p class='quiet'>The first {max} of {}.</p>",
         counted(total as u64, word)
     )
 }
@@ -316,8 +328,9 @@ pub(super) fn mistakes(data: &PageData) -> String {
     if data.mistakes.is_empty() {
         return String::new();
     }
+
     let mut listed = String::new();
-    for mistake in data.mistakes.iter().take(ROWS_MAX) {
+    for mistake in data.mistakes.iter().take(MAX_ROWS) {
         let times = if mistake.count > 1 {
             format!(" ({} times)", count(mistake.count))
         } else {
@@ -334,7 +347,7 @@ pub(super) fn mistakes(data: &PageData) -> String {
     }
     format!(
         "<section aria-labelledby='mistakes-title'><h2 id='mistakes-title'>Mistakes of nodes</h2><ul class='mistakes'>{listed}</ul>{}</section>",
-        first_of(data.mistakes.len(), ROWS_MAX, "mistake")
+        first_of(data.mistakes.len(), MAX_ROWS, "mistake")
     )
 }
 
@@ -364,6 +377,7 @@ pub(super) fn timeline(data: &PageData, embedded: &Embedded) -> String {
     if is_short(data) {
         return String::new();
     }
+
     let lanes = embedded.lanes.len();
     let height = 74 + lanes * (460 / lanes.max(1)).clamp(9, 24);
     let mut shown = format!(
@@ -378,12 +392,13 @@ pub(super) fn timeline(data: &PageData, embedded: &Embedded) -> String {
             shown
         );
     }
-    if embedded.lanes_total > LANES_MAX {
-        write!(shown, "; the first {LANES_MAX} workers").expect(TO_STRING);
+    if embedded.lanes_total > MAX_LANES {
+        write!(shown, "; the first {MAX_LANES} workers").expect(TO_STRING);
     }
     if data.lacks_times {
         shown.push_str(", in their order, because the history has no times");
     }
+
     format!(
         "<section aria-labelledby='timeline-title'><h2 id='timeline-title'>Operations</h2>\
          <p class='lead'>{shown}. One lane per worker. Tall bars are writes, low bars are reads.</p>{KEY}{}</section>",
@@ -403,7 +418,7 @@ pub(super) fn plots(data: &PageData) -> String {
     let panels = function_rows(data)
         .len()
         .saturating_sub(1)
-        .min(super::plots::FUNCTIONS_MAX);
+        .min(super::plots::MAX_FUNCTIONS);
     format!(
         "<section aria-labelledby='latency-title'><h2 id='latency-title'>Latency</h2>\
          <p class='lead'>Time from invocation to completion, on a logarithmic scale, by time of invocation. Larger marks stand for several operations.</p>\
@@ -446,7 +461,8 @@ pub(super) fn messages(data: &PageData, embedded: &Embedded) -> String {
     if embedded.messages.is_empty() {
         return String::new();
     }
-    let height = 60 + embedded.place_count() * (460 / embedded.place_count().max(1)).clamp(18, 58);
+    let height = 60
+        + embedded.participant_count() * (460 / embedded.participant_count().max(1)).clamp(18, 58);
     format!(
         "<section aria-labelledby='messages-title'><h2 id='messages-title'>Messages</h2>\
          <p class='lead'>{} of {} sent{}. Time runs to the right; each line is a client, a node or a service.</p>\
@@ -477,7 +493,7 @@ pub(super) fn faults(data: &PageData) -> String {
         return String::new();
     }
     let mut rows = String::new();
-    for fault in data.faults.iter().take(FAULTS_MAX.min(ROWS_MAX)) {
+    for fault in data.faults.iter().take(MAX_FAULTS.min(MAX_ROWS)) {
         let at = |nanos: u64| format!("{:.2} s", nanos.saturating_sub(data.began) as f64 / 1e9);
         write!(
             rows,
@@ -491,7 +507,7 @@ pub(super) fn faults(data: &PageData) -> String {
         "<section aria-labelledby='faults-title'><h2 id='faults-title'>Faults</h2><div class='scroll'><table><thead><tr><th scope='col'>Kind</th>\
          <th scope='col'>Description</th><th scope='col' class='number'>Start</th><th scope='col' class='number'>End</th><th scope='col' class='number'>Duration</th></tr></thead>\
          <tbody>{rows}</tbody></table></div>{}</section>",
-        first_of(data.faults.len(), ROWS_MAX, "fault")
+        first_of(data.faults.len(), MAX_ROWS, "fault")
     )
 }
 

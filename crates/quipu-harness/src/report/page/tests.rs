@@ -97,6 +97,7 @@ fn text_from_nodes_cannot_end_the_script_or_become_markup() {
         (hostile.into(), hostile.into(), hostile.into());
     (data.faults[0].text, data.mistakes[0].words, data.files[0]) =
         (hostile.into(), hostile.into(), hostile.into());
+
     let page = render(&data);
     assert_eq!(page.matches("<script").count(), 2);
     assert_eq!(page.matches("</script").count(), 2);
@@ -110,18 +111,21 @@ fn text_from_nodes_cannot_end_the_script_or_become_markup() {
 #[test]
 fn a_run_of_100_000_operations_still_gives_a_small_page_that_says_what_it_left_out() {
     let mut data = long_run(6000, false);
-    let (operations, messages) = (data.operations.clone(), data.messages.clone());
+    let operations = data.operations.clone();
+    let messages = data.messages.clone();
     while data.operations.len() < 100_000 {
         data.operations.extend(operations.iter().cloned());
     }
     data.messages.extend(messages);
+
     let page = render(&data);
     assert!(page.len() < 2_000_000, "{} bytes", page.len());
     let embedded = embedded(&page);
     let length = |name: &str| embedded[name].as_array().unwrap().len();
-    assert!(length("operations") <= embed::OPERATIONS_MAX + embed::WRONG_OPERATIONS_MAX);
-    assert!(length("messages") <= embed::MESSAGES_MAX + 3 * 121);
+    assert!(length("operations") <= embed::MAX_OPERATIONS + embed::MAX_WRONG_OPERATIONS);
+    assert!(length("messages") <= embed::MAX_MESSAGES + 3 * 121);
     assert!(page.contains("The first ") && page.contains(" operations of 12 workers"));
+
     let counted: u64 = embedded["latency"]
         .as_object()
         .unwrap()
@@ -154,6 +158,7 @@ fn the_rate_plot_counts_every_operation_once() {
 fn wrong_reads_late_in_a_long_run_are_on_the_timeline_and_their_messages_in_the_diagram() {
     let data = long_run(6000, false);
     let page = embedded(&render(&data));
+
     let wrong = data
         .operations
         .iter()
@@ -188,10 +193,13 @@ fn the_picture_of_a_small_run_is_well_formed_and_has_everybody_and_every_message
         svg.matches("<g class='message").count(),
         data.messages.len()
     );
-    let places: Vec<_> = ["c4", "n0", "seq-kv", "n1", "c5"]
+    let positions: Vec<_> = ["c4", "n0", "seq-kv", "n1", "c5"]
         .map(|name| svg.find(&format!(">{name}</text>")).unwrap())
         .into();
-    assert!(places.is_sorted(), "columns stand in the order of the way");
+    assert!(
+        positions.is_sorted(),
+        "columns stand in the order of the way"
+    );
     assert!(!svg.contains('\u{1}') && svg.contains("a &lt; b &amp; &#39;c&#39;"));
 }
 
@@ -201,7 +209,7 @@ fn quiet_seconds_become_a_marked_break_and_time_never_runs_up() {
     let svg = diagram_svg(&data).unwrap();
     assert!(svg.contains("10 s later"), "the quiet time is told");
     let flights = rows::flights(&data.messages);
-    let rows = rows::Rows::place(&data, &flights, 0.0);
+    let rows = rows::Rows::new(&data, &flights, 0.0);
     assert!(
         rows.bottom < 900.0,
         "12 messages and a pause stay on one screen: {}",
@@ -225,7 +233,7 @@ fn a_message_that_takes_no_time_still_points_downwards() {
         message.received.iter_mut().for_each(|at| *at = sent);
     }
     let flights = rows::flights(&data.messages);
-    let rows = rows::Rows::place(&data, &flights, 0.0);
+    let rows = rows::Rows::new(&data, &flights, 0.0);
     let arrived = flights.iter().filter(|flight| !flight.received.is_empty());
     arrived.for_each(|flight| assert!(rows.y(flight.received[0]) > rows.y(flight.sent)));
 }
@@ -241,23 +249,24 @@ fn the_labels_of_simultaneous_messages_do_not_overlap() {
             ..first.clone()
         })
         .collect();
+
     let svg = diagram_svg(&data).unwrap();
-    let place = |text: &str| {
+    let position = |text: &str| {
         let (x, y) = text.split_once(')')?.0.split_once(' ')?;
         Some((x.parse::<f64>().ok()?, y.parse::<f64>().ok()?))
     };
-    let places: Vec<_> = svg
+    let positions: Vec<_> = svg
         .split("message' transform='translate(")
         .skip(1)
-        .filter_map(place)
+        .filter_map(position)
         .collect();
-    assert!(places.len() >= 2, "{svg}");
-    for (index, one) in places.iter().enumerate() {
+    assert!(positions.len() >= 2, "{svg}");
+    for (index, one) in positions.iter().enumerate() {
         assert!(
-            places[..index]
+            positions[..index]
                 .iter()
                 .all(|other| (one.0 - other.0).hypot(one.1 - other.1) >= 12.0),
-            "{places:?}"
+            "{positions:?}"
         );
     }
 }
@@ -267,10 +276,10 @@ fn long_runs_have_no_still_picture() {
     assert!(diagram_svg(&long_run(100, true)).is_none());
 }
 
-/// Writes the sample pages for inspection: `QUIPU_PAGES=folder cargo test -p quipu-harness sample_pages`.
+/// Writes the sample pages for inspection: `QUIPU_PAGES=directory cargo test -p quipu-harness sample_pages`.
 #[test]
-fn sample_pages_are_written_where_one_asks_for_them() {
-    let Some(folder) = std::env::var_os("QUIPU_PAGES").map(std::path::PathBuf::from) else {
+fn sample_pages_are_written_on_request() {
+    let Some(directory) = std::env::var_os("QUIPU_PAGES").map(std::path::PathBuf::from) else {
         return;
     };
     let runs = [
@@ -279,10 +288,10 @@ fn sample_pages_are_written_where_one_asks_for_them() {
         ("shrunk", shrunk_run()),
     ];
     for (name, data) in runs {
-        std::fs::write(folder.join(format!("{name}.html")), render(&data)).unwrap();
+        std::fs::write(directory.join(format!("{name}.html")), render(&data)).unwrap();
     }
     std::fs::write(
-        folder.join("shrunk.svg"),
+        directory.join("shrunk.svg"),
         diagram_svg(&shrunk_run()).unwrap(),
     )
     .unwrap();

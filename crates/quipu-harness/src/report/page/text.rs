@@ -41,6 +41,7 @@ pub(super) fn span(nanos: u64) -> String {
         1_000_000..1_000_000_000 => (value / 1e6, "ms"),
         _ => (value / 1e9, "s"),
     };
+
     let digits = if scaled < 9.995 {
         2
     } else {
@@ -79,11 +80,11 @@ mod tests {
 
     #[test]
     fn spans_take_the_unit_that_suits_them() {
-        let told: Vec<_> = [0, 999, 1_500, 12_340_000, 999_700_000, 31_000_000_000]
+        let spans: Vec<_> = [0, 999, 1_500, 12_340_000, 999_700_000, 31_000_000_000]
             .map(span)
             .into();
         assert_eq!(
-            told,
+            spans,
             ["0 s", "999 ns", "1.5 µs", "12.3 ms", "1000 ms", "31 s"]
         );
     }

@@ -11,7 +11,7 @@ use crate::check::Cause;
 use crate::check::Checked;
 use crate::history::Run;
 
-/// The causes in the form used by the page. `operations` are those of the whole run.
+/// Converts the causes for the page. `operations` are those of the whole run.
 pub(super) fn causes(run: &Run, checked: &Checked, operations: &[PageOperation]) -> Vec<PageCause> {
     checked
         .causes
@@ -22,16 +22,17 @@ pub(super) fn causes(run: &Run, checked: &Checked, operations: &[PageOperation])
 
 fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCause {
     let story = cause.story(run);
-    let told = run
+    let evidence_events = run
         .trace
         .iter()
         .filter(|event| cause.told_by.contains(&event.id));
-    let (messages, events) = from_trace(told, &story);
+    let (messages, events) = from_trace(evidence_events, &story);
     let began = messages.first().map_or(0, |message| message.sent);
     let times = messages
         .iter()
         .flat_map(|message| message.received.iter().chain([&message.sent]));
     let ended = times.max().copied().unwrap_or(began);
+
     let shown = PageCause {
         sentence: cause.sentence.clone(),
         sure: cause.sure,
@@ -40,6 +41,7 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
         story: story.iter().map(|sentence| sentence.text.clone()).collect(),
         picture: None,
     };
+
     // In real time, an operation begins shortly before its request is sent. The diagram matches them by time, so the
     // times are made equal.
     let asked = |(operation, request): &(usize, u64)| {
@@ -52,6 +54,7 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
     let overlapping = faults(run)
         .into_iter()
         .filter(|fault| fault.from <= ended && fault.to >= began);
+
     let data = PageData {
         title: "the cause".into(),
         began,
@@ -74,6 +77,7 @@ pub(super) fn section(data: &PageData) -> String {
     if data.causes.is_empty() && data.log.is_none() {
         return String::new();
     }
+
     let mut section =
         String::from("<section aria-labelledby='why-title'><h2 id='why-title'>Why it failed</h2>");
     for cause in &data.causes {

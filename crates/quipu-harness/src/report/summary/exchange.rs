@@ -16,11 +16,17 @@ pub(super) fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<Stri
     let Some(index) = culprit::wrong_reply(options, run, checked) else {
         return Vec::new();
     };
+
     let op = &run.history[index];
     let (request, reply) = bodies(options, run, index).unzip();
     let request = request.map_or_else(|| op.action.to_string(), str::to_owned);
-    let reply = reply.flatten().filter(|_| op.answer != Answer::Missing);
+    let reply = if op.answer == Answer::Missing {
+        None
+    } else {
+        reply.flatten()
+    };
     let reply = reply.map_or_else(|| op.outcome.to_string(), str::to_owned);
+
     let time = op.invoked.since(run.began).as_secs_f64();
     let when = if run.lacks_times {
         String::new()
@@ -45,6 +51,7 @@ fn bodies<'a>(options: &Options, run: &'a Run, index: usize) -> Option<(&'a str,
         .trace
         .iter()
         .filter(|event| event.kind == TraceKind::Sent);
+
     // Each operation sends one request, in the order of the history.
     let request = sent.by_ref().filter(is_request).nth(index)?;
     let body = run.bodies.get(request.id)?;

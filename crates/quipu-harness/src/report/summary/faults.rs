@@ -23,7 +23,8 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
         };
         parts.push(format!("no link was cut{remark}"));
     }
-    for (kind, words) in [
+
+    for (kind, description) in [
         (
             TraceKind::Lost(LossCause::Partition),
             "dropped by partitions",
@@ -39,9 +40,10 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
         // The messages of servers and of stored histories are not recorded.
         let is_known = !run.trace.is_empty() && run.network.all.send_count > 0;
         if count > 0 || (was_cut && is_known && kind == TraceKind::Lost(LossCause::Partition)) {
-            parts.push(format!("{} {words}", counted(count, "message")));
+            parts.push(format!("{} {description}", counted(count, "message")));
         }
     }
+
     if parts.is_empty() {
         parts.push(
             if run.known_options.is_some() {

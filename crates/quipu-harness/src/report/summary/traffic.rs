@@ -16,9 +16,9 @@ const WINDOW: Duration = Duration::from_secs(1);
 
 /// The messages in that span from which traffic counts as endless: in all, per link in use, and per client request. A
 /// timer of 10 ms stays below the second limit, even if each message is acknowledged.
-const MESSAGES_MIN: usize = 1000;
-const MESSAGES_PER_LINK_MIN: usize = 250;
-const MESSAGES_PER_REQUEST_MIN: usize = 100;
+const MIN_MESSAGES: usize = 1000;
+const MIN_MESSAGES_PER_LINK: usize = 250;
+const MIN_MESSAGES_PER_REQUEST: usize = 100;
 
 /// Reports heavy traffic at the end of a run that the clients' requests do not explain.
 pub(super) fn line(run: &Run) -> Option<String> {
@@ -35,11 +35,16 @@ pub(super) fn line(run: &Run) -> Option<String> {
     let sent: Vec<_> = recent()
         .filter(|it| matches!(it.from, Endpoint::Node(_)) && !it.to.is_client())
         .collect();
+
     let links: BTreeSet<_> = sent.iter().map(|event| (event.from, event.to)).collect();
-    let threshold = MESSAGES_MIN
-        .max(MESSAGES_PER_LINK_MIN * links.len())
-        .max(MESSAGES_PER_REQUEST_MIN * requests);
-    let last = sent.last().filter(|_| sent.len() >= threshold)?;
+    let threshold = MIN_MESSAGES
+        .max(MIN_MESSAGES_PER_LINK * links.len())
+        .max(MIN_MESSAGES_PER_REQUEST * requests);
+    if sent.len() < threshold {
+        return None;
+    }
+
+    let last = sent.last()?;
     let last_request = run
         .history
         .iter()

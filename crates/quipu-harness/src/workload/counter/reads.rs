@@ -66,30 +66,34 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
             });
         RunningSums::of(entries.collect())
     };
+
     let invoked = adds(None, false);
     let nodes = history.iter().map(|op| op.node + 1).max().unwrap_or(0);
     let acknowledged: Vec<_> = (0..nodes).map(|node| adds(Some(node), true)).collect();
+
     let mut bounds = ReadCheck::new("bounds");
     let mut own_writes = ReadCheck::new("read-your-writes");
     for (index, read, value) in counter_reads(history) {
-        let (most, least) = invoked.before(read.completed, true);
-        let outside = value < least || value > most;
-        bounds.note(
+        let (max, min) = invoked.before(read.completed, true);
+        let outside = value < min || value > max;
+        bounds.record(
             index,
             outside.then(|| {
                 format!(
                     "n{} read {value}; with the adds sent by then it must be {}",
                     read.node,
-                    range(least, most)
+                    range(min, max)
                 )
             }),
         );
+
         let (own_plus, own_minus) =
             acknowledged[usize::from(read.node)].before(read.invoked, false);
         // Adds of other nodes may be missing; the node's own acknowledged ones may not.
-        let (low, high) = (own_plus + least, own_minus + most);
+        let low = own_plus + min;
+        let high = own_minus + max;
         let missing = value < low || value > high;
-        own_writes.note(
+        own_writes.record(
             index,
             missing.then(|| {
                 format!(
@@ -100,6 +104,7 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
             }),
         );
     }
+
     let mut checks = vec![bounds, own_writes];
     checks.extend(finals(history));
     checks
@@ -118,9 +123,11 @@ fn range(low: i128, high: i128) -> String {
 fn finals(history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
     let mut refusals = ReadCheck::new(REFUSALS);
     let adds = Adds::of(history);
-    let (acceptable, without_refused) = (adds.acceptable(), adds.acceptable_at_their_word());
+    let acceptable = adds.acceptable();
+    let without_refused = adds.acceptable_without_refused();
     let all_finals = || counter_reads(history).filter(|(_, op, _)| op.is_final);
     let finals = || all_finals().filter(|(_, _, value)| acceptable.contains(*value));
+
     for (index, read, value) in finals() {
         let text = || {
             format!(
@@ -128,8 +135,9 @@ fn finals(history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
                 read.node
             )
         };
-        refusals.note(index, (!without_refused.contains(value)).then(text));
+        refusals.record(index, (!without_refused.contains(value)).then(text));
     }
+
     let all_values: Vec<_> = all_finals().map(|(_, _, value)| value).collect();
     let agreement = agreement(
         finals().map(|(index, op, value)| (index, op.node, value)),
@@ -152,6 +160,7 @@ pub(super) fn monotonic(history: &[Operation]) -> ReadCheck {
     reads.sort_by_key(|(_, op, _)| op.invoked);
     let mut ended: Vec<_> = reads.clone();
     ended.sort_by_key(|(_, op, _)| op.completed);
+
     let mut highest: BTreeMap<u16, i128> = BTreeMap::new();
     let mut next_ended = ended.iter().peekable();
     for (index, read, value) in &reads {
@@ -163,7 +172,7 @@ pub(super) fn monotonic(history: &[Operation]) -> ReadCheck {
         }
         let before = highest.get(&read.node).copied();
         let back = before.filter(|before| value < before);
-        check.note(
+        check.record(
             *index,
             back.map(|before| format!("n{} read {value} after it had read {before}", read.node)),
         );

@@ -21,8 +21,11 @@ impl Meter<'_> {
         // `lin-tso` stores nothing.
         for other in [Service::LinKv, Service::LwwKv] {
             let count = requests(other);
-            measured.extend((count > 0).then(|| format!("{count} to {other}")));
+            if count > 0 {
+                measured.push(format!("{count} to {other}"));
+            }
         }
+
         let validity = Validity::of(own > 0 && measured.len() == 1);
         let goal = Goal::new(
             "seq-kv-requests",
@@ -34,6 +37,7 @@ impl Meter<'_> {
             value: Some(own as f64),
             ..goal
         };
+
         let is_new = self.options.extra_run.is_none() || validity == Validity::Invalid;
         (is_new && !self.run.trace.is_empty()).then_some(goal)
     }
@@ -64,6 +68,7 @@ impl Meter<'_> {
                 "before any restart",
             );
         }
+
         let when = format!("after {}", counted(restarts, "restart"));
         self.by_final_reads(
             "stateless",
@@ -86,6 +91,7 @@ impl Meter<'_> {
         let rounds = later
             .array_windows()
             .filter(|[one, next]| one.delta().is_some() && next.delta().is_none());
+
         let when = format!("with {} clients", self.options.concurrency);
         match rounds.count() {
             0 => vec![self.by_final_reads(OVERLAP.0, OVERLAP.1, &when)],
@@ -108,7 +114,7 @@ impl Meter<'_> {
         }
     }
 
-    /// A goal that the final reads decide. `when` tells what came before them.
+    /// A goal that the final reads decide. `when` describes what came before them.
     fn by_final_reads(&self, name: &'static str, demand: &str, when: &str) -> Goal {
         let finding = self.checked.workload();
         let is_wrong = |op: &&Operation| op.is_final && finding.wrong_finals.contains(&op.process);
@@ -118,6 +124,7 @@ impl Meter<'_> {
             .iter()
             .find(is_wrong)
             .and_then(|op| Some((op.node, op.counter()?)));
+
         let result = match (wrong.zip(finding.acceptable.as_ref()), finding.validity) {
             (Some(((node, sum), acceptable)), _) => {
                 format!("n{node} read {sum} instead of {acceptable}")

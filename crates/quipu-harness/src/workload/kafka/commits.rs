@@ -10,7 +10,7 @@ use quipu_node::Time;
 
 use super::offsets::{self, Offset};
 use crate::check::reads::REPLICATION_LAG;
-use crate::check::{Lives, ReadCheck};
+use crate::check::{Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Outcome};
 use crate::workload::with_last_reads;
 
@@ -40,7 +40,10 @@ pub(super) fn by_log(history: &[Operation]) -> BTreeMap<u64, Vec<Commit<'_>>> {
 }
 
 /// Checks every offset that was listed or left out. Returns the checks that had something to examine.
-pub(super) fn check(lives: &Lives, history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
+pub(super) fn check(
+    incarnations: &Incarnations,
+    history: &[Operation],
+) -> impl Iterator<Item = ReadCheck> {
     let commits = by_log(history);
     let load_ended = history
         .iter()
@@ -48,7 +51,9 @@ pub(super) fn check(lives: &Lives, history: &[Operation]) -> impl Iterator<Item 
         .map(|op| op.completed)
         .max()
         .unwrap_or_default();
-    let (mut kept, mut shared) = (ReadCheck::new(COMMITS_KEPT), ReadCheck::new(COMMITS_SHARED));
+
+    let mut kept = ReadCheck::new(COMMITS_KEPT);
+    let mut shared = ReadCheck::new(COMMITS_SHARED);
     for (index, list) in history.iter().enumerate() {
         let (Action::Assign { keys, .. }, Outcome::Ok(reply)) = (&list.action, &list.outcome)
         else {
@@ -60,16 +65,18 @@ pub(super) fn check(lives: &Lives, history: &[Operation]) -> impl Iterator<Item 
                 continue;
             };
             let listing = Listing {
-                lives,
+                incarnations,
                 list,
                 key: *key,
                 offset: listed.get(key).copied(),
                 commits,
             };
+
             let own = listing.due(list.invoked, true);
             if !own.is_empty() {
-                kept.note(index, listing.problem(&own));
+                kept.record(index, listing.violation(&own));
             }
+
             // `seq-kv` may hide the last writes of the load from other nodes for good, so these are not due.
             let foreign = if list.is_final {
                 listing.due(load_ended, false)
@@ -77,7 +84,7 @@ pub(super) fn check(lives: &Lives, history: &[Operation]) -> impl Iterator<Item 
                 Vec::new()
             };
             if !foreign.is_empty() {
-                shared.note(index, listing.problem(&foreign));
+                shared.record(index, listing.violation(&foreign));
             }
         }
     }
@@ -86,7 +93,7 @@ pub(super) fn check(lives: &Lives, history: &[Operation]) -> impl Iterator<Item 
 
 /// The offset of one log in a reply to `list_committed_offsets`.
 struct Listing<'a> {
-    lives: &'a Lives,
+    incarnations: &'a Incarnations,
     list: &'a Operation,
     key: u64,
     offset: Option<Offset>,
@@ -100,16 +107,16 @@ impl Listing<'_> {
         let mut latest: Vec<&Commit<'_>> = Vec::new();
         for commit in self.commits.iter().rev() {
             let op = commit.op;
-            let is_one_life = |node| {
-                self.lives
-                    .is_one_life(node, op.invoked, self.list.completed)
+            let is_same_incarnation = |node| {
+                self.incarnations
+                    .is_same_incarnation(node, op.invoked, self.list.completed)
             };
             if (op.node == self.list.node) == is_own
                 && op.is_ok()
                 && op.completed + REPLICATION_LAG < until
                 && latest.iter().all(|later| later.op.node != op.node)
-                && is_one_life(op.node)
-                && is_one_life(self.list.node)
+                && is_same_incarnation(op.node)
+                && is_same_incarnation(self.list.node)
             {
                 latest.push(commit);
             }
@@ -118,7 +125,7 @@ impl Listing<'_> {
     }
 
     /// Describes the listing if it is below all commits that those in `due` have not replaced.
-    fn problem(&self, due: &[&Commit<'_>]) -> Option<String> {
+    fn violation(&self, due: &[&Commit<'_>]) -> Option<String> {
         // Commits at another node may overtake each other on their way here.
         let lag = |op: &Operation| {
             if op.node == self.list.node {
@@ -133,12 +140,14 @@ impl Listing<'_> {
                     .iter()
                     .any(|due| due.op.node == op.node && op.completed + lag(op) < due.op.invoked)
         };
+
         let in_effect = self
             .commits
             .iter()
             .filter(|it| it.op.invoked <= self.list.completed && !is_replaced(it.op));
         let lowest = in_effect.map(|commit| commit.offset).min()?;
         let Commit { op, offset } = due.first()?;
+
         // Clients treat a missing offset as 0.
         (self.offset.unwrap_or(0) < lowest).then(|| {
             let listed = self.offset.map_or_else(|| "no offset".into(), |offset| format!("offset {offset}"));

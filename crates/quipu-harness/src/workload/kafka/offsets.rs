@@ -30,6 +30,7 @@ pub(super) fn request(
     if let Some(offsets) = offsets.iter().map(small).collect() {
         return Request::Log(make(offsets));
     }
+
     let offsets = offsets
         .iter()
         .map(|(key, offset)| (name(*key), Value::Int(*offset)));

@@ -24,33 +24,39 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
     let mut refusals = ReadCheck::new(REFUSALS);
     let reads = Read::all(history);
     let elements = Elements::new(history, &reads);
+
     // The end of the first read that showed each element, by node.
     let mut seen: BTreeMap<u16, Vec<Time>> = BTreeMap::new();
-    // The elements in doubt that each final read shows. Reads that lack others are wrong anyway.
+    // The indeterminate elements that each final read shows. Reads that lack others are wrong anyway.
     let mut finals = Vec::new();
     for read in &reads {
-        let (index, op) = (read.index, read.op);
+        let Read { index, op, .. } = *read;
         let is_shown = elements.flags(&read.ids);
-        bounds.note(index, elements.foreign(read));
-        let denied = elements.refused.iter().find(|(place, _)| is_shown[**place]);
-        refusals.note(
+        bounds.record(index, elements.foreign(read));
+
+        let denied = elements
+            .refused
+            .iter()
+            .find(|(position, _)| is_shown[**position]);
+        refusals.record(
             index,
-            denied.map(|(place, by)| {
+            denied.map(|(position, by)| {
                 format!(
                     "n{} shows {}, which n{by} had refused",
-                    op.node, elements.ids[*place]
+                    op.node, elements.ids[*position]
                 )
             }),
         );
+
         let own = elements
             .acknowledged
             .get(&op.node)
             .map_or(&[][..], Vec::as_slice);
         let mut own = own.iter().take_while(|(at, _)| *at < op.invoked);
         let missing = own
-            .find(|(_, place)| !is_shown[*place])
-            .map(|(_, place)| elements.ids[*place]);
-        own_writes.note(
+            .find(|(_, position)| !is_shown[*position])
+            .map(|(_, position)| elements.ids[*position]);
+        own_writes.record(
             index,
             missing.map(|id| {
                 format!(
@@ -59,6 +65,7 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
                 )
             }),
         );
+
         let seen = seen
             .entry(op.node)
             .or_insert_with(|| vec![NEVER; elements.ids.len()]);
@@ -66,12 +73,12 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
             .iter()
             .zip(&is_shown)
             .position(|(at, is_shown)| *at < op.invoked && !is_shown);
-        monotonic.note(
+        monotonic.record(
             index,
-            gone.map(|place| {
+            gone.map(|position| {
                 format!(
                     "a read at n{} lacks element {}, which an earlier read there returned",
-                    op.node, elements.ids[place]
+                    op.node, elements.ids[position]
                 )
             }),
         );
@@ -82,19 +89,21 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
         {
             *at = op.completed.min(*at);
         }
+
         let is_whole = || {
             elements
-                .in_doubt
+                .indeterminate
                 .iter()
                 .zip(&is_shown)
-                .all(|(in_doubt, shown)| *in_doubt || *shown)
+                .all(|(indeterminate, shown)| *indeterminate || *shown)
         };
         if op.is_final && is_whole() {
-            let in_doubt =
-                (0..is_shown.len()).filter(|place| is_shown[*place] && elements.in_doubt[*place]);
-            finals.push((index, op.node, in_doubt.collect::<Vec<_>>()));
+            let indeterminate = (0..is_shown.len())
+                .filter(|position| is_shown[*position] && elements.indeterminate[*position]);
+            finals.push((index, op.node, indeterminate.collect::<Vec<_>>()));
         }
     }
+
     let all_finals: Vec<_> = reads
         .iter()
         .filter(|read| read.op.is_final)
@@ -141,17 +150,17 @@ pub(super) fn ids(shown: &[Value]) -> Vec<u64> {
     ids
 }
 
-/// The elements of a history, each with a place in the lists.
+/// The elements of a history, each with a position in the lists.
 struct Elements {
     /// In ascending order.
     ids: Vec<u64>,
     /// The invocation of each element's add; `NEVER` if there was none.
     invoked: Vec<Time>,
     /// True if no add of the element was acknowledged.
-    in_doubt: Vec<bool>,
-    /// The places of refused elements, with the node that refused each.
+    indeterminate: Vec<bool>,
+    /// The positions of refused elements, with the node that refused each.
     refused: BTreeMap<usize, u16>,
-    /// For each node, the places of the elements that it acknowledged, in order of time.
+    /// For each node, the positions of the elements that it acknowledged, in order of time.
     acknowledged: BTreeMap<u16, Vec<(Time, usize)>>,
 }
 
@@ -164,37 +173,39 @@ impl Elements {
         adds.sort_by_key(|(op, _)| op.completed);
         let added: BTreeSet<u64> = adds.iter().map(|(_, id)| *id).collect();
         let mut ids: Vec<u64> = added.into_iter().collect();
-        let strangers = reads.iter().flat_map(|read| {
-            places(&ids, &read.ids)
+
+        let unknown = reads.iter().flat_map(|read| {
+            positions(&ids, &read.ids)
                 .zip(&read.ids)
-                .filter(|(place, _)| place.is_none())
+                .filter(|(position, _)| position.is_none())
                 .map(|(_, id)| *id)
         });
-        let strangers: BTreeSet<u64> = strangers.collect();
-        ids.extend(strangers);
+        let unknown: BTreeSet<u64> = unknown.collect();
+        ids.extend(unknown);
         ids.sort_unstable();
+
         let mut elements = Self {
             invoked: vec![NEVER; ids.len()],
-            in_doubt: vec![true; ids.len()],
+            indeterminate: vec![true; ids.len()],
             refused: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
             ids,
         };
         for (op, id) in adds {
-            let Ok(place) = elements.ids.binary_search(&id) else {
+            let Ok(position) = elements.ids.binary_search(&id) else {
                 continue;
             };
-            elements.invoked[place] = op.invoked;
+            elements.invoked[position] = op.invoked;
             if op.is_refused() {
-                elements.refused.insert(place, op.node);
+                elements.refused.insert(position, op.node);
             }
             if op.is_ok() {
-                elements.in_doubt[place] = false;
+                elements.indeterminate[position] = false;
                 elements
                     .acknowledged
                     .entry(op.node)
                     .or_default()
-                    .push((op.completed, place));
+                    .push((op.completed, position));
             }
         }
         elements
@@ -203,45 +214,47 @@ impl Elements {
     /// For each element, true if it is among `ids`.
     fn flags(&self, ids: &[u64]) -> Vec<bool> {
         let mut flags = vec![false; self.ids.len()];
-        places(&self.ids, ids)
+        positions(&self.ids, ids)
             .flatten()
-            .for_each(|place| flags[place] = true);
+            .for_each(|position| flags[position] = true);
         flags
     }
 
     /// Finds a value that the read shows twice, or that nobody had added by then.
     fn foreign(&self, read: &Read<'_>) -> Option<String> {
-        let is_known = |place: usize| self.invoked[place] <= read.op.completed;
+        let is_known = |position: usize| self.invoked[position] <= read.op.completed;
         // Nothing was left out of the ids, so every value is an element and is shown once.
         let is_plain = read.ids.len() == read.shown.len();
-        if is_plain && places(&self.ids, &read.ids).flatten().all(is_known) {
+        if is_plain && positions(&self.ids, &read.ids).flatten().all(is_known) {
             return None;
         }
+
         let mut sorted: Vec<&Value> = read.shown.iter().collect();
         sorted.sort();
         if let Some([twice, _]) = sorted.array_windows().find(|[one, next]| one == next) {
             return Some(format!("n{} shows {} twice", read.op.node, to_json(twice)));
         }
-        let is_stranger = |value: &&Value| {
-            let place = element_of(value).and_then(|id| self.ids.binary_search(&id).ok());
-            !place.is_some_and(is_known)
+
+        let is_unknown = |value: &&Value| {
+            let position = element_of(value).and_then(|id| self.ids.binary_search(&id).ok());
+            !position.is_some_and(is_known)
         };
-        let stranger = read.shown.iter().find(is_stranger)?;
+        let unknown = read.shown.iter().find(is_unknown)?;
         Some(format!(
             "n{} shows {}, which had not been added by then",
             read.op.node,
-            to_json(stranger)
+            to_json(unknown)
         ))
     }
 }
 
-/// The place in `all` of each of `ids`, if it is there. Both must be sorted, so that one pass through `all` is enough.
-fn places(all: &[u64], ids: &[u64]) -> impl Iterator<Item = Option<usize>> {
-    let mut place = 0;
+/// The position in `all` of each of `ids`, if it is there. Both must be sorted, so that one pass through `all` is enough.
+fn positions(all: &[u64], ids: &[u64]) -> impl Iterator<Item = Option<usize>> {
+    let mut position = 0;
     ids.iter().map(move |id| {
-        while all.get(place).is_some_and(|next| next < id) {
-            place += 1;
+        while all.get(position).is_some_and(|next| next < id) {
+            position += 1;
         }
-        (all.get(place) == Some(id)).then_some(place)
+        (all.get(position) == Some(id)).then_some(position)
     })
 }

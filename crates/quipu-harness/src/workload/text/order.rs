@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_node::Reply;
 
-use crate::check::finals::Problem;
+use crate::check::finals::Anomaly;
 use crate::history::{Action, Operation, Outcome};
 
 const ORDER: &str = "two characters appear in different orders";
 
 /// Finds a pair of characters that reads and edits, taken together, show in both orders.
-pub(super) fn problem(history: &[Operation]) -> Option<Problem> {
+pub(super) fn anomaly(history: &[Operation]) -> Option<Anomaly> {
     let mut pairs: Vec<(char, char)> = Vec::new();
     // For each character, the one that last followed it, plus 1. Most texts repeat the pairs of earlier ones.
     let mut latest = vec![0; 1 + char::MAX as usize];
@@ -28,6 +28,7 @@ pub(super) fn problem(history: &[Operation]) -> Option<Problem> {
             }
         }
     };
+
     for op in history {
         match (&op.action, &op.outcome) {
             (_, Outcome::Ok(Reply::Text(text) | Reply::Deleted(text))) => add(&mut text.chars()),
@@ -37,17 +38,18 @@ pub(super) fn problem(history: &[Operation]) -> Option<Problem> {
             _ => {}
         }
     }
+
     pairs.sort_unstable();
     pairs.dedup();
-    let (one, other) = in_a_circle(&pairs)?;
+    let (one, other) = find_cycle(&pairs)?;
     let text = format!(
         "{one:?} comes both before and after {other:?}, directly or through other characters"
     );
-    Some(Problem { kind: ORDER, text })
+    Some(Anomaly { kind: ORDER, text })
 }
 
 /// Finds a pair whose second character leads back to the first. `pairs` must be sorted.
-fn in_a_circle(pairs: &[(char, char)]) -> Option<(char, char)> {
+fn find_cycle(pairs: &[(char, char)]) -> Option<(char, char)> {
     let mut before: BTreeMap<char, usize> = BTreeMap::new();
     for (one, other) in pairs {
         before.entry(*one).or_default();
@@ -57,6 +59,7 @@ fn in_a_circle(pairs: &[(char, char)]) -> Option<(char, char)> {
         let from = pairs.partition_point(|pair| pair.0 < one);
         pairs[from..].iter().take_while(move |pair| pair.0 == one)
     };
+
     // Repeatedly removes the characters that nothing precedes. The rest are on a cycle or behind one.
     let mut free: Vec<char> = before
         .iter()
@@ -73,6 +76,7 @@ fn in_a_circle(pairs: &[(char, char)]) -> Option<(char, char)> {
             }
         }
     }
+
     // Every remaining character has a predecessor, so going back reaches a cycle.
     let left = pairs
         .iter()

@@ -14,7 +14,7 @@ use crate::check::Validity;
 use crate::history::Operation;
 
 /// The models for which Elle forbids nothing.
-const UNJUDGED: [&str; 3] = ["1SR", "session-serializable", "view-serializable"];
+const UNCHECKED: [&str; 3] = ["1SR", "session-serializable", "view-serializable"];
 
 /// Maelstrom's verdict. `reports` are ours, one for each model, and `change` is the kind of writes.
 pub(super) fn verdict(
@@ -23,13 +23,13 @@ pub(super) fn verdict(
     history: &[Operation],
     change: MicroKind,
 ) -> Validity {
-    let is_judged = |model: &ConsistencyModel| !UNJUDGED.contains(&model.name());
+    let is_checked = |model: &ConsistencyModel| !UNCHECKED.contains(&model.name());
     let is_known = |anomaly| change == MicroKind::Append || anomaly != Anomaly::UnwrittenRead;
-    let mut judged = models
+    let mut checked = models
         .iter()
         .zip(reports)
-        .filter(|(model, _)| is_judged(model));
-    if judged.any(|(_, report)| {
+        .filter(|(model, _)| is_checked(model));
+    if checked.any(|(_, report)| {
         report
             .findings
             .iter()
@@ -37,9 +37,10 @@ pub(super) fn verdict(
     }) {
         return Validity::Invalid;
     }
+
     let order = models
         .iter()
-        .filter(|model| is_judged(model))
+        .filter(|model| is_checked(model))
         .map(ConsistencyModel::order)
         .max();
     let is_ordered = match order {
@@ -47,6 +48,7 @@ pub(super) fn verdict(
         Some(Order::Session) => has_order(history, |op| op.process),
         Some(Order::Data) | None => false,
     };
+
     match change {
         _ if is_ordered || has_dependency(history, change) => {
             let is_complete = reports.iter().all(|report| report.is_complete);
@@ -78,7 +80,7 @@ fn has_order(history: &[Operation], group: impl Fn(&Operation) -> u32) -> bool {
         .any(|op| (op.is_ok() || op.is_unknown()) && begins_later(op))
 }
 
-/// True if a transaction shows something about the place of another one: its write, or the state before it.
+/// True if a transaction shows something about the position of another one: its write, or the state before it.
 fn has_dependency(history: &[Operation], change: MicroKind) -> bool {
     /// The transactions that concern one key.
     #[derive(Default)]
@@ -87,6 +89,7 @@ fn has_dependency(history: &[Operation], change: MicroKind) -> bool {
         writers: BTreeSet<usize>,
         is_shown: bool,
     }
+
     let mut keys: BTreeMap<&Value, Key> = BTreeMap::new();
     for (index, op) in history
         .iter()
@@ -103,6 +106,7 @@ fn has_dependency(history: &[Operation], change: MicroKind) -> bool {
             }
         }
     }
+
     // The order of a list is known only from what reads show. A register has nothing before its first write.
     keys.values()
         .filter(|key| change == MicroKind::Write || key.is_shown)

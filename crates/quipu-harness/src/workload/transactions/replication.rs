@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use quipu_node::{MicroKind, MicroOperation, Value};
 
 use super::{number, results};
-use crate::check::reads::{ANSWERS_MIN, REPLICATION_LAG, Violation};
-use crate::check::{Lives, ReadCheck};
+use crate::check::reads::{MIN_ANSWERS, REPLICATION_LAG, Violation};
+use crate::check::{Incarnations, ReadCheck};
 use crate::history::{Action, Operation};
 use crate::workload::probe_keys;
 
@@ -20,13 +20,14 @@ pub(crate) const REPLICATION: &str = "replication";
 pub(super) fn probes(
     history: &[Operation],
     change: MicroKind,
-    length_max: usize,
+    max_length: usize,
     node: u16,
 ) -> Vec<Action> {
     let writes = Writes::of(history);
     let Some(last_key) = writes.0.keys().next_back() else {
         return Vec::new();
     };
+
     // On a sequentially consistent store, a node that only reads may stay behind for good. A write brings it up to date.
     let unused_key = last_key.saturating_add(1 + u64::from(node));
     let write = MicroOperation {
@@ -39,9 +40,10 @@ pub(super) fn probes(
         key: (*key).into(),
         value: Value::Null,
     };
+
     let keys = probe_keys(writes.0.keys().copied().collect());
     let reads = keys
-        .chunks(length_max)
+        .chunks(max_length)
         .map(|keys| keys.iter().map(read).collect());
     [vec![write]]
         .into_iter()
@@ -51,21 +53,21 @@ pub(super) fn probes(
 }
 
 /// Checks a history. `None` if it gives no evidence, as with a single node.
-pub(super) fn check(lives: &Lives, history: &[Operation]) -> Option<ReadCheck> {
+pub(super) fn check(incarnations: &Incarnations, history: &[Operation]) -> Option<ReadCheck> {
     let writes = Writes::of(history);
     let reads: Vec<_> = history
         .iter()
         .enumerate()
         .flat_map(|(index, op)| Read::all(index, op))
         .collect();
+
     let mut check = ReadCheck::new(REPLICATION);
     let chances: Vec<_> = reads
         .iter()
-        .filter(|read| writes.could_be_foreign(lives, read))
+        .filter(|read| writes.could_be_foreign(incarnations, read))
         .collect();
-    if let Some(first) = chances
-        .first()
-        .filter(|_| chances.len() >= ANSWERS_MIN as usize)
+    if let Some(first) = chances.first()
+        && chances.len() >= MIN_ANSWERS as usize
     {
         let is_foreign = |read: &Read<'_>| {
             writes
@@ -78,8 +80,9 @@ pub(super) fn check(lives: &Lives, history: &[Operation]) -> Option<ReadCheck> {
                 chances.len()
             )
         };
-        check.note(first.index, (!reads.iter().any(is_foreign)).then(text));
+        check.record(first.index, (!reads.iter().any(is_foreign)).then(text));
     }
+
     let mut finals: BTreeMap<u64, Vec<&Read<'_>>> = BTreeMap::new();
     for read in reads.iter().filter(|read| read.op.is_final) {
         finals.entry(read.key).or_default().push(read);
@@ -171,14 +174,14 @@ impl<'a> Writes<'a> {
     }
 
     /// True if the last write before a read was at another node, and the network has been intact for a while.
-    fn could_be_foreign(&self, lives: &Lives, read: &Read<'_>) -> bool {
+    fn could_be_foreign(&self, incarnations: &Incarnations, read: &Read<'_>) -> bool {
         let at = read.op.invoked;
         let last = self
             .to(read.key)
             .filter(|write| write.op.is_ok() && write.op.completed < at)
             .last();
         last.is_some_and(|write| write.op.node != read.op.node)
-            && lives.connected_since(at) + REPLICATION_LAG < at
+            && incarnations.connected_since(at) + REPLICATION_LAG < at
     }
 
     /// Finds a write that the final read `other` shows, and that cannot have reached the node of the final `read`.
@@ -191,6 +194,7 @@ impl<'a> Writes<'a> {
                     .shown(read)
                     .any(|shown| shown.op.node != node || shown.op.completed >= writer.invoked)
         };
+
         let write = self.shown(other).find(|Write { op, value, .. }| {
             op.is_ok() && op.node != node && !read.values().contains(value) && !may_hide(op)
         })?;

@@ -7,7 +7,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Creates the folder of a node, and removes what an earlier run left there.
+/// Creates the directory of a node, and removes what an earlier run left there.
 pub(crate) fn create(parent: &Path, node: &str) -> io::Result<PathBuf> {
     let directory = parent.join(node);
     match fs::remove_dir_all(&directory) {
@@ -28,9 +28,9 @@ pub(crate) fn open_log(path: &Path, incarnation: usize) -> io::Result<File> {
         .open(path)
 }
 
-/// Removes the folders that the nodes left empty.
+/// Removes the directories that the nodes left empty.
 pub(crate) fn remove_empty(parent: &Path, nodes: impl Iterator<Item = String>) {
-    // Removing a folder that is not empty fails.
+    // Removing a directory that is not empty fails.
     for node in nodes {
         let _ = fs::remove_dir(parent.join(node));
     }

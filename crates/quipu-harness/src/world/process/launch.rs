@@ -1,7 +1,7 @@
 //! The program to start for each node, checked before anything is started.
 //!
-//! The program is found as a shell finds it, except that a plain name is looked up in the current folder first, as in
-//! Maelstrom. Each node runs in its own folder, so arguments that name files here are converted to full paths
+//! The program is found as a shell finds it, except that a plain name is looked up in the current directory first, as in
+//! Maelstrom. Each node runs in its own directory, so arguments that name files here are converted to full paths
 //! ([`absolute_argument`]). A JavaScript or Python script needs neither an execute bit nor a shebang.
 
 use std::fmt;
@@ -168,7 +168,7 @@ fn is_go_source(path: &Path) -> bool {
             .any(|entry| is_go(&entry.path()))
 }
 
-/// Converts an argument for a node that runs in another folder. An argument that looks like a path, with a dot or a
+/// Converts an argument for a node that runs in another directory. An argument that looks like a path, with a dot or a
 /// slash, and names an existing file becomes a full path. The same applies to the part of an option after `=`. Plain
 /// words are kept, even if a file of that name exists.
 fn absolute_argument(argument: String) -> String {
@@ -292,7 +292,7 @@ impl std::error::Error for LaunchError {}
 mod tests {
     use super::*;
 
-    /// Tests run in the folder of this crate.
+    /// Tests run in the directory of this crate.
     #[test]
     fn an_argument_that_names_a_file_here_becomes_a_full_path_and_a_plain_word_stays() {
         let here = std::env::current_dir().unwrap().display().to_string();
@@ -387,7 +387,7 @@ mod tests {
             Launch::new(Path::new("./sh"), Vec::new()).unwrap_err().kind,
             LaunchErrorKind::Missing
         );
-        // A folder of that name is not a program, and does not hide one on the PATH.
+        // A directory of that name is not a program, and does not hide one on the PATH.
         assert_eq!(
             Launch::new(Path::new("src"), Vec::new()).unwrap_err().kind,
             LaunchErrorKind::Directory

@@ -8,7 +8,7 @@ use quipu_sim::Endpoint;
 
 /// The names that nodes have in messages, by number. Without any, they are n0, n1, and so on.
 ///
-/// Only messages use the names. Reports, logs and folders use the numbers.
+/// Only messages use the names. Reports, logs and directories use the numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeNames(Vec<String>);
 

@@ -30,7 +30,7 @@ pub(super) struct Payload {
 enum Rejection {
     /// A mistake, with a description.
     Mistake(MistakeKind, String),
-    /// The harness had paused the node while its client waited, so the late reply is no mistake.
+    /// The harness had paused the node while its client waited, so the late reply is not a mistake.
     Excused,
 }
 

@@ -27,9 +27,9 @@ pub struct ProcessConfig<P = Launch> {
     /// Seed of the random choices of the network and the services. In real time it does not determine a run, because
     /// nodes behave randomly too.
     pub seed: u64,
-    /// The folder for the nodes' logs. It must exist.
+    /// The directory for the nodes' logs. It must exist.
     pub logs: PathBuf,
-    /// The folder that contains the working directories of the nodes: n0, n1, ... They are emptied at the start, and
+    /// The directory that contains the working directories of the nodes: n0, n1, ... They are emptied at the start, and
     /// kept when a node is killed and restarted.
     pub folders: PathBuf,
     /// Maximum time for a node to answer `init`. Maelstrom allows 10 s.
@@ -68,7 +68,7 @@ impl<P> ProcessConfig<P> {
 pub enum StartError {
     /// The program cannot be started, which is the user's mistake.
     Launch(LaunchError),
-    /// A node's log or folder cannot be written.
+    /// A node's log or directory cannot be written.
     Unwritable {
         /// The path.
         path: PathBuf,

@@ -14,12 +14,12 @@ use crate::world::process::children::{ChildEvent, ChildProcess};
 use crate::world::process::slot::NodeSlot;
 use crate::world::process::{Launch, directories};
 
-/// The command that starts a server, and its folders.
+/// The command that starts a server, and its directories.
 ///
 /// Environment variables pass each server its settings. `quipu serve` reads the same names, so it needs no flags:
 /// - `QUIPU_SITE`: the name; in tests n0, n1 and so on.
 /// - `QUIPU_PORT`: a free port to listen on.
-/// - `QUIPU_DATA`: its own data folder.
+/// - `QUIPU_DATA`: its own data directory.
 /// - `QUIPU_PEER`: `HOST:PORT` of each site started before, separated by commas; not set for the first. These addresses
 ///   are proxies whose links can be cut.
 /// - `QUIPU_ANNOUNCE`: an address where nobody listens, so that other sites cannot bypass the proxies.
@@ -33,9 +33,9 @@ use crate::world::process::{Launch, directories};
 pub struct Start {
     /// The shell command.
     pub command: String,
-    /// An existing folder for the servers' logs.
+    /// An existing directory for the servers' logs.
     pub logs: PathBuf,
-    /// The folder with the data folders of the sites, which have their names. They are emptied before the run.
+    /// The directory with the data directories of the sites, which have their names. They are emptied before the run.
     pub folders: PathBuf,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Sites {
 const PRELUDE: &str = "exec 1>&2\n[ \"$QUIPU_PEER\" ] || unset QUIPU_PEER\n";
 
 impl Sites {
-    /// Finds ports, creates folders and links. Starts no server. The sites get the ports from `first_port` on, where these are
+    /// Finds ports, creates directories and links. Starts no server. The sites get the ports from `first_port` on, where these are
     /// free.
     pub(super) fn new(
         start: Start,
@@ -159,7 +159,7 @@ fn add_sentinel_variables(
     Ok(())
 }
 
-/// The search path, with the folder of this program first, so that `quipu` in a command is this program.
+/// The search path, with the directory of this program first, so that `quipu` in a command is this program.
 fn path() -> String {
     let own = std::env::current_exe()
         .ok()

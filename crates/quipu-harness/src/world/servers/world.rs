@@ -47,9 +47,9 @@ pub enum ServerConfig {
 pub enum ServerError {
     /// The shell cannot be started.
     Launch(LaunchError),
-    /// A log or folder cannot be written.
+    /// A log or directory cannot be written.
     Unwritable {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// The error of the operating system.
         error: io::Error,

@@ -1,8 +1,8 @@
-//! The lives of the nodes, and the time for which an operation without a successful answer stays in doubt.
+//! The incarnations of the nodes, and the time until which an indeterminate operation can take effect.
 //!
 //! Such an operation may have happened, or may still happen, but not forever. A node that has answered with an error no
 //! longer works on the operation, and a node that died does not resume it. Only messages that the node had already sent
-//! can still carry it out elsewhere. The doubt therefore ends after the error or the death, plus the longest time that
+//! can still carry it out elsewhere. The operation can therefore take effect only until the error or the death, plus the longest time that
 //! a message can be in transit.
 
 use std::cmp::Reverse;
@@ -18,17 +18,17 @@ use crate::history::{
 };
 
 /// The times at which each node was dead, restarted or paused.
-pub(crate) struct Lives {
+pub(crate) struct Incarnations {
     /// For each node, the spans from its death to its restart.
     outages: BTreeMap<u16, Vec<Span>>,
     pauses: Vec<(u16, Span)>,
-    /// The times at which each node began a new life, or may have. If a node exited by itself, only its restart is
+    /// The times at which each node began a new incarnation, or may have. If a node exited by itself, only its restart is
     /// known.
     starts: BTreeMap<u16, Vec<Time>>,
     /// The spans in which links between nodes, or to the services, were cut.
     cuts: Vec<Span>,
     /// The longest time that a message is in transit, not counting pauses of its receiver.
-    under_way: Duration,
+    max_transit: Duration,
     options: Options,
 }
 
@@ -42,23 +42,26 @@ struct Span {
 /// A time that is never reached.
 const NEVER: Time = Time::from_nanos(u64::MAX);
 
-impl Lives {
-    /// Derives the lives of a run's nodes from its faults, which are in order of time.
+impl Incarnations {
+    /// Derives the incarnations of a run's nodes from its faults, which are in order of time.
     pub(crate) fn new(options: &Options, faults: &[(Time, Fault)]) -> Self {
-        let mut lives = Self {
+        let mut incarnations = Self {
             outages: BTreeMap::new(),
             pauses: Vec::new(),
             starts: BTreeMap::new(),
             cuts: cuts(faults),
-            under_way: under_way(options, faults),
+            max_transit: max_transit(options, faults),
             options: options.clone(),
         };
+
         for (at, fault) in faults {
             match fault {
-                Fault::Kill(nodes) => nodes.iter().for_each(|node| lives.kill(*node, *at)),
-                Fault::Restart(nodes) => nodes.iter().for_each(|node| lives.restart(*node, *at)),
+                Fault::Kill(nodes) => nodes.iter().for_each(|node| incarnations.kill(*node, *at)),
+                Fault::Restart(nodes) => nodes
+                    .iter()
+                    .for_each(|node| incarnations.restart(*node, *at)),
                 Fault::Pause(nodes) => {
-                    lives.pauses.extend(nodes.iter().map(|node| {
+                    incarnations.pauses.extend(nodes.iter().map(|node| {
                         (
                             *node,
                             Span {
@@ -68,7 +71,9 @@ impl Lives {
                         )
                     }));
                 }
-                Fault::Resume(nodes) => nodes.iter().for_each(|node| lives.resume(*node, *at)),
+                Fault::Resume(nodes) => nodes
+                    .iter()
+                    .for_each(|node| incarnations.resume(*node, *at)),
                 Fault::Partition(_)
                 | Fault::Heal
                 | Fault::StorePartition(_)
@@ -77,7 +82,7 @@ impl Lives {
                 | Fault::Fast => {}
             }
         }
-        lives
+        incarnations
     }
 
     /// The options of the run.
@@ -97,9 +102,10 @@ impl Lives {
                 let dead = outages
                     .iter()
                     .find(|span| span.from <= op.invoked && op.invoked < span.to);
-                if dead.is_some_and(|span| op.invoked + self.under_way < span.to) {
+                if dead.is_some_and(|span| op.invoked + self.max_transit < span.to) {
                     return None;
                 }
+
                 let death = outages
                     .iter()
                     .map(|span| span.from)
@@ -129,12 +135,12 @@ impl Lives {
     }
 
     /// True if the node did not restart between the two times, and so kept its memory.
-    pub(crate) fn is_one_life(&self, node: u16, from: Time, to: Time) -> bool {
+    pub(crate) fn is_same_incarnation(&self, node: u16, from: Time, to: Time) -> bool {
         let starts = self.starts.get(&node).map_or(&[][..], Vec::as_slice);
         !starts.iter().any(|start| from <= *start && *start <= to)
     }
 
-    /// For each operation, the last read of its node that ended before it began, in the same life of the node.
+    /// For each operation, the last read of its node that ended before it began, in the same incarnation of the node.
     pub(crate) fn last_reads(&self, history: &[Operation]) -> Vec<Option<usize>> {
         let mut last: BTreeMap<u16, usize> = BTreeMap::new();
         let mut before = vec![None; history.len()];
@@ -151,7 +157,7 @@ impl Lives {
                 let remembered = |read: &usize| {
                     let read = &history[*read];
                     read.completed < op.invoked
-                        && self.is_one_life(op.node, read.invoked, op.completed)
+                        && self.is_same_incarnation(op.node, read.invoked, op.completed)
                 };
                 before[operation] = last.get(&op.node).copied().filter(remembered);
             }
@@ -161,13 +167,13 @@ impl Lives {
 
     /// The time by which every message in transit at `sent` has arrived. Messages to a paused node wait for it.
     fn arrived(&self, sent: Time) -> Time {
-        let mut arrived = sent + self.under_way;
+        let mut arrived = sent + self.max_transit;
         loop {
-            let in_the_way = self
+            let delaying = self
                 .pauses
                 .iter()
                 .filter(|(_, pause)| pause.from <= arrived && sent < pause.to);
-            let Some(later) = in_the_way.map(|(_, pause)| pause.to + self.under_way).max() else {
+            let Some(later) = delaying.map(|(_, pause)| pause.to + self.max_transit).max() else {
                 break;
             };
             if later <= arrived {
@@ -231,13 +237,14 @@ const PROCESSING: Duration = Duration::from_secs(1);
 
 /// The longest time that a message is in transit with these options. An exponential latency has no bound, but 40 times
 /// its mean was never reached.
-fn under_way(options: &Options, faults: &[(Time, Fault)]) -> Duration {
+fn max_transit(options: &Options, faults: &[(Time, Fault)]) -> Duration {
     let mean = Duration::from_millis(options.latency);
     let longest = match options.latency_dist {
         LatencyDistribution::Constant => mean,
         LatencyDistribution::Uniform => mean.saturating_mul(2),
         LatencyDistribution::Exponential => mean.saturating_mul(40),
     };
+
     let is_slow = faults.iter().any(|(_, fault)| *fault == Fault::Slow);
     let hops = Duration::from_secs_f64(options.hop / 1000.0).saturating_mul(4);
     longest
@@ -245,11 +252,11 @@ fn under_way(options: &Options, faults: &[(Time, Fault)]) -> Duration {
         .saturating_add(hops + PROCESSING)
 }
 
-/// The time spans in which operations may have begun to take effect, sorted for [`Doubts::about`].
+/// The time spans in which operations may have begun to take effect, sorted for [`EffectSpans::about`].
 #[derive(Default)]
-pub(crate) struct Doubts(Vec<Span>);
+pub(crate) struct EffectSpans(Vec<Span>);
 
-impl FromIterator<(Time, Time)> for Doubts {
+impl FromIterator<(Time, Time)> for EffectSpans {
     /// Takes for each operation its invocation, and the last time at which it may have begun to take effect.
     fn from_iter<I: IntoIterator<Item = (Time, Time)>>(spans: I) -> Self {
         let mut spans: Vec<Span> = spans
@@ -266,7 +273,7 @@ impl FromIterator<(Time, Time)> for Doubts {
     }
 }
 
-impl Doubts {
+impl EffectSpans {
     /// The earliest invocation among the operations that may have taken effect at `made` or later, and so may have
     /// affected what was made then. Takes logarithmic time.
     pub(crate) fn about(&self, made: Time) -> Option<Time> {

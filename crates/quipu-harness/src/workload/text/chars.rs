@@ -4,17 +4,17 @@ use std::cmp::Reverse;
 
 use quipu_node::{Reply, Time};
 
-use crate::check::Lives;
-use crate::check::finals::Problem;
+use crate::check::Incarnations;
+use crate::check::finals::Anomaly;
 use crate::history::{Action, Operation, Outcome};
 use crate::workload::with_last_reads;
 
 const LOST: &str = "an acknowledged character is lost";
-const BACK: &str = "a deleted character came back";
-const STRANGE: &str = "a character is shown twice, or was never inserted";
+const RESURRECTED: &str = "a deleted character came back";
+const NEVER_INSERTED: &str = "a character is shown twice, or was never inserted";
 
 /// A character with its insertion and deletions.
-pub(super) struct Letter {
+pub(super) struct InsertedChar {
     pub(super) char: char,
     /// The operation that inserted it or may have.
     pub(super) op: usize,
@@ -23,18 +23,18 @@ pub(super) struct Letter {
 }
 
 /// All characters that were inserted, or may have been.
-pub(super) struct Letters<'a> {
+pub(super) struct Chars<'a> {
     pub(super) history: &'a [Operation],
     /// The characters in the order of their insertions.
-    pub(super) all: Vec<Letter>,
+    pub(super) all: Vec<InsertedChar>,
     /// For each code point, its index in `all` plus 1, or 0.
-    places: Vec<u32>,
+    ids_by_char: Vec<u32>,
     /// The deletions without an answer, in descending order of `last`.
-    doubts: Vec<Doubt>,
+    indeterminate: Vec<IndeterminateDeletion>,
 }
 
 /// A deletion that may have happened.
-struct Doubt {
+struct IndeterminateDeletion {
     invoked: Time,
     /// The last time at which it may have taken effect.
     last: Time,
@@ -42,34 +42,35 @@ struct Doubt {
     length: usize,
 }
 
-impl<'a> Letters<'a> {
-    pub(super) fn new(lives: &Lives, history: &'a [Operation]) -> Self {
-        let mut letters = Self {
+impl<'a> Chars<'a> {
+    pub(super) fn new(incarnations: &Incarnations, history: &'a [Operation]) -> Self {
+        let mut chars = Self {
             history,
             all: Vec::new(),
-            places: vec![0; 1 + char::MAX as usize],
-            doubts: Vec::new(),
+            ids_by_char: vec![0; 1 + char::MAX as usize],
+            indeterminate: Vec::new(),
         };
+
         for (index, (op, last_read)) in with_last_reads(history).enumerate() {
-            let Some(last) = lives.last_effect(op) else {
+            let Some(last) = incarnations.last_effect(op) else {
                 continue;
             };
             match (&op.action, &op.outcome) {
                 (Action::Insert { text, .. }, _) => {
                     for char in text.chars() {
-                        letters.all.push(Letter {
+                        chars.all.push(InsertedChar {
                             char,
                             op: index,
                             deleted_by: Vec::new(),
                         });
-                        letters.places[char as usize] =
-                            u32::try_from(letters.all.len()).unwrap_or(0);
+                        chars.ids_by_char[char as usize] =
+                            u32::try_from(chars.all.len()).unwrap_or(0);
                     }
                 }
                 (Action::Delete { at, length }, Outcome::Info(_)) => {
                     let length = last_read.at_most(last_read.position(*at), *length);
                     let length = usize::try_from(length).unwrap_or(usize::MAX);
-                    letters.doubts.push(Doubt {
+                    chars.indeterminate.push(IndeterminateDeletion {
                         invoked: op.invoked,
                         last,
                         length,
@@ -78,26 +79,29 @@ impl<'a> Letters<'a> {
                 _ => {}
             }
         }
-        letters.doubts.sort_by_key(|doubt| Reverse(doubt.last));
+
+        chars
+            .indeterminate
+            .sort_by_key(|deletion| Reverse(deletion.last));
         for (index, op) in history.iter().enumerate() {
             if let Outcome::Ok(Reply::Deleted(text)) = &op.outcome {
                 for id in text
                     .chars()
-                    .filter_map(|char| letters.find(char))
+                    .filter_map(|char| chars.find(char))
                     .collect::<Vec<_>>()
                 {
-                    letters.all[id].deleted_by.push(index);
+                    chars.all[id].deleted_by.push(index);
                 }
             }
         }
-        letters
+        chars
     }
 
     /// The index of a character in `all`, if it can have been inserted.
     pub(super) fn find(&self, char: char) -> Option<usize> {
-        self.places[char as usize]
+        self.ids_by_char[char as usize]
             .checked_sub(1)
-            .map(|place| place as usize)
+            .map(|id| id as usize)
     }
 
     /// The indices in `all` of a text's characters, without those that cannot have been inserted.
@@ -106,73 +110,79 @@ impl<'a> Letters<'a> {
     }
 
     /// The smallest length at `by` of a text that a node has shown before.
-    pub(super) fn least_length(&self, shown: &str, by: Time) -> usize {
+    pub(super) fn min_length(&self, shown: &str, by: Time) -> usize {
         let is_there = |id: &usize| {
             self.all[*id]
                 .deleted_by
                 .iter()
                 .all(|deletion| self.history[*deletion].invoked > by)
         };
-        let doubtful: usize = self
-            .doubts
+        let maybe_deleted: usize = self
+            .indeterminate
             .iter()
-            .filter(|doubt| doubt.invoked <= by)
-            .map(|doubt| doubt.length)
+            .filter(|deletion| deletion.invoked <= by)
+            .map(|deletion| deletion.length)
             .sum();
         self.ids(shown)
             .filter(is_there)
             .count()
-            .saturating_sub(doubtful)
+            .saturating_sub(maybe_deleted)
     }
 
     /// The time at which a character's insertion was invoked.
-    pub(super) fn inserted(&self, letter: &Letter) -> Time {
-        self.history[letter.op].invoked
+    pub(super) fn inserted(&self, inserted_char: &InsertedChar) -> Time {
+        self.history[inserted_char.op].invoked
     }
 
-    /// The problems of a text that was shown at `by`. It must contain all of `expected`, and no character that is
+    /// The anomalies of a text that was shown at `by`. It must contain all of `expected`, and no character that is
     /// `gone`.
-    pub(super) fn problems<'l>(
+    pub(super) fn anomalies<'l>(
         &'l self,
         text: &str,
         by: Time,
         expected: impl Iterator<Item = &'l usize>,
-        gone: impl Fn(&Letter) -> bool,
-    ) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        let mut problem = |kind, text| problems.push(Problem { kind, text });
+        gone: impl Fn(&InsertedChar) -> bool,
+    ) -> Vec<Anomaly> {
+        let mut anomalies = Vec::new();
+        let mut anomaly = |kind, text| anomalies.push(Anomaly { kind, text });
+
         let mut is_shown = vec![false; self.all.len()];
-        let mut back = Vec::new();
+        let mut resurrected = Vec::new();
         for char in text.chars() {
             match self
                 .find(char)
                 .filter(|id| self.inserted(&self.all[*id]) <= by)
             {
-                None => problem(
-                    STRANGE,
+                None => anomaly(
+                    NEVER_INSERTED,
                     format!("shows {char:?}, which had not been inserted"),
                 ),
-                Some(id) if is_shown[id] => problem(STRANGE, format!("shows {char:?} twice")),
+                Some(id) if is_shown[id] => {
+                    anomaly(NEVER_INSERTED, format!("shows {char:?} twice"));
+                }
                 Some(id) => {
                     is_shown[id] = true;
-                    back.extend(Some(char).filter(|_| gone(&self.all[id])));
+                    if gone(&self.all[id]) {
+                        resurrected.push(char);
+                    }
                 }
             }
         }
-        let missing: Vec<&Letter> = expected
+
+        let missing: Vec<&InsertedChar> = expected
             .filter(|id| !is_shown[**id])
             .map(|id| &self.all[*id])
             .collect();
         if let Some(first) = missing.first() {
             match self.unexplained(missing.clone(), by) {
                 0 => {}
-                1 => problem(
+                1 => anomaly(
                     LOST,
                     format!("lacks {:?}, which was inserted and not deleted", first.char),
                 ),
                 count => {
                     let example = first.char;
-                    problem(
+                    anomaly(
                         LOST,
                         format!(
                             "lacks {count} characters that were inserted and not deleted, e.g. {example:?}"
@@ -181,38 +191,42 @@ impl<'a> Letters<'a> {
                 }
             }
         }
-        match back[..] {
+
+        match resurrected[..] {
             [] => {}
-            [one] => problem(BACK, format!("shows {one:?}, which was deleted")),
+            [one] => anomaly(RESURRECTED, format!("shows {one:?}, which was deleted")),
             [one, ..] => {
-                problem(
-                    BACK,
+                anomaly(
+                    RESURRECTED,
                     format!(
                         "shows {} characters that were deleted, e.g. {one:?}",
-                        back.len()
+                        resurrected.len()
                     ),
                 );
             }
         }
-        problems
+        anomalies
     }
 
     /// The number of missing characters that no deletion without an answer explains. Each of these deletes at most as
     /// many characters as requested, and none that was inserted after it.
-    fn unexplained(&self, mut missing: Vec<&Letter>, by: Time) -> usize {
-        missing.sort_by_key(|letter| Reverse(self.inserted(letter)));
-        let mut doubts = self
-            .doubts
+    fn unexplained(&self, mut missing: Vec<&InsertedChar>, by: Time) -> usize {
+        missing.sort_by_key(|inserted_char| Reverse(self.inserted(inserted_char)));
+        let mut indeterminate = self
+            .indeterminate
             .iter()
-            .filter(|doubt| doubt.invoked <= by)
+            .filter(|deletion| deletion.invoked <= by)
             .peekable();
-        let (mut room, mut most) = (0_usize, 0);
-        for (count, letter) in missing.into_iter().enumerate() {
-            while let Some(doubt) = doubts.next_if(|doubt| self.inserted(letter) <= doubt.last) {
-                room = room.saturating_add(doubt.length);
+        let mut room = 0_usize;
+        let mut unexplained = 0;
+        for (count, inserted_char) in missing.into_iter().enumerate() {
+            while let Some(deletion) =
+                indeterminate.next_if(|deletion| self.inserted(inserted_char) <= deletion.last)
+            {
+                room = room.saturating_add(deletion.length);
             }
-            most = most.max((count + 1).saturating_sub(room));
+            unexplained = unexplained.max((count + 1).saturating_sub(room));
         }
-        most
+        unexplained
     }
 }
