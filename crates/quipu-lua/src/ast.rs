@@ -1,4 +1,4 @@
-//! A program as a tree.
+//! The abstract syntax tree.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -11,7 +11,7 @@ pub(crate) enum Expr {
     Text(Rc<[u8]>),
     Varargs,
     Local(Rc<Local>),
-    /// A variable of an outer function, by its position among the captured ones.
+    /// An upvalue: a variable of an enclosing function, by its index among the captures.
     Outer(u8, Rc<str>),
     Global(Rc<str>),
     Index(Box<(Expr, Expr)>, u32),
@@ -22,7 +22,7 @@ pub(crate) enum Expr {
     And(Box<(Expr, Expr)>),
     Or(Box<(Expr, Expr)>),
     Table(Vec<Field>, u32),
-    /// An expression in parentheses, which has one value.
+    /// An expression in parentheses, which is truncated to one value.
     Single(Box<Expr>),
 }
 
@@ -78,22 +78,21 @@ pub(crate) struct Local {
 
 impl Local {
     pub(crate) fn new(name: &Rc<str>) -> Rc<Self> {
-        let (is_captured, is_assigned) = (Cell::new(false), Cell::new(false));
         Rc::new(Self {
             name: Rc::clone(name),
-            is_captured,
-            is_assigned,
+            is_captured: Cell::new(false),
+            is_assigned: Cell::new(false),
             register: Cell::new(0),
         })
     }
 
-    /// Returns true if the variable lives in a cell that functions share. They copy any other variable.
+    /// Returns true if closures must share the variable through a cell. Other variables are captured by copy.
     pub(crate) fn needs_cell(&self) -> bool {
         self.is_captured.get() && self.is_assigned.get()
     }
 }
 
-/// The place from which a function captures a variable.
+/// The origin of a captured variable in the enclosing function.
 #[derive(Clone)]
 pub(crate) enum Source {
     Local(Rc<Local>),
@@ -104,7 +103,7 @@ pub(crate) enum Source {
 pub(crate) struct Function {
     pub(crate) parameters: Vec<Rc<Local>>,
     pub(crate) has_varargs: bool,
-    /// The variable `arg` of a function with any number of arguments, and whether it is a table with the additional ones.
+    /// The implicit variable `arg` of a variadic function, and whether it is a table of the extra arguments.
     /// It is `nil` in functions that use `...`.
     pub(crate) rest: Option<(Rc<Local>, bool)>,
     pub(crate) body: Block,

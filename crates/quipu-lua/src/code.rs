@@ -1,4 +1,4 @@
-//! Instructions, and functions made of them.
+//! Bytecode: instructions and compiled functions.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use crate::value::Value;
 pub(crate) const ALL: u8 = 255;
 
 /// Operands from this number on are constants. Lower ones are registers.
-pub(crate) const CONSTANTS: u16 = 256;
+pub(crate) const FIRST_CONSTANT: u16 = 256;
 
 /// An instruction. `to`, `from`, `at` and `cell` are registers; `x`, `y` and `z` are operands: registers or constants.
 #[derive(Clone, Copy, Debug)]
@@ -117,7 +117,7 @@ pub(crate) enum Op {
         to: u8,
         x: u16,
     },
-    /// Joins the values of several registers.
+    /// Concatenates the values of several registers.
     Concat {
         to: u8,
         from: u8,
@@ -154,7 +154,7 @@ pub(crate) enum Op {
         arguments: u8,
         results: u8,
     },
-    /// Replaces this call by another one if the function is one of Lua. Otherwise calls it, and a return follows.
+    /// Replaces the current frame if the callee is a Lua function. Otherwise acts as `Call`; a `Return` follows.
     TailCall {
         at: u8,
         arguments: u8,
@@ -210,13 +210,24 @@ pub(crate) enum Op {
     },
 }
 
-/// The function that a captured variable of a new one comes from.
+/// The origin of a captured variable of a new closure.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Capture {
-    /// The register of the function that makes the new one.
+    /// A register of the enclosing function.
     Register(u8),
-    /// A captured variable of the function that makes the new one.
+    /// A captured variable of the enclosing function.
     Outer(u8),
+}
+
+/// The variable that an operand comes from, for error messages.
+pub(crate) struct OperandName {
+    pub(crate) pc: u32,
+    /// The index of the operand in its instruction.
+    pub(crate) operand: u8,
+    /// True for the callee of a method call.
+    pub(crate) is_method: bool,
+    /// A description such as `local 'x'`.
+    pub(crate) description: String,
 }
 
 /// A compiled function.
@@ -229,13 +240,13 @@ pub(crate) struct Proto {
     pub(crate) captures: Box<[Capture]>,
     pub(crate) parameters: u8,
     pub(crate) has_varargs: bool,
-    /// True for a function without instructions whose first capture is a function of Rust. It calls that one
-    /// with its other captures, and then its own arguments.
+    /// True for a partial application. It has no instructions, and calls its first capture, a native function,
+    /// with its other captures followed by its own arguments.
     pub(crate) is_bound: bool,
     /// Number of registers.
     pub(crate) registers: u8,
-    /// The text in the program that an operand of an instruction comes from, for errors.
-    pub(crate) names: Box<[(u32, u8, String)]>,
+    /// Sorted by `pc`.
+    pub(crate) names: Box<[OperandName]>,
     /// The name of the program. Empty for functions that this crate defines in Lua.
     pub(crate) source: Rc<str>,
     pub(crate) size: Charge,
@@ -250,7 +261,7 @@ impl Proto {
             constants: Box::default(),
             protos: Box::default(),
             captures: Box::default(),
-            // No call has this many arguments, so none takes the shortcut of the inner loop.
+            // No call has this many arguments, so none takes the fast path of the inner loop.
             parameters: ALL - 1,
             has_varargs: false,
             is_bound: true,
@@ -261,15 +272,12 @@ impl Proto {
         }
     }
 
-    /// Returns the words with which errors describe an operand, with a space after them.
-    pub(crate) fn name(&self, pc: usize, operand: u8) -> String {
-        let first = self.names.partition_point(|(at, ..)| (*at as usize) < pc);
-        let mut names = self.names[first..]
+    /// Returns the name of an operand of the instruction at `pc`, if it has one.
+    pub(crate) fn operand_name(&self, pc: usize, operand: u8) -> Option<&OperandName> {
+        let first = self.names.partition_point(|name| (name.pc as usize) < pc);
+        self.names[first..]
             .iter()
-            .take_while(|(at, ..)| *at as usize == pc);
-        let found = names.find(|(_, number, _)| *number == operand);
-        found
-            .map(|(.., name)| format!("{name} "))
-            .unwrap_or_default()
+            .take_while(|name| name.pc as usize == pc)
+            .find(|name| name.operand == operand)
     }
 }

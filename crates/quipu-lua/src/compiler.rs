@@ -1,4 +1,4 @@
-//! A tree to instructions.
+//! Compiles the syntax tree to bytecode.
 //!
 //! Each local variable has a register. Expressions are computed in the registers after them. Inner functions
 //! copy the variables that they use. Those that are also assigned are in cells of their own, which the
@@ -9,22 +9,23 @@ mod expressions;
 use std::rc::Rc;
 
 use crate::ast::{Block, Expr, Function, Local, Source, Statement};
-use crate::code::{ALL, Capture, Op, Proto};
-use crate::lexer::Problem;
+use crate::code::{ALL, Capture, Op, OperandName, Proto};
 use crate::memory::{Charge, Meter};
 use crate::parser::parse;
+use crate::syntax_error::{CompileError, Reason, SyntaxError};
 use crate::table::Table;
 use crate::value::Value;
 
-/// Most registers of a function.
-const REGISTERS: u8 = 250;
+/// Maximum number of registers of a function.
+const MAX_REGISTERS: u8 = 250;
 
-/// The parts of the compiler that the functions of a program share.
+/// The state shared by all functions of one program.
 struct Unit<'a> {
     meter: &'a Rc<Meter>,
     source: &'a Rc<str>,
-    /// The texts that the machine keeps, and the program's other ones. Equal constants are one object.
+    /// The machine's interned strings.
     names: &'a Table,
+    /// The program's other string constants, interned so that equal constants are one object.
     texts: Table,
 }
 
@@ -35,7 +36,7 @@ struct Compiler<'a> {
     lines: Vec<u32>,
     constants: Vec<Value>,
     protos: Vec<Rc<Proto>>,
-    names: Vec<(u32, u8, String)>,
+    names: Vec<OperandName>,
     line: u32,
     /// The first free register.
     free: u8,
@@ -44,28 +45,26 @@ struct Compiler<'a> {
     breaks: Vec<Vec<usize>>,
 }
 
-/// Compiles a program. `source` is the name that errors show. `names` has the texts that the machine keeps.
+/// Compiles a program. `source` is the name that errors show. `names` holds the machine's interned strings.
 pub(crate) fn compile(
     program: &[u8],
     source: &Rc<str>,
     names: &Table,
     meter: &Rc<Meter>,
-) -> Result<Rc<Proto>, String> {
-    let show = |problem: Problem| format!("{source}:{}: {}", problem.line, problem.text);
-    let function = parse(program).map_err(show)?;
-    compile_function(
-        &function,
-        &Unit {
-            meter,
-            source,
-            names,
-            texts: Table::new(0, 0, meter),
-        },
-    )
-    .map_err(show)
+) -> Result<Rc<Proto>, CompileError> {
+    let with_source = |error| CompileError::new(source, error);
+    let function = parse(program).map_err(with_source)?;
+
+    let unit = Unit {
+        meter,
+        source,
+        names,
+        texts: Table::new(0, 0, meter),
+    };
+    compile_function(&function, &unit).map_err(with_source)
 }
 
-fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, Problem> {
+fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, SyntaxError> {
     let mut compiler = Compiler {
         unit,
         code: Vec::new(),
@@ -78,22 +77,25 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, P
         registers: 2,
         breaks: Vec::new(),
     };
+
     for local in &function.parameters {
-        compiler.take(1)?;
-        compiler.begin(local, compiler.free - 1);
+        compiler.allocate(1)?;
+        compiler.bind(local, compiler.free - 1);
     }
     if let Some((local, is_table)) = &function.rest {
-        let at = compiler.take(1)?;
+        let at = compiler.allocate(1)?;
         compiler.emit(if *is_table {
             Op::Rest { to: at }
         } else {
             Op::Nil { to: at, count: 1 }
         });
-        compiler.begin(local, at);
+        compiler.bind(local, at);
     }
+
     compiler.block(&function.body)?;
     compiler.line = function.last_line;
     compiler.emit(Op::Return { at: 0, count: 0 });
+
     let capture = |source: &Source| match source {
         Source::Local(local) => Capture::Register(local.register.get()),
         Source::Outer(index) => Capture::Outer(*index),
@@ -105,8 +107,9 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, P
         + compiler
             .names
             .iter()
-            .map(|name| size_of_val(name) + name.2.len())
+            .map(|name| size_of_val(name) + name.description.len())
             .sum::<usize>();
+
     Ok(Rc::new(Proto {
         size: Charge::new(size, unit.meter),
         code: compiler.code.into(),
@@ -132,28 +135,26 @@ impl Compiler<'_> {
     }
 
     #[cold]
-    fn problem(&self, text: &str) -> Problem {
-        Problem {
-            text: text.to_owned(),
-            line: self.line,
-        }
+    fn error(&self, reason: Reason) -> SyntaxError {
+        SyntaxError::at_line(reason, self.line)
     }
 
-    /// Takes the next free registers, and returns the first.
+    /// Allocates the next free registers, and returns the first.
     #[inline(never)]
-    fn take(&mut self, count: usize) -> Result<u8, Problem> {
+    fn allocate(&mut self, count: usize) -> Result<u8, SyntaxError> {
         let first = self.free;
         let after = usize::from(first) + count;
-        if after > usize::from(REGISTERS) {
-            return Err(self.problem("function or expression too complex"));
+        if after > usize::from(MAX_REGISTERS) {
+            return Err(self.error(Reason::TooComplex));
         }
+
         self.free = after as u8;
         self.registers = self.registers.max(self.free + 1);
         Ok(first)
     }
 
-    /// Begins the life of a variable whose value is in a register.
-    fn begin(&mut self, local: &Rc<Local>, register: u8) {
+    /// Binds a variable to the register that holds its initial value.
+    fn bind(&mut self, local: &Rc<Local>, register: u8) {
         local.register.set(register);
         if local.needs_cell() {
             self.emit(Op::Capture { at: register });
@@ -165,8 +166,8 @@ impl Compiler<'_> {
         self.code.len()
     }
 
-    /// Makes a jump lead to a position.
-    fn lead(&mut self, jump: usize, target: usize) {
+    /// Sets the target of an emitted jump.
+    fn patch(&mut self, jump: usize, target: usize) {
         let target = target as u32;
         match &mut self.code[jump] {
             Op::Jump { to }
@@ -174,30 +175,30 @@ impl Compiler<'_> {
             | Op::ForBegin { to, .. }
             | Op::ForNext { to, .. }
             | Op::ForTest { to, .. } => *to = target,
-            other => unreachable!("{other:?} is no jump"),
+            otherwise => unreachable!("{otherwise:?} is not a jump"),
         }
     }
 
     #[inline(never)]
-    fn lead_all(&mut self, jumps: &[usize], target: usize) {
+    fn patch_all(&mut self, jumps: &[usize], target: usize) {
         for jump in jumps {
-            self.lead(*jump, target);
+            self.patch(*jump, target);
         }
     }
 
-    fn lead_here(&mut self, jumps: &[usize]) {
-        self.lead_all(jumps, self.here());
+    fn patch_to_here(&mut self, jumps: &[usize]) {
+        self.patch_all(jumps, self.here());
     }
 
     /// Compiles a block, and frees the registers of its variables.
-    fn block(&mut self, block: &Block) -> Result<(), Problem> {
+    fn block(&mut self, block: &Block) -> Result<(), SyntaxError> {
         let free = self.free;
         self.statements(block)?;
         self.free = free;
         Ok(())
     }
 
-    fn statements(&mut self, block: &Block) -> Result<(), Problem> {
+    fn statements(&mut self, block: &Block) -> Result<(), SyntaxError> {
         for (line, statement) in block {
             self.line = *line;
             self.statement(statement)?;
@@ -205,7 +206,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn statement(&mut self, statement: &Statement) -> Result<(), Problem> {
+    fn statement(&mut self, statement: &Statement) -> Result<(), SyntaxError> {
         let free = self.free;
         match statement {
             Statement::Local(locals, values) => return self.locals(locals, values),
@@ -215,30 +216,12 @@ impl Compiler<'_> {
             Statement::Assign(targets, values) => self.assign(targets, values)?,
             Statement::Call(call) => _ = self.call(call, 0)?,
             Statement::Do(body) => self.block(body)?,
-            Statement::While(condition, body) => {
-                // The condition follows the body, so that a round needs only one jump.
-                let (entry, line, mut again) =
-                    (self.emit(Op::Jump { to: 0 }), self.line, Vec::new());
-                self.breaks.push(Vec::new());
-                self.block(body)?;
-                self.lead_here(&[entry]);
-                self.line = line;
-                self.jump(condition, true, &mut again)?;
-                self.lead_all(&again, entry + 1);
-                self.end_loop();
-            }
-            Statement::Repeat(body, condition) => {
-                let (begin, mut again) = (self.here(), Vec::new());
-                self.breaks.push(Vec::new());
-                self.statements(body)?;
-                self.jump(condition, false, &mut again)?;
-                self.lead_all(&again, begin);
-                self.end_loop();
-            }
-            Statement::If(branches, other) => self.branches(branches, other.as_ref())?,
-            Statement::For(local, bounds, body) => self.count(local, bounds, body)?,
-            Statement::ForIn(locals, values, body) => self.iterate(locals, values, body)?,
-            Statement::Return(values) => self.give_back(values)?,
+            Statement::While(condition, body) => self.while_loop(condition, body)?,
+            Statement::Repeat(body, condition) => self.repeat_loop(body, condition)?,
+            Statement::If(branches, otherwise) => self.branches(branches, otherwise.as_ref())?,
+            Statement::For(local, bounds, body) => self.numeric_for(local, bounds, body)?,
+            Statement::ForIn(locals, values, body) => self.generic_for(locals, values, body)?,
+            Statement::Return(values) => self.return_statement(values)?,
             Statement::Break => {
                 let jump = self.emit(Op::Jump { to: 0 });
                 // The parser accepts it only in loops.
@@ -247,30 +230,66 @@ impl Compiler<'_> {
                 }
             }
         }
+
         self.free = free;
         Ok(())
     }
 
-    fn end_loop(&mut self) {
-        let jumps = self.breaks.pop().unwrap_or_default();
-        self.lead_here(&jumps);
+    fn while_loop(&mut self, condition: &Expr, body: &Block) -> Result<(), SyntaxError> {
+        // The condition follows the body, so that an iteration needs only one jump.
+        let entry = self.emit(Op::Jump { to: 0 });
+        let line = self.line;
+        self.breaks.push(Vec::new());
+        self.block(body)?;
+
+        self.patch_to_here(&[entry]);
+        self.line = line;
+        let mut back_jumps = Vec::new();
+        self.jump(condition, true, &mut back_jumps)?;
+        self.patch_all(&back_jumps, entry + 1);
+        self.end_loop();
+        Ok(())
     }
 
-    fn locals(&mut self, locals: &[Rc<Local>], values: &[Expr]) -> Result<(), Problem> {
+    fn repeat_loop(&mut self, body: &Block, condition: &Expr) -> Result<(), SyntaxError> {
+        let start = self.here();
+        self.breaks.push(Vec::new());
+        // Not `block`: the condition can use the body's variables, so their registers stay allocated.
+        self.statements(body)?;
+
+        let mut back_jumps = Vec::new();
+        self.jump(condition, false, &mut back_jumps)?;
+        self.patch_all(&back_jumps, start);
+        self.end_loop();
+        Ok(())
+    }
+
+    /// Points the `break` jumps of the innermost loop at the next instruction.
+    fn end_loop(&mut self) {
+        let jumps = self.breaks.pop().unwrap_or_default();
+        self.patch_to_here(&jumps);
+    }
+
+    fn locals(&mut self, locals: &[Rc<Local>], values: &[Expr]) -> Result<(), SyntaxError> {
         let first = self.free;
         self.push_exactly(values, locals.len())?;
         for (at, local) in (first..).zip(locals) {
-            self.begin(local, at);
+            self.bind(local, at);
         }
         Ok(())
     }
 
-    fn local_function(&mut self, local: &Rc<Local>, function: &Function) -> Result<(), Problem> {
-        let at = self.take(1)?;
+    fn local_function(
+        &mut self,
+        local: &Rc<Local>,
+        function: &Function,
+    ) -> Result<(), SyntaxError> {
+        let at = self.allocate(1)?;
         if local.needs_cell() {
             self.emit(Op::Nil { to: at, count: 1 });
         }
-        self.begin(local, at);
+        self.bind(local, at);
+
         let value = self.function(function)?;
         self.store(local, value.into());
         self.free = at + 1;
@@ -293,45 +312,48 @@ impl Compiler<'_> {
     fn branches(
         &mut self,
         branches: &[(Expr, Block)],
-        other: Option<&Block>,
-    ) -> Result<(), Problem> {
+        otherwise: Option<&Block>,
+    ) -> Result<(), SyntaxError> {
         let mut ends = Vec::new();
         for (number, (condition, body)) in branches.iter().enumerate() {
             let mut next = Vec::new();
             self.jump(condition, false, &mut next)?;
             self.block(body)?;
-            if other.is_some() || number + 1 < branches.len() {
+            if otherwise.is_some() || number + 1 < branches.len() {
                 ends.push(self.emit(Op::Jump { to: 0 }));
             }
-            self.lead_here(&next);
+            self.patch_to_here(&next);
         }
-        if let Some(other) = other {
-            self.block(other)?;
+
+        if let Some(otherwise) = otherwise {
+            self.block(otherwise)?;
         }
-        self.lead_here(&ends);
+        self.patch_to_here(&ends);
         Ok(())
     }
 
-    fn count(
+    fn numeric_for(
         &mut self,
         local: &Rc<Local>,
         bounds: &[Expr; 3],
         body: &Block,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), SyntaxError> {
         let at = self.free;
-        bounds
-            .iter()
-            .try_for_each(|bound| self.push(bound).map(|_| ()))?;
-        let visible = self.take(1)?;
+        for bound in bounds {
+            self.push(bound)?;
+        }
+        let visible = self.allocate(1)?;
         let begin = self.emit(Op::ForBegin { at, to: 0 });
+
         self.breaks.push(Vec::new());
         let first = self.here();
-        self.begin(local, visible);
+        self.bind(local, visible);
         let line = self.line;
         self.block(body)?;
+
         self.line = line;
         let next = self.here();
-        self.lead(begin, next);
+        self.patch(begin, next);
         self.emit(Op::ForNext {
             at,
             to: first as u32,
@@ -340,25 +362,27 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn iterate(
+    fn generic_for(
         &mut self,
         locals: &[Rc<Local>],
         values: &[Expr],
         body: &Block,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), SyntaxError> {
         let at = self.free;
         self.push_exactly(values, 3)?;
-        let first = self.take(locals.len().max(3))?;
+        let first = self.allocate(locals.len().max(3))?;
         let begin = self.emit(Op::Jump { to: 0 });
+
         self.breaks.push(Vec::new());
         let top = self.here();
         for (register, local) in (first..).zip(locals) {
-            self.begin(local, register);
+            self.bind(local, register);
         }
         let line = self.line;
         self.block(body)?;
+
         self.line = line;
-        self.lead_here(&[begin]);
+        self.patch_to_here(&[begin]);
         self.emit(Op::ForCall {
             at,
             results: locals.len() as u8,
@@ -368,7 +392,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn give_back(&mut self, values: &[Expr]) -> Result<(), Problem> {
+    fn return_statement(&mut self, values: &[Expr]) -> Result<(), SyntaxError> {
         if let [Expr::Call(call)] = values {
             let at = self.call(call, ALL)?;
             let last = self.code.len() - 1;
@@ -378,6 +402,7 @@ impl Compiler<'_> {
             self.emit(Op::Return { at, count: ALL });
             return Ok(());
         }
+
         if let [Expr::Local(local)] = values
             && !local.needs_cell()
         {
@@ -387,14 +412,15 @@ impl Compiler<'_> {
             });
             return Ok(());
         }
+
         let first = self.free;
         let count = self.push_all(values)?;
         self.emit(Op::Return { at: first, count });
         Ok(())
     }
 
-    /// Returns an operand for a text.
-    fn text(&mut self, text: &[u8]) -> Result<u16, Problem> {
+    /// Returns an operand for a string.
+    fn text(&mut self, text: &[u8]) -> Result<u16, SyntaxError> {
         self.constant_operand(self.unit.text(text))
     }
 }

@@ -1,17 +1,18 @@
-//! Text to tokens.
+//! Splits source code into tokens.
 
 use std::rc::Rc;
 
 use crate::number::parse_number;
+use crate::syntax_error::{Reason, SyntaxError};
 
-/// A word or a sign of a program.
+/// A token of Lua.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Token {
     Name(Rc<str>),
     Text(Vec<u8>),
     Number(f64),
-    /// A keyword or a sign.
-    Sign(&'static str),
+    /// A keyword, an operator or punctuation.
+    Symbol(&'static str),
     End,
 }
 
@@ -20,23 +21,17 @@ const KEYWORDS: [&str; 21] = [
     "nil", "not", "or", "repeat", "return", "then", "true", "until", "while",
 ];
 
-/// Signs, longer ones first.
-const SIGNS: [&str; 26] = [
+/// Operators and punctuation, longer ones first.
+const SYMBOLS: [&str; 26] = [
     "...", "..", "==", "~=", "<=", ">=", "+", "-", "*", "/", "%", "^", "#", "<", ">", "=", "(",
     ")", "{", "}", "[", "]", ";", ":", ",", ".",
 ];
 
-/// A program that does not compile: the reason, and its line.
-pub(crate) struct Problem {
-    pub(crate) text: String,
-    pub(crate) line: u32,
-}
-
-/// Reads tokens one after the other.
+/// Reads one token at a time.
 pub(crate) struct Lexer<'a> {
     source: &'a [u8],
     at: usize,
-    /// The beginning of the latest token.
+    /// The offset of the latest token.
     begin: usize,
     pub(crate) line: u32,
 }
@@ -49,6 +44,7 @@ impl<'a> Lexer<'a> {
             begin: 0,
             line: 1,
         };
+        // Skips a shebang line.
         if source.starts_with(b"#") {
             lexer.skip_line();
         }
@@ -56,35 +52,38 @@ impl<'a> Lexer<'a> {
     }
 
     /// Returns the next token.
-    pub(crate) fn next(&mut self) -> Result<Token, Problem> {
+    pub(crate) fn next(&mut self) -> Result<Token, SyntaxError> {
         self.skip_space()?;
         self.begin = self.at;
+
         let rest = &self.source[self.at..];
         match rest {
             [] => Ok(Token::End),
-            [b'a'..=b'z' | b'A'..=b'Z' | b'_', ..] => Ok(self.word()),
+            [b'a'..=b'z' | b'A'..=b'Z' | b'_', ..] => Ok(self.name_or_keyword()),
             [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => self.number(),
             [b'"' | b'\'', ..] => self.quoted(),
-            [b'[', b'[' | b'=', ..] if self.level().is_some() => self.long().map(Token::Text),
+            [b'[', b'[' | b'=', ..] if self.level().is_some() => {
+                self.long_string().map(Token::Text)
+            }
             _ => {
-                let Some(sign) = SIGNS.iter().find(|sign| rest.starts_with(sign.as_bytes())) else {
+                let Some(symbol) = SYMBOLS
+                    .iter()
+                    .find(|symbol| rest.starts_with(symbol.as_bytes()))
+                else {
                     self.at += 1;
-                    return Err(self.problem("unexpected symbol"));
+                    return Err(self.error(Reason::UnexpectedSymbol));
                 };
-                self.at += sign.len();
-                Ok(Token::Sign(sign))
+                self.at += symbol.len();
+                Ok(Token::Symbol(symbol))
             }
         }
     }
 
-    /// Returns a problem near the latest token.
-    pub(crate) fn problem(&self, text: &str) -> Problem {
-        let near = String::from_utf8_lossy(&self.source[self.begin..self.at]);
-        let near = if near.is_empty() { "<eof>" } else { &near };
-        Problem {
-            text: format!("{text} near '{near}'"),
-            line: self.line,
-        }
+    /// Returns an error near the latest token.
+    pub(crate) fn error(&self, reason: Reason) -> SyntaxError {
+        let token = String::from_utf8_lossy(&self.source[self.begin..self.at]);
+        let token = if token.is_empty() { "<eof>" } else { &token };
+        SyntaxError::near(reason, token, self.line)
     }
 
     fn peek(&self) -> Option<u8> {
@@ -105,7 +104,7 @@ impl<'a> Lexer<'a> {
         self.at += 1;
     }
 
-    fn skip_space(&mut self) -> Result<(), Problem> {
+    fn skip_space(&mut self) -> Result<(), SyntaxError> {
         loop {
             match &self.source[self.at..] {
                 [b' ' | b'\t' | b'\n' | b'\r' | 11 | 12, ..] => self.step(),
@@ -113,7 +112,7 @@ impl<'a> Lexer<'a> {
                     self.begin = self.at;
                     self.at += 2;
                     if self.peek() == Some(b'[') && self.level().is_some() {
-                        self.long()?;
+                        self.long_string()?;
                     } else {
                         self.skip_line();
                     }
@@ -123,21 +122,22 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn word(&mut self) -> Token {
+    fn name_or_keyword(&mut self) -> Token {
         let rest = &self.source[self.at..];
         let length = rest
             .iter()
             .take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_')
             .count();
         self.at += length;
-        let word = String::from_utf8_lossy(&rest[..length]);
-        match KEYWORDS.iter().find(|keyword| **keyword == word) {
-            Some(keyword) => Token::Sign(keyword),
-            None => Token::Name(word.into()),
+
+        let name_or_keyword = String::from_utf8_lossy(&rest[..length]);
+        match KEYWORDS.iter().find(|keyword| **keyword == name_or_keyword) {
+            Some(keyword) => Token::Symbol(keyword),
+            None => Token::Name(name_or_keyword.into()),
         }
     }
 
-    fn number(&mut self) -> Result<Token, Problem> {
+    fn number(&mut self) -> Result<Token, SyntaxError> {
         while let Some(byte) = self.peek() {
             let is_sign = matches!(byte, b'+' | b'-')
                 && matches!(self.source[self.at - 1], b'e' | b'E')
@@ -150,61 +150,67 @@ impl<'a> Lexer<'a> {
             }
             self.at += 1;
         }
+
         parse_number(&self.source[self.begin..self.at])
             .map(Token::Number)
-            .ok_or_else(|| self.problem("malformed number"))
+            .ok_or_else(|| self.error(Reason::MalformedNumber))
     }
 
-    /// Returns the number of `=` in the bracket that begins here, if it is one of a long text.
+    /// Returns the number of `=` in the bracket that begins here, if it opens a long string.
     fn level(&self) -> Option<usize> {
-        let signs = self.source[self.at + 1..]
+        let equals = self.source[self.at + 1..]
             .iter()
             .take_while(|byte| **byte == b'=')
             .count();
-        (self.source.get(self.at + 1 + signs) == Some(&b'[')).then_some(signs)
+        (self.source.get(self.at + 1 + equals) == Some(&b'[')).then_some(equals)
     }
 
-    /// Reads a text between long brackets.
-    fn long(&mut self) -> Result<Vec<u8>, Problem> {
+    /// Reads a string between long brackets.
+    fn long_string(&mut self) -> Result<Vec<u8>, SyntaxError> {
         let level = self.level().unwrap_or(0);
         let end = [b"]".as_slice(), &vec![b'='; level], b"]"].concat();
         self.at += level + 2;
+
+        // A newline right after the opening bracket is not part of the string.
         if self.source[self.at..].starts_with(b"\r\n") {
             self.at += 1;
         }
         if self.peek() == Some(b'\n') {
             self.step();
         }
+
         let begin = self.at;
         while !self.source[self.at..].starts_with(&end) {
             if self.at == self.source.len() {
                 self.begin = self.at;
-                return Err(self.problem("unfinished long string"));
+                return Err(self.error(Reason::UnfinishedLongString));
             }
             self.step();
         }
+
         self.at += end.len();
         Ok(self.source[begin..self.at - end.len()].to_vec())
     }
 
-    fn quoted(&mut self) -> Result<Token, Problem> {
-        let mark = self.source[self.at];
+    fn quoted(&mut self) -> Result<Token, SyntaxError> {
+        let quote = self.source[self.at];
         self.at += 1;
+
         let mut text = Vec::new();
         loop {
             match self.peek() {
                 None => {
                     self.begin = self.at;
-                    return Err(self.problem("unfinished string"));
+                    return Err(self.error(Reason::UnfinishedString));
                 }
-                Some(b'\n' | b'\r') => return Err(self.problem("unfinished string")),
+                Some(b'\n' | b'\r') => return Err(self.error(Reason::UnfinishedString)),
                 Some(b'\\') => {
                     self.at += 1;
                     self.escape(&mut text)?;
                 }
                 Some(byte) => {
                     self.at += 1;
-                    if byte == mark {
+                    if byte == quote {
                         return Ok(Token::Text(text));
                     }
                     text.push(byte);
@@ -213,10 +219,11 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn escape(&mut self, text: &mut Vec<u8>) -> Result<(), Problem> {
+    fn escape(&mut self, text: &mut Vec<u8>) -> Result<(), SyntaxError> {
         let Some(byte) = self.peek() else {
             return Ok(());
         };
+
         if byte.is_ascii_digit() {
             let digits = self.source[self.at..]
                 .iter()
@@ -226,9 +233,10 @@ impl<'a> Lexer<'a> {
                 (count + 1, 10 * value + u32::from(digit - b'0'))
             });
             self.at += count;
-            text.push(u8::try_from(value).map_err(|_| self.problem("escape sequence too large"))?);
+            text.push(u8::try_from(value).map_err(|_| self.error(Reason::EscapeTooLarge))?);
             return Ok(());
         }
+
         self.step();
         text.push(match byte {
             b'a' => 7,

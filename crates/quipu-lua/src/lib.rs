@@ -22,18 +22,18 @@
 //! let program = machine.compile(b"local n = 1 while n < 100 do n = double(n) end return n", "example")?;
 //!
 //! machine.begin(&program, 1 << 20, 7);
-//! while machine.run(&mut Doubler, machine.steps() + 64).map_err(|error| error.to_string())? == Progress::Paused {
-//!     // Others can work here.
+//! while machine.run(&mut Doubler, machine.steps() + 64)? == Progress::Paused {
+//!     // The host can do other work here.
 //! }
 //! assert_eq!(machine.results()[0].to_number(), Some(128.0));
-//! # Ok::<(), String>(())
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
 //! # Limits
 //!
 //! A program runs for a number of steps, and can then be continued or dropped. Large operations cost more steps. Library
 //! calls that can take long, such as pattern matching and the encoders, pause too. No error that stops a program can be caught
-//! by `pcall`. A program that nests calls without end fails, and needs no deep stack of Rust. [`Machine::stop`] frees all that a
+//! by `pcall`. A program that nests calls without end fails, without using the native stack. [`Machine::stop`] frees all that a
 //! program has created and no global variable holds.
 //!
 //! # Differences from Lua 5.1
@@ -42,9 +42,10 @@
 //! Tables can be [fixed](Table::fix), so that programs cannot change them.
 //!
 //! # Code map
-//! - `lexer.rs`, `parser.rs`, `ast.rs`: text to tree. `compiler.rs`, `code.rs`: tree to instructions.
-//! - `machine.rs`, `machine/`, `thread.rs`: their execution. `machine/fast.rs` is the inner loop.
-//! - `native.rs`: functions of Rust. `task.rs`: those that pause.
+//! - `lexer.rs`, `parser.rs`, `ast.rs`: source to syntax tree. `syntax_error.rs`: their errors.
+//! - `compiler.rs`, `code.rs`: syntax tree to bytecode.
+//! - `machine.rs`, `machine/`, `thread.rs`: its execution. `machine/fast.rs` is the inner loop.
+//! - `native.rs`: native functions. `task.rs`: those that pause.
 //! - `value.rs`, `text.rs`, `table.rs`, `table/`, `number.rs`: values. `memory.rs`: limits, and the collection of cycles.
 //! - `library/`: one file for each library. `library/prelude.lua`: functions that call others.
 
@@ -74,6 +75,7 @@ mod memory;
 mod native;
 mod number;
 mod parser;
+mod syntax_error;
 mod table;
 mod task;
 mod text;
@@ -83,6 +85,7 @@ mod value;
 pub use machine::{Error, Host, Machine, Program, Progress};
 pub use native::{Call, Maker, Native, Run};
 pub use number::{general, to_integer, write_number};
+pub use syntax_error::CompileError;
 pub use table::Table;
 pub use text::Text;
 pub use value::{Closure, Coroutine, Float, Value};

@@ -20,7 +20,7 @@ use crate::native::{Call, Native};
 use crate::table::Table;
 use crate::value::Value;
 
-/// The functions that call functions of the program. They are written in Lua, so that they can be paused too.
+/// The functions that call back into the program. They are written in Lua, so that they can be paused too.
 const PRELUDE: &[u8] = include_bytes!("library/prelude.lua");
 
 /// Settings that a program can change for itself.
@@ -32,7 +32,7 @@ pub(crate) struct Settings {
 }
 
 /// Functions that only the prelude can call, as its arguments.
-static HIDDEN: [Native; 4] = [
+static PRELUDE_NATIVES: [Native; 4] = [
     Native::new("gsub", strings::gsub),
     Native::new("error", base::error_for_caller),
     Native::new("sort", tables::length_to_sort),
@@ -50,10 +50,12 @@ impl Host for NoHost {
 /// Fills the global variables of a new machine.
 pub(crate) fn install(machine: &mut Machine) {
     let globals = machine.shared.globals.clone();
-    add(machine, &globals, base::FUNCTIONS);
+    register(machine, &globals, base::FUNCTIONS);
+
     let set = |table: &Table, name: &str, value: Value| table.set(&machine.name(name), value);
     set(&globals, "_G", Value::Table(globals.clone()));
     set(&globals, "_VERSION", machine.maker().text(b"Lua 5.1"));
+
     for (name, functions) in [
         ("string", strings::FUNCTIONS),
         ("table", tables::FUNCTIONS),
@@ -65,9 +67,10 @@ pub(crate) fn install(machine: &mut Machine) {
         ("bit", bits::FUNCTIONS),
     ] {
         let library = machine.maker().table(0, functions.len());
-        add(machine, &library, functions);
+        register(machine, &library, functions);
         set(&globals, name, Value::Table(library));
     }
+
     let library = |name: &str| {
         globals
             .get_text(name.as_bytes())
@@ -94,15 +97,16 @@ pub(crate) fn install(machine: &mut Machine) {
         "__index",
         Value::Table(library("string")),
     );
+
     let program = machine.compile(PRELUDE, "").expect("the prelude is valid");
-    let hidden: Vec<_> = HIDDEN.iter().map(Value::Native).collect();
+    let hidden: Vec<_> = PRELUDE_NATIVES.iter().map(Value::Native).collect();
     machine.begin_with(&program, &hidden, usize::MAX, 0);
     let progress = machine.run(&mut NoHost, u64::MAX);
     debug_assert!(matches!(progress, Ok(Progress::Done)), "{progress:?}");
     machine.stop();
 }
 
-fn add(machine: &Machine, table: &Table, functions: &'static [Native]) {
+fn register(machine: &Machine, table: &Table, functions: &'static [Native]) {
     for function in functions {
         table.set(&machine.name(function.name), Value::Native(function));
     }

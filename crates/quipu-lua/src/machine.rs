@@ -1,7 +1,7 @@
-//! The machine that runs programs.
+//! The virtual machine.
 //!
-//! No function of Rust calls itself while a program runs: calls, metamethods, `pcall` and coroutines are entries of a list.
-//! So a program can be paused between any two instructions, and endless recursion only fills that list.
+//! The interpreter does not recurse: calls, metamethods, `pcall` and coroutines are entries of an explicit stack.
+//! So a program can be paused between any two instructions, and endless recursion only fills that stack.
 
 mod calls;
 mod errors;
@@ -12,21 +12,22 @@ mod tables;
 
 use std::rc::Rc;
 
-use crate::code::{CONSTANTS, Op, Proto};
+use crate::code::{FIRST_CONSTANT, Op, Proto};
 use crate::compiler::compile;
 use crate::library;
 use crate::memory::Meter;
 use crate::native::{Call, Maker};
+use crate::syntax_error::CompileError;
 use crate::table::Table;
-use crate::thread::{Paused, Then, Thread};
+use crate::thread::{Continuation, Paused, Thread};
 use crate::value::{Closure, Coroutine, Status, Value};
 
 pub use errors::Error;
 pub(crate) use names::Event;
 use names::Names;
 
-/// Instructions between two looks at time and memory.
-const ROUND: i64 = 1024;
+/// Number of instructions between two checks of the time and memory limits.
+const BATCH_SIZE: i64 = 1024;
 
 /// A machine that runs one program after the other. They share the global variables.
 #[expect(
@@ -42,19 +43,19 @@ pub struct Machine {
     paused: Option<Box<Paused>>,
     /// The function of threads that have not begun. Bound functions share its prototype.
     idle: Rc<Closure>,
-    /// The values that the owner holds between programs.
+    /// The values that the host keeps between programs.
     kept: Vec<Value>,
     /// The bytes in use after the latest program was stopped.
-    settled: usize,
+    baseline: usize,
     is_stopped: bool,
-    /// True if the programs [belong together](Self::keep_state).
+    /// True if the programs [share state](Self::keep_state).
     keeps_state: bool,
-    /// The end of an open list of values.
+    /// The end of a variable-length list of values on the stack.
     top: usize,
     results: Vec<Value>,
-    is_over: bool,
-    /// True while `pcall` calls a function of Rust, whose errors then have no position.
-    hides_place: bool,
+    is_finished: bool,
+    /// True while `pcall` calls a native function, whose errors then have no position.
+    hides_location: bool,
     /// The steps since the program began.
     steps: u64,
     pub(crate) settings: library::Settings,
@@ -64,7 +65,7 @@ pub struct Machine {
 pub(crate) struct Shared {
     pub(crate) meter: Rc<Meter>,
     pub(crate) globals: Table,
-    /// The metatable of texts.
+    /// The metatable of strings.
     pub(crate) strings: Table,
     pub(crate) names: Names,
 }
@@ -73,9 +74,9 @@ pub(crate) struct Shared {
 struct Parent {
     thread: Box<Thread>,
     child: Rc<Coroutine>,
-    /// The position of the call that resumed it, and the use of its results.
+    /// The position of the call that resumed it, and its continuation.
     at: usize,
-    then: Then,
+    then: Continuation,
     /// True for `coroutine.wrap`, which passes errors on.
     is_wrapped: bool,
 }
@@ -100,7 +101,7 @@ pub enum Progress {
     Paused,
 }
 
-/// Functions that the machine's owner offers to programs.
+/// Functions that the embedding application offers to programs.
 pub trait Host {
     /// Runs the function with this [number](crate::Native::of_host).
     fn call(&mut self, function: u8, call: &mut Call<'_>) -> Result<(), Error>;
@@ -116,8 +117,10 @@ impl Machine {
     pub fn new(seed: u64) -> Self {
         let meter = Meter::new(seed);
         meter.allow(usize::MAX);
-        let (globals, strings) = (Table::new(0, 64, &meter), Table::new(0, 1, &meter));
+        let globals = Table::new(0, 64, &meter);
+        let strings = Table::new(0, 1, &meter);
         let idle = Closure::new(Rc::new(Proto::empty(&meter)), Box::default());
+
         let mut machine = Self {
             thread: Thread::new(&idle, &meter),
             shared: Shared {
@@ -129,17 +132,18 @@ impl Machine {
             paused: None,
             idle,
             kept: Vec::new(),
-            settled: 0,
+            baseline: 0,
             is_stopped: true,
             keeps_state: false,
             parents: Vec::new(),
             top: 0,
             results: Vec::new(),
-            is_over: true,
-            hides_place: false,
+            is_finished: true,
+            hides_location: false,
             steps: 0,
             settings: library::Settings::default(),
         };
+
         library::install(&mut machine);
         machine
     }
@@ -149,17 +153,17 @@ impl Machine {
         &self.shared.globals
     }
 
-    /// Returns the metatable of all texts.
+    /// Returns the metatable of all strings.
     pub const fn strings(&self) -> &Table {
         &self.shared.strings
     }
 
-    /// Returns a maker of texts and tables.
+    /// Returns a maker of strings and tables.
     pub fn maker(&self) -> Maker {
         Maker(Rc::clone(&self.shared.meter))
     }
 
-    /// Returns a text that stays for good, for a key of a library. Programs that are compiled later use the
+    /// Interns a string permanently, for use as a key of a library. Programs that are compiled later use the
     /// same object, and tables find such keys fastest.
     pub fn name(&self, name: &str) -> Value {
         self.shared.names.all().intern(name.as_bytes()).into()
@@ -171,7 +175,7 @@ impl Machine {
     }
 
     /// Prepares for programs that share [kept](Self::keep) values. The settings of `cjson` then last too, and
-    /// cycles are freed only once they are a part of the memory, because a collection visits all values.
+    /// cycles are freed only after memory use has grown by half, because a collection visits all values.
     pub const fn keep_state(&mut self) {
         self.keeps_state = true;
     }
@@ -182,7 +186,7 @@ impl Machine {
     }
 
     /// Compiles a program. Errors show `name` and a line.
-    pub fn compile(&self, program: &[u8], name: &str) -> Result<Program, String> {
+    pub fn compile(&self, program: &[u8], name: &str) -> Result<Program, CompileError> {
         let proto = compile(
             program,
             &name.into(),
@@ -203,10 +207,13 @@ impl Machine {
         self.shared.meter.take_work();
         self.shared.meter.allow(bytes);
         self.settings.random = seed;
-        (self.is_over, self.is_stopped, self.steps) = (false, false, 0);
+        self.is_finished = false;
+        self.is_stopped = false;
+        self.steps = 0;
+
         self.thread.stack.push(Value::Nil);
         self.thread.stack.extend_from_slice(arguments);
-        let entered = self.enter(Rc::clone(&program.0), 0, arguments.len(), Then::End);
+        let entered = self.enter(Rc::clone(&program.0), 0, arguments.len(), Continuation::End);
         debug_assert!(entered.is_ok(), "there is room for the first call");
     }
 
@@ -215,7 +222,10 @@ impl Machine {
         if std::mem::replace(&mut self.is_stopped, true) {
             return;
         }
-        (self.is_over, self.paused, self.top) = (true, None, 0);
+
+        self.is_finished = true;
+        self.paused = None;
+        self.top = 0;
         self.results.clear();
         self.results.shrink_to(1);
         while let Some(parent) = self.parents.pop() {
@@ -225,40 +235,43 @@ impl Machine {
         self.thread.reset();
 
         let used = self.shared.meter.used();
-        let is_due = if self.keeps_state {
+        let is_collection_due = if self.keeps_state {
             self.settings.json.chosen = None;
-            self.settled = self.settled.min(used);
-            used - self.settled > self.settled / 2
+            self.baseline = self.baseline.min(used);
+            used - self.baseline > self.baseline / 2
         } else {
             self.settings = library::Settings::default();
             // Most programs make no cycle, so everything is free already.
-            used != self.settled
+            used != self.baseline
         };
-        if is_due {
+        if is_collection_due {
             self.collect();
-            self.settled = self.shared.meter.used();
+            self.baseline = self.shared.meter.used();
         }
     }
 
-    /// Runs the program until it has made a number of steps since its begin. A step is one instruction, or work that takes
+    /// Runs the program until its total number of steps reaches `steps`. A step is one instruction, or work that takes
     /// as long.
     pub fn run(&mut self, host: &mut dyn Host, steps: u64) -> Result<Progress, Error> {
-        while !self.is_over {
+        while !self.is_finished {
             if self.steps >= steps {
                 return Ok(Progress::Paused);
             }
+
             if let Err(error) = self.execute(host) {
                 self.recover(host, error)?;
             }
             self.thread.measure();
+
             // A paused call holds values that a collection does not see. It checks the memory limit itself.
-            if self.shared.meter.is_due() && self.paused.is_none() && !self.collect() {
-                self.is_over = true;
+            if self.shared.meter.is_collection_due() && self.paused.is_none() && !self.collect() {
+                self.is_finished = true;
                 return Err(Error::out_of_memory());
             }
+
             let is_interrupted = self.shared.meter.is_interrupted();
             self.steps = self.steps.saturating_add(1 + self.shared.meter.take_work());
-            if is_interrupted && !self.is_over && host.wants_pause() {
+            if is_interrupted && !self.is_finished && host.wants_pause() {
                 return Ok(Progress::Paused);
             }
         }
@@ -268,7 +281,7 @@ impl Machine {
     /// Returns the name of the program and the line that runs, as errors show them.
     pub fn place(&self) -> String {
         self.thread
-            .place(0)
+            .location(0)
             .map(|(source, line)| format!(", on @{source}:{line}."))
             .unwrap_or_default()
     }
@@ -283,7 +296,7 @@ impl Machine {
         &self.results
     }
 
-    /// Frees what only refers to itself. Returns false if too much memory is still in use.
+    /// Frees unreachable cycles. Returns false if too much memory is still in use.
     fn collect(&mut self) -> bool {
         // Values above the registers are left from earlier calls.
         let end = self.thread.frame().end().max(self.top);
@@ -292,6 +305,7 @@ impl Machine {
             .iter_mut()
             .skip(end)
             .for_each(|value| *value = Value::Nil);
+
         let Shared {
             globals,
             strings,
@@ -307,13 +321,15 @@ impl Machine {
             roots.push(Value::Thread(Rc::clone(&parent.child)));
         }
         roots.extend(self.results.iter().chain(&self.kept).cloned());
+
         self.shared.meter.collect(roots)
     }
 
-    /// Executes some instructions.
+    /// Executes one batch of instructions.
     fn execute(&mut self, host: &mut dyn Host) -> Result<(), Error> {
-        let (mut fuel, mut result) = (ROUND, Ok(()));
-        while result.is_ok() && !self.is_over && !self.shared.meter.is_tired() {
+        let mut fuel = BATCH_SIZE;
+        let mut result = Ok(());
+        while result.is_ok() && !self.is_finished && !self.shared.meter.is_out_of_fuel() {
             if let Some(paused) = self.paused.take() {
                 result = self.continue_native(host, paused);
                 continue;
@@ -326,15 +342,16 @@ impl Machine {
                     results,
                 }) => self.call_at(host, at, arguments, results),
                 Some(Op::ForCall { at, results }) => self.for_call(host, at, results),
-                Some(Op::Return { at, count }) => self.give_back(host, at, count),
+                Some(Op::Return { at, count }) => self.return_from_call(host, at, count),
                 Some(other) => self.step(host, other),
             };
         }
-        self.steps = self.steps.saturating_add((ROUND - fuel) as u64);
+
+        self.steps = self.steps.saturating_add((BATCH_SIZE - fuel) as u64);
         result
     }
 
-    /// Executes an instruction that the [inner loop](fast) has left undone.
+    /// Executes an instruction that the [inner loop](fast) cannot handle.
     #[inline(never)]
     fn step(&mut self, host: &mut dyn Host, op: Op) -> Result<(), Error> {
         match op {
@@ -410,10 +427,10 @@ impl Machine {
     /// Returns the value of a register or constant.
     #[inline]
     fn operand(&self, x: u16) -> &Value {
-        if x < CONSTANTS {
+        if x < FIRST_CONSTANT {
             self.register(x as u8)
         } else {
-            self.constant((x - CONSTANTS).into())
+            self.constant((x - FIRST_CONSTANT).into())
         }
     }
 }

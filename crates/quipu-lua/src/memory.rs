@@ -1,7 +1,7 @@
-//! The memory of a machine: how much it uses, and the collection of what only refers to itself.
+//! Memory accounting, and the cycle collector.
 //!
-//! Values are counted references, so most memory is free at once. Tables, captured variables and coroutines that refer to
-//! each other in a cycle are not: a collection marks what the machine can reach, and empties all others.
+//! Values are reference-counted, so most memory is freed at once. Cycles of tables, captured variables and coroutines
+//! are not: a collection marks the objects that the machine can reach, and empties all others.
 
 use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, Hasher};
@@ -13,28 +13,28 @@ use crate::table::{Table, TableBody};
 use crate::value::{Coroutine, Value};
 
 /// Growth after which the next collection begins, in bytes.
-const GROWTH: usize = 8 << 20;
+const MIN_GC_GROWTH: usize = 8 << 20;
 
-/// Fewest objects that are listed before those that are gone are removed from the list.
-const FEWEST: usize = 1 << 10;
+/// Minimum length of an object list at which dead entries are pruned.
+const MIN_PRUNE_LEN: usize = 1 << 10;
 
 /// Bytes of memory that cost as much time as one step.
 const BYTES_PER_STEP: usize = 16;
 
-/// The same for a plain copy within the processor's cache, and the size up to which a copy counts as such.
+/// The same for a plain copy within the CPU's cache, and the size up to which a copy counts as such.
 const COPIED_PER_STEP: usize = 256;
 const MAX_CACHED: usize = 1 << 20;
 
-/// Steps for long operations after which others get a look at the time.
-const TIRING: u64 = 1 << 16;
+/// The steps that long operations may take before the machine checks its limits.
+const FUEL_PER_SLICE: u64 = 1 << 16;
 
-/// Most steps of a library call that cannot pause. They take some tenths of a second.
+/// Maximum number of steps of a library call that cannot pause. They take some tenths of a second.
 const MAX_CALL_STEPS: u64 = 1 << 25;
 
-/// Most destructors that run inside each other.
+/// Maximum nesting depth of destructors.
 const MAX_DROP_DEPTH: u32 = 16;
 
-/// Capacity of the buffer that is kept for the next text, at first and at most.
+/// Capacity of the buffer that is kept for the next string, initial and maximum.
 const MIN_BUFFER: usize = 256;
 const MAX_BUFFER: usize = 4096;
 
@@ -43,24 +43,24 @@ const MAX_BUFFER: usize = 4096;
 pub(crate) struct Meter {
     used: Cell<usize>,
     /// The next collection begins when this much is used.
-    alarm: Cell<usize>,
+    gc_threshold: Cell<usize>,
     limit: Cell<usize>,
     /// Steps for work that is not an instruction.
     work: Cell<u64>,
     is_interrupted: Cell<bool>,
-    tables: RefCell<Listed<TableBody>>,
-    variables: RefCell<Listed<Variable>>,
-    coroutines: RefCell<Listed<Coroutine>>,
+    tables: RefCell<WeakList<TableBody>>,
+    variables: RefCell<WeakList<Variable>>,
+    coroutines: RefCell<WeakList<Coroutine>>,
     /// Deeply nested values, which are dropped after the outermost one.
     dropped: RefCell<Vec<Value>>,
     drop_depth: Cell<u32>,
-    /// An empty buffer, so that building a short text allocates only the text.
+    /// An empty buffer, so that building a short string allocates only the text.
     buffer: Cell<Vec<u8>>,
     /// The function that a [task](crate::task) calls with its arguments, or the result of that call.
     pub(crate) mailbox: RefCell<Vec<Value>>,
     /// The number of the latest collection.
     round: Cell<u32>,
-    /// The secret of all hashes. Others could otherwise choose keys that are slow.
+    /// The secretly seeded hasher, so that clients cannot choose colliding keys.
     pub(crate) hasher: FixedState,
 }
 
@@ -110,37 +110,37 @@ pub struct Variable {
 }
 
 /// Weak references to all objects of a type.
-struct Listed<T> {
+struct WeakList<T> {
     all: Vec<Weak<T>>,
-    most: usize,
+    prune_at: usize,
 }
 
-impl<T> Default for Listed<T> {
+impl<T> Default for WeakList<T> {
     fn default() -> Self {
         Self {
             all: Vec::new(),
-            most: FEWEST,
+            prune_at: MIN_PRUNE_LEN,
         }
     }
 }
 
-impl<T> Listed<T> {
+impl<T> WeakList<T> {
     #[inline(always)]
     fn push(&mut self, object: &Rc<T>) {
         // Most objects die young, and a weak reference keeps their allocation.
         while self.all.pop_if(|last| last.strong_count() == 0).is_some() {}
-        if self.all.len() >= self.most {
+        if self.all.len() >= self.prune_at {
             self.prune();
         }
         self.all.push(Rc::downgrade(object));
     }
 
-    /// Removes the objects that are gone.
+    /// Removes the entries of dropped objects.
     #[inline(never)]
     fn prune(&mut self) {
         self.all.retain(|object| object.strong_count() > 0);
-        self.most = (2 * self.all.len()).max(FEWEST);
-        self.all.shrink_to(self.most);
+        self.prune_at = (2 * self.all.len()).max(MIN_PRUNE_LEN);
+        self.all.shrink_to(self.prune_at);
     }
 
     /// Calls a function for each object, which may empty it. Returns the number of objects.
@@ -168,11 +168,11 @@ impl Meter {
     /// Allows this many bytes beyond those in use.
     pub(crate) fn allow(&self, bytes: usize) {
         self.limit.set(self.used.get().saturating_add(bytes));
-        self.alarm
-            .set(self.limit.get().min(self.used.get() + GROWTH));
+        self.gc_threshold
+            .set(self.limit.get().min(self.used.get() + MIN_GC_GROWTH));
     }
 
-    /// Returns the most bytes that may be in use.
+    /// Returns the memory limit, in bytes.
     pub(crate) fn limit(&self) -> usize {
         self.limit.get()
     }
@@ -188,14 +188,14 @@ impl Meter {
         self.used.set(self.used.get() + bytes);
     }
 
-    /// Returns an empty buffer for the bytes of a text.
+    /// Returns an empty buffer for the bytes of a string.
     pub(crate) fn buffer(&self) -> Vec<u8> {
         let mut buffer = self.buffer.take();
         buffer.reserve(MIN_BUFFER);
         buffer
     }
 
-    /// Keeps a buffer for the next text.
+    /// Keeps a buffer for the next string.
     pub(crate) fn recycle(&self, mut buffer: Vec<u8>) {
         if (MIN_BUFFER..=MAX_BUFFER).contains(&buffer.capacity()) {
             buffer.clear();
@@ -203,7 +203,7 @@ impl Meter {
         }
     }
 
-    /// Returns the hash of a text, which is never 0.
+    /// Returns the hash of a string, which is never 0.
     pub(crate) fn hash_text(&self, text: &[u8]) -> u32 {
         self.spend(text.len());
         let mut hasher = self.hasher.build_hasher();
@@ -232,10 +232,11 @@ impl Meter {
         self.work.set(self.work.get().saturating_add(steps as u64));
     }
 
-    /// Makes the machine look at time and memory before the next instruction.
+    /// Makes the machine check its limits before the next instruction.
     pub(crate) fn interrupt(&self) {
         if !self.is_interrupted.replace(true) {
-            self.work.set(self.work.get().saturating_add(TIRING + 1));
+            self.work
+                .set(self.work.get().saturating_add(FUEL_PER_SLICE + 1));
         }
     }
 
@@ -244,31 +245,30 @@ impl Meter {
     }
 
     /// Asks for a collection before the next instruction.
-    pub(crate) fn ask_for_collection(&self) {
-        self.alarm.set(0);
+    pub(crate) fn request_collection(&self) {
+        self.gc_threshold.set(0);
         self.interrupt();
     }
 
     /// Returns true if a library call has worked too long without a pause.
-    pub(crate) fn is_exhausted(&self) -> bool {
+    pub(crate) fn exceeds_call_limit(&self) -> bool {
         self.work.get() > MAX_CALL_STEPS
     }
 
-    /// Returns true if the latest instructions took much longer than others.
+    /// Returns true if long operations have used up their steps, so that the machine must check its limits.
     #[inline]
-    pub(crate) fn is_tired(&self) -> bool {
-        self.work.get() > TIRING
+    pub(crate) fn is_out_of_fuel(&self) -> bool {
+        self.work.get() > FUEL_PER_SLICE
     }
 
     pub(crate) fn take_work(&self) -> u64 {
-        // An interruption is no work.
-        self.work
-            .take()
-            .saturating_sub(if self.is_interrupted.take() {
-                TIRING
-            } else {
-                0
-            })
+        // The steps that `interrupt` has added are not real work.
+        let artificial = if self.is_interrupted.take() {
+            FUEL_PER_SLICE
+        } else {
+            0
+        };
+        self.work.take().saturating_sub(artificial)
     }
 
     /// Returns true if this many more bytes are allowed.
@@ -277,8 +277,8 @@ impl Meter {
     }
 
     /// Returns true if it is time for a collection.
-    pub(crate) fn is_due(&self) -> bool {
-        self.used.get() > self.alarm.get()
+    pub(crate) fn is_collection_due(&self) -> bool {
+        self.used.get() > self.gc_threshold.get()
     }
 
     #[inline(always)]
@@ -294,11 +294,13 @@ impl Meter {
     /// use.
     pub(crate) fn collect(&self, roots: Vec<Value>) -> bool {
         self.round.set(self.round.get().wrapping_add(1));
-        let (round, mut open) = (self.round.get(), roots);
-        while let Some(value) = open.pop() {
-            value.mark(round, &mut open);
+        let round = self.round.get();
+        let mut worklist = roots;
+        while let Some(value) = worklist.pop() {
+            value.mark(round, &mut worklist);
             self.count(1);
         }
+
         let tables = self.tables.borrow().sweep(|table| {
             if table.round.get() != round {
                 table.clear();
@@ -315,15 +317,15 @@ impl Meter {
             }
         });
         self.count(tables + variables + coroutines);
+
         self.tables.borrow_mut().prune();
         self.variables.borrow_mut().prune();
         self.coroutines.borrow_mut().prune();
-        self.alarm.set(
-            self.limit
-                .get()
-                .min(self.used.get() + self.used.get().max(GROWTH)),
-        );
-        self.used.get() <= self.limit.get()
+
+        let used = self.used.get();
+        self.gc_threshold
+            .set(self.limit.get().min(used + used.max(MIN_GC_GROWTH)));
+        used <= self.limit.get()
     }
 
     /// Drops a value that another one has held, without a deep recursion.
@@ -341,11 +343,12 @@ impl Meter {
         if depth >= MAX_DROP_DEPTH {
             return self.dropped.borrow_mut().push(value);
         }
+
         self.drop_depth.set(depth + 1);
         drop(value);
         if depth == 0 && !self.dropped.borrow().is_empty() {
             std::iter::from_fn(|| self.dropped.borrow_mut().pop()).for_each(drop);
-            self.dropped.borrow_mut().shrink_to(FEWEST);
+            self.dropped.borrow_mut().shrink_to(MIN_PRUNE_LEN);
         }
         self.drop_depth.set(depth);
     }
@@ -364,9 +367,9 @@ impl Variable {
         variable
     }
 
-    fn mark(&self, round: u32, open: &mut Vec<Value>) {
+    fn mark(&self, round: u32, worklist: &mut Vec<Value>) {
         if self.round.replace(round) != round {
-            open.push(self.value.borrow().clone());
+            worklist.push(self.value.borrow().clone());
         }
     }
 }
@@ -379,12 +382,12 @@ impl Drop for Variable {
 }
 
 impl Value {
-    /// Marks what the value holds, and adds to `open` what is to be marked next.
-    fn mark(&self, round: u32, open: &mut Vec<Self>) {
+    /// Marks the value's object, and adds its children to the `worklist`.
+    fn mark(&self, round: u32, worklist: &mut Vec<Self>) {
         match self {
-            Self::Table(table) => table.mark(round, open),
+            Self::Table(table) => table.mark(round, worklist),
             Self::Function(closure) if closure.round.replace(round) != round => {
-                open.extend(
+                worklist.extend(
                     closure
                         .captures
                         .iter()
@@ -392,19 +395,19 @@ impl Value {
                         .cloned(),
                 );
             }
-            Self::Variable(variable) => variable.mark(round, open),
-            Self::Thread(thread) => thread.mark(round, open),
+            Self::Variable(variable) => variable.mark(round, worklist),
+            Self::Thread(thread) => thread.mark(round, worklist),
             _ => {}
         }
     }
 }
 
 impl Table {
-    fn mark(&self, round: u32, open: &mut Vec<Value>) {
+    fn mark(&self, round: u32, worklist: &mut Vec<Value>) {
         if self.0.round.replace(round) != round {
             self.0.for_each(|value| {
                 if value.is_nested() {
-                    open.push(value.clone());
+                    worklist.push(value.clone());
                 }
             });
         }
@@ -412,11 +415,11 @@ impl Table {
 }
 
 impl Coroutine {
-    fn mark(&self, round: u32, open: &mut Vec<Value>) {
+    fn mark(&self, round: u32, worklist: &mut Vec<Value>) {
         if self.round.replace(round) != round
             && let Some(thread) = &*self.thread.borrow()
         {
-            thread.add_roots(open);
+            thread.add_roots(worklist);
         }
     }
 }

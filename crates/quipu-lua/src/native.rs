@@ -1,20 +1,20 @@
-//! Functions of Rust that programs can call.
+//! Native functions: Rust functions that programs can call.
 
 use std::borrow::Cow;
 use std::rc::Rc;
 
 use crate::machine::{Error, Host, Machine};
 use crate::memory::Meter;
-use crate::number::{steps_to_show, to_integer};
+use crate::number::{formatting_steps, to_integer};
 use crate::table::Table;
 use crate::task::Task;
 use crate::text::Text;
 use crate::value::Value;
 
-/// Most results of a function of Rust, as in Lua.
+/// Maximum number of results of a native function, as in Lua.
 pub(crate) const MAX_RESULTS: usize = 8000;
 
-/// A function of Rust.
+/// A native function.
 pub struct Native {
     /// The name that errors show.
     pub name: &'static str,
@@ -75,7 +75,7 @@ impl Native {
     }
 }
 
-/// A call of a function of Rust: its arguments, and the place for its results.
+/// A call of a native function: its arguments, and its results.
 pub struct Call<'a> {
     pub(crate) machine: &'a mut Machine,
     pub(crate) name: &'static str,
@@ -86,12 +86,12 @@ pub struct Call<'a> {
     pub(crate) paused: Option<Task>,
 }
 
-/// Makes texts and tables.
+/// Makes strings and tables.
 #[derive(Clone)]
 pub struct Maker(pub(crate) Rc<Meter>);
 
 impl Maker {
-    /// Creates a text.
+    /// Creates a string.
     pub fn text(&self, bytes: &[u8]) -> Value {
         Value::Text(Text::new(bytes, &self.0))
     }
@@ -106,7 +106,7 @@ impl Maker {
         self.0.has_room(bytes)
     }
 
-    /// Returns the most bytes that may be in use, with those that were when the program began.
+    /// Returns the memory limit in bytes, including the bytes in use when the program began.
     pub fn limit(&self) -> usize {
         self.0.limit()
     }
@@ -133,18 +133,18 @@ impl Call<'_> {
         }
     }
 
-    /// Returns an argument that must be a text or a number.
+    /// Returns an argument that must be a string or a number.
     pub fn bytes(&self, index: usize) -> Result<Cow<'_, [u8]>, Error> {
         self.machine
             .shared
             .meter
-            .count(steps_to_show(self.get(index)));
+            .count(formatting_steps(self.get(index)));
         self.get(index)
             .to_bytes()
             .ok_or_else(|| self.wrong_type(index, "string"))
     }
 
-    /// Returns an argument that must be a text or a number, as a text.
+    /// Returns an argument that must be a string or a number, as a string.
     #[inline]
     pub fn text(&self, index: usize) -> Result<Text, Error> {
         match self.get(index) {
@@ -208,7 +208,7 @@ impl Call<'_> {
         self.results += 1;
     }
 
-    /// Adds a text as a result, unless it needs too much memory.
+    /// Adds a string as a result, unless it needs too much memory.
     pub fn give_text(&mut self, bytes: Vec<u8>) -> Result<(), Error> {
         self.reserve(bytes.len())?;
         let text = Text::from_vec(bytes, &self.machine.shared.meter);
@@ -220,7 +220,7 @@ impl Call<'_> {
     pub(crate) fn give_bytes(&mut self, bytes: &[u8]) -> Result<(), Error> {
         self.reserve(bytes.len())?;
         self.give(match bytes {
-            [byte] => self.machine.shared.names.letter(*byte),
+            [byte] => self.machine.shared.names.single_byte(*byte),
             _ => Text::new(bytes, &self.machine.shared.meter).into(),
         });
         Ok(())
@@ -229,7 +229,7 @@ impl Call<'_> {
     /// Fails if the call has worked too long. Calls that cannot pause check this in their loops.
     #[inline]
     pub(crate) fn check_time(&self) -> Result<(), Error> {
-        if self.machine.shared.meter.is_exhausted() {
+        if self.machine.shared.meter.exceeds_call_limit() {
             Err(Error::end("a library call takes too long"))
         } else {
             Ok(())
@@ -255,14 +255,14 @@ impl Call<'_> {
         self.machine.shared.meter.spend(bytes);
     }
 
-    /// Returns a maker of texts and tables.
+    /// Returns a maker of strings and tables.
     pub fn maker(&self) -> Maker {
         Maker(Rc::clone(&self.machine.shared.meter))
     }
 
     /// Returns an error with the position of the call.
     pub fn error(&self, text: &str) -> Error {
-        self.machine.fault_at(text.as_bytes(), 0)
+        self.machine.runtime_error_at(text.as_bytes(), 0)
     }
 
     /// Returns an error without a position.
@@ -279,21 +279,23 @@ impl Call<'_> {
         } else {
             index + 1
         };
-        self.error(&if number == 0 && index == 0 {
+
+        let message = if number == 0 {
             format!("calling '{name}' on bad self ({text})")
         } else {
             format!("bad argument #{number} to '{name}' ({text})")
-        })
+        };
+        self.error(&message)
     }
 
     #[cold]
-    fn wrong_type(&self, index: usize, wanted: &str) -> Error {
+    fn wrong_type(&self, index: usize, expected: &str) -> Error {
         let found = if index < self.count {
             self.get(index).type_name()
         } else {
             "no value"
         };
-        self.bad_argument(index, &format!("{wanted} expected, got {found}"))
+        self.bad_argument(index, &format!("{expected} expected, got {found}"))
     }
 }
 

@@ -1,8 +1,8 @@
-//! Numbers as text, as C writes and reads them.
+//! Formatting and parsing of numbers, compatible with C.
 
 use crate::value::Value;
 
-/// The most digits with which Lua shows a number.
+/// The number of significant digits with which Lua formats a number.
 pub(crate) const DIGITS: usize = 14;
 
 /// The steps for writing the digits of an integer, and of any other number.
@@ -13,10 +13,11 @@ pub(crate) const FRACTION_STEPS: usize = 64;
 /// lowest bits.
 pub(crate) const ROUNDER: f64 = 6_755_399_441_055_744.0;
 
-/// Rounds down. `f64::floor` is a call into a library unless the program is built for newer processors.
+/// Rounds down. `f64::floor` is a call into a library unless the program is built for newer CPUs.
 #[inline]
 pub(crate) fn floor(number: f64) -> f64 {
     if number.abs() < ROUNDER / 4.0 {
+        // Adding and subtracting `ROUNDER` rounds to the nearest integer.
         let nearest = number + ROUNDER - ROUNDER;
         (if nearest > number {
             nearest - 1.0
@@ -29,8 +30,8 @@ pub(crate) fn floor(number: f64) -> f64 {
     }
 }
 
-/// Returns the steps for turning a value into a text, beside those for copying it.
-pub(crate) fn steps_to_show(value: &Value) -> usize {
+/// Returns the steps for turning a value into a string, besides those for copying it.
+pub(crate) fn formatting_steps(value: &Value) -> usize {
     match value {
         Value::Number(number) if is_short_integer(number.get()) => INTEGER_STEPS,
         Value::Number(_) => FRACTION_STEPS,
@@ -48,13 +49,14 @@ fn is_short_integer(number: f64) -> bool {
 
 /// Parses a number as `strtod` does. Spaces around it are ignored.
 pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
-    // Most texts are short integers, such as the arguments of a script. These are exact.
+    // Most strings are short integers, such as the arguments of a script. These are exact.
     if (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
         return Some(
             text.iter()
                 .fold(0, |sum, digit| 10 * sum + i64::from(digit - b'0')) as f64,
         );
     }
+
     let text = text.trim_ascii();
     let (sign, digits) = match text {
         [b'-', rest @ ..] => (-1.0, rest),
@@ -64,7 +66,8 @@ pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
     if let [b'0', b'x' | b'X', hex @ ..] = digits {
         return parse_hex(hex).map(|number| sign * number);
     }
-    // Rust accepts a second sign nowhere, and the same names of infinity.
+
+    // Rust's parser would accept a second sign here. It knows the same names of infinity as C.
     if digits.starts_with(b"+") || digits.starts_with(b"-") {
         return None;
     }
@@ -83,12 +86,17 @@ fn parse_hex(text: &[u8]) -> Option<f64> {
         ),
         None => (text, 0),
     };
-    let (mut bits, mut scale, mut has_point, mut count) = (0_u64, 0_i32, false, 0);
+
+    let mut bits = 0_u64;
+    let mut scale = 0_i32;
+    let mut has_point = false;
+    let mut count = 0;
     for byte in digits {
         if *byte == b'.' && !has_point {
             has_point = true;
             continue;
         }
+
         let digit = u64::from(char::from(*byte).to_digit(16)?);
         if bits >> 60 == 0 {
             bits = bits << 4 | digit;
@@ -100,6 +108,7 @@ fn parse_hex(text: &[u8]) -> Option<f64> {
         scale = scale.saturating_sub(if has_point { 4 } else { 0 });
         count += 1;
     }
+
     (count > 0).then(|| libm::ldexp(bits as f64, exponent.saturating_add(scale)))
 }
 
@@ -117,11 +126,13 @@ pub(crate) fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
     {
         digits = rest;
     }
+
     let mut sum = Some(0_u64);
     for byte in digits {
         let digit = char::from(*byte).to_digit(base)?;
         sum = sum.and_then(|sum| sum.checked_mul(base.into())?.checked_add(digit.into()));
     }
+
     let integer = sum.map_or(
         u64::MAX,
         |sum| if is_negative { sum.wrapping_neg() } else { sum },
@@ -129,7 +140,7 @@ pub(crate) fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
     (!digits.is_empty()).then_some(integer as f64)
 }
 
-/// Returns a number without its fraction. Numbers that do not fit become the smallest one, as on most processors in C.
+/// Returns a number without its fraction. Numbers that do not fit become the smallest one, as on most CPUs in C.
 pub fn to_integer(number: f64) -> i64 {
     // 2^63
     const END: f64 = 9_223_372_036_854_775_808.0;
@@ -140,7 +151,7 @@ pub fn to_integer(number: f64) -> i64 {
     }
 }
 
-/// Returns the bits of a number without its fraction, as a cast to an unsigned type does on most processors in C.
+/// Returns the bits of a number without its fraction, as a cast to an unsigned type does on most CPUs in C.
 pub(crate) fn to_unsigned(number: f64) -> u64 {
     const HALF: u64 = 1 << 63;
     if number >= HALF as f64 {
@@ -158,7 +169,9 @@ pub(crate) fn show(number: f64) -> String {
 /// Appends a number as `%g` writes it with this many digits. Integers need no allocation.
 pub fn write_number(number: f64, digits: usize, out: &mut Vec<u8>) {
     if digits >= DIGITS && is_short_integer(number) {
-        out.extend((number < 0.0).then_some(b'-'));
+        if number < 0.0 {
+            out.push(b'-');
+        }
         write_digits((number as i64).unsigned_abs(), out);
     } else {
         out.extend_from_slice(general(number, digits, false).as_bytes());
@@ -185,11 +198,13 @@ pub fn general(number: f64, digits: usize, keeps_zeros: bool) -> String {
     if digits >= DIGITS && !keeps_zeros && is_short_integer(number) {
         return (number as i64).to_string();
     }
+
     let digits = digits.max(1);
     let text = format!("{number:.*e}", digits - 1);
     let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
     let exponent: i32 = exponent.parse().unwrap_or(0);
     let is_scientific = exponent < -4 || exponent >= digits as i32;
+
     let mut result = if is_scientific {
         mantissa.to_owned()
     } else {
@@ -198,6 +213,7 @@ pub fn general(number: f64, digits: usize, keeps_zeros: bool) -> String {
     if !keeps_zeros && result.contains('.') {
         result.truncate(result.trim_end_matches('0').trim_end_matches('.').len());
     }
+
     if is_scientific {
         result + &exponent_of(exponent)
     } else {
@@ -208,12 +224,17 @@ pub fn general(number: f64, digits: usize, keeps_zeros: bool) -> String {
 /// Writes a mantissa times a power of ten without an exponent. The mantissa has enough digits for that.
 fn move_point(mantissa: &str, exponent: i32) -> String {
     let mut result = String::with_capacity(mantissa.len() + 5);
-    result.extend(mantissa.starts_with('-').then_some('-'));
+    if mantissa.starts_with('-') {
+        result.push('-');
+    }
     if exponent < 0 {
         result.push_str(&"0.000"[..(1 - exponent) as usize]);
     }
-    for (place, digit) in (-exponent..).zip(mantissa.chars().filter(char::is_ascii_digit)) {
-        result.extend((place == 1 && exponent >= 0).then_some('.'));
+
+    for (position, digit) in (-exponent..).zip(mantissa.chars().filter(char::is_ascii_digit)) {
+        if position == 1 && exponent >= 0 {
+            result.push('.');
+        }
         result.push(digit);
     }
     result

@@ -1,23 +1,24 @@
-//! Tokens to a tree. Names are resolved on the way, so the tree says which variables functions capture.
+//! Parses tokens into a syntax tree. It also resolves names, so the tree records which variables functions capture.
 
 mod expressions;
 
 use std::rc::Rc;
 
 use crate::ast::{Block, Expr, Function, Local, Source, Statement};
-use crate::lexer::{Lexer, Problem, Token};
+use crate::lexer::{Lexer, Token};
+use crate::syntax_error::{Reason, SyntaxError};
 
-/// Deepest nesting of blocks, functions and parentheses.
-const DEEPEST: usize = 190;
+/// Maximum nesting depth of blocks, functions and parentheses.
+const MAX_DEPTH: usize = 190;
 
-/// Most local variables and most captured ones of a function.
-const LOCALS: usize = 200;
-const CAPTURES: usize = 60;
+/// Maximum numbers of local variables and of upvalues in a function.
+const MAX_LOCALS: usize = 200;
+const MAX_UPVALUES: usize = 60;
 
-/// Most tokens of a program. Compiling cannot pause, and the tree takes much more memory than the text.
+/// Maximum number of tokens in a program. Compiling cannot pause, and the tree takes much more memory than the text.
 const MAX_TOKENS: usize = 1 << 20;
 
-/// Comparisons of names that take as long as compiling a token.
+/// The cost of compiling a token, in name comparisons.
 const NAMES_PER_TOKEN: usize = 128;
 
 /// A function whose body is being parsed.
@@ -36,7 +37,7 @@ pub(crate) struct Parser<'a> {
     token: Token,
     /// The line on which the previous token ended.
     line: u32,
-    /// The token after this one, once it was needed, with the line before it.
+    /// The lookahead token, if one was read, with the line before it.
     ahead: Option<(Token, u32)>,
     scopes: Vec<Scope>,
     depth: usize,
@@ -45,7 +46,7 @@ pub(crate) struct Parser<'a> {
 }
 
 /// Parses a whole program. It is a function with any number of arguments.
-pub(crate) fn parse(source: &[u8]) -> Result<Function, Problem> {
+pub(crate) fn parse(source: &[u8]) -> Result<Function, SyntaxError> {
     let scope = Scope {
         has_varargs: true,
         uses_varargs: true,
@@ -60,11 +61,13 @@ pub(crate) fn parse(source: &[u8]) -> Result<Function, Problem> {
         depth: 0,
         work: 0,
     };
+
     parser.advance()?;
     let body = parser.block()?;
     if parser.token != Token::End {
         return Err(parser.expected("<eof>"));
     }
+
     Ok(Function {
         parameters: Vec::new(),
         has_varargs: true,
@@ -78,11 +81,12 @@ pub(crate) fn parse(source: &[u8]) -> Result<Function, Problem> {
 
 impl Parser<'_> {
     /// Steps to the next token, and returns the current one.
-    fn advance(&mut self) -> Result<Token, Problem> {
+    fn advance(&mut self) -> Result<Token, SyntaxError> {
         self.work += NAMES_PER_TOKEN;
         if self.work > MAX_TOKENS * NAMES_PER_TOKEN {
-            return Err(self.lexer.problem("chunk is too large"));
+            return Err(self.lexer.error(Reason::TooLarge));
         }
+
         self.line = self.lexer.line;
         let next = match self.ahead.take() {
             Some((token, _)) => token,
@@ -92,7 +96,7 @@ impl Parser<'_> {
     }
 
     /// Returns the token after the current one.
-    fn peek(&mut self) -> Result<&Token, Problem> {
+    fn peek(&mut self) -> Result<&Token, SyntaxError> {
         if self.ahead.is_none() {
             let line = self.lexer.line;
             self.ahead = Some((self.lexer.next()?, line));
@@ -100,59 +104,67 @@ impl Parser<'_> {
         Ok(self.ahead.as_ref().map_or(&Token::End, |(token, _)| token))
     }
 
-    fn is(&self, sign: &str) -> bool {
-        matches!(self.token, Token::Sign(found) if found == sign)
+    fn is(&self, symbol: &str) -> bool {
+        matches!(self.token, Token::Symbol(found) if found == symbol)
     }
 
-    /// Steps over a sign if it comes next.
-    fn accept(&mut self, sign: &str) -> Result<bool, Problem> {
-        let is_next = self.is(sign);
+    /// Consumes a symbol if it comes next.
+    fn accept(&mut self, symbol: &str) -> Result<bool, SyntaxError> {
+        let is_next = self.is(symbol);
         if is_next {
             self.advance()?;
         }
         Ok(is_next)
     }
 
-    fn expect(&mut self, sign: &str) -> Result<(), Problem> {
-        if self.accept(sign)? {
+    fn expect(&mut self, symbol: &'static str) -> Result<(), SyntaxError> {
+        if self.accept(symbol)? {
             Ok(())
         } else {
-            Err(self.expected(sign))
+            Err(self.expected(symbol))
         }
     }
 
-    /// Expects the sign that closes what began with another one.
-    fn close(&mut self, sign: &str, open: &str, line: u32) -> Result<(), Problem> {
-        if self.accept(sign)? {
+    /// Expects the symbol that closes a construct, which `open` began on `line`.
+    fn close(
+        &mut self,
+        symbol: &'static str,
+        open: &'static str,
+        line: u32,
+    ) -> Result<(), SyntaxError> {
+        if self.accept(symbol)? {
             return Ok(());
         }
         if line == self.lexer.line {
-            return Err(self.expected(sign));
+            return Err(self.expected(symbol));
         }
-        Err(self.lexer.problem(&format!(
-            "'{sign}' expected (to close '{open}' at line {line})"
-        )))
+        Err(self.lexer.error(Reason::Unclosed {
+            close: symbol,
+            open,
+            line,
+        }))
     }
 
-    fn expected(&self, sign: &str) -> Problem {
-        self.lexer.problem(&format!("'{sign}' expected"))
+    fn expected(&self, symbol: &'static str) -> SyntaxError {
+        self.lexer.error(Reason::Expected(symbol))
     }
 
-    fn name(&mut self) -> Result<Rc<str>, Problem> {
+    fn name(&mut self) -> Result<Rc<str>, SyntaxError> {
         match &self.token {
             Token::Name(name) => {
                 let name = Rc::clone(name);
                 self.advance()?;
                 Ok(name)
             }
-            _ => Err(self.lexer.problem("<name> expected")),
+            _ => Err(self.lexer.error(Reason::ExpectedName)),
         }
     }
 
-    fn enter(&mut self) -> Result<(), Problem> {
+    /// Increases the nesting depth, or fails at the limit. The caller decreases it again.
+    fn enter(&mut self) -> Result<(), SyntaxError> {
         self.depth += 1;
-        if self.depth > DEEPEST {
-            Err(self.lexer.problem("chunk has too many syntax levels"))
+        if self.depth > MAX_DEPTH {
+            Err(self.lexer.error(Reason::TooDeep))
         } else {
             Ok(())
         }
@@ -164,29 +176,29 @@ impl Parser<'_> {
     }
 
     /// Makes a variable visible.
-    fn declare(&mut self, local: &Rc<Local>) -> Result<(), Problem> {
+    fn declare(&mut self, local: &Rc<Local>) -> Result<(), SyntaxError> {
         let locals = &mut self.scope().locals;
         locals.push(Rc::clone(local));
-        if locals.len() > LOCALS {
+        if locals.len() > MAX_LOCALS {
             return Err(self
                 .lexer
-                .problem(&format!("too many local variables (limit is {LOCALS})")));
+                .error(Reason::TooManyLocals { limit: MAX_LOCALS }));
         }
         Ok(())
     }
 
     /// Returns the variable that a name means.
-    fn resolve(&mut self, name: &Rc<str>) -> Result<Expr, Problem> {
+    fn resolve(&mut self, name: &Rc<str>) -> Result<Expr, SyntaxError> {
         Ok(match self.find(self.scopes.len() - 1, name) {
             None => Expr::Global(Rc::clone(name)),
             Some(Source::Local(local)) => Expr::Local(local),
-            Some(Source::Outer(index)) if usize::from(index) < CAPTURES => {
+            Some(Source::Outer(index)) if usize::from(index) < MAX_UPVALUES => {
                 Expr::Outer(index, Rc::clone(name))
             }
             Some(Source::Outer(_)) => {
-                return Err(self
-                    .lexer
-                    .problem(&format!("function has more than {CAPTURES} upvalues")));
+                return Err(self.lexer.error(Reason::TooManyUpvalues {
+                    limit: MAX_UPVALUES,
+                }));
             }
         })
     }
@@ -201,10 +213,12 @@ impl Parser<'_> {
         if let Some(at) = scope.captures.iter().position(|(known, _)| known == name) {
             return Some(Source::Outer(at as u8));
         }
+
         let source = self.find(level.checked_sub(1)?, name)?;
         if let Source::Local(local) = &source {
             local.is_captured.set(true);
         }
+
         let captures = &mut self.scopes[level].captures;
         captures.push((Rc::clone(name), source));
         Some(Source::Outer(
@@ -213,12 +227,13 @@ impl Parser<'_> {
     }
 
     /// Marks the local variable that an assignment changes, in whichever function it is declared.
-    fn note_assignment(&self, target: &Expr) {
+    fn mark_assigned(&self, target: &Expr) {
         let mut source = match target {
             Expr::Local(local) => &Source::Local(Rc::clone(local)),
             Expr::Outer(index, _) => &Source::Outer(*index),
             _ => return,
         };
+
         for scope in self.scopes.iter().rev() {
             match source {
                 Source::Local(local) => return local.is_assigned.set(true),
@@ -228,7 +243,7 @@ impl Parser<'_> {
     }
 
     /// Parses a block. Its variables are not visible after it.
-    fn block(&mut self) -> Result<Block, Problem> {
+    fn block(&mut self) -> Result<Block, SyntaxError> {
         let visible = self.scope().locals.len();
         let block = self.statements()?;
         self.scope().locals.truncate(visible);
@@ -236,33 +251,38 @@ impl Parser<'_> {
     }
 
     /// Parses statements up to the end of their block.
-    fn statements(&mut self) -> Result<Block, Problem> {
+    fn statements(&mut self) -> Result<Block, SyntaxError> {
         self.enter()?;
+
         let mut block = Vec::new();
         loop {
             let is_end = ["end", "else", "elseif", "until"]
                 .iter()
-                .any(|sign| self.is(sign));
+                .any(|symbol| self.is(symbol));
             if is_end || self.token == Token::End {
                 break;
             }
-            let (line, is_last) = (self.lexer.line, self.is("return") || self.is("break"));
+
+            let line = self.lexer.line;
+            let is_last = self.is("return") || self.is("break");
             block.push((line, self.statement()?));
             self.accept(";")?;
             if is_last {
                 break;
             }
         }
+
         self.depth -= 1;
         Ok(block)
     }
 
-    fn statement(&mut self) -> Result<Statement, Problem> {
+    fn statement(&mut self) -> Result<Statement, SyntaxError> {
         let line = self.lexer.line;
-        let Token::Sign(sign) = self.token else {
+        let Token::Symbol(symbol) = self.token else {
             return self.expression_statement();
         };
-        match sign {
+
+        match symbol {
             "if" => self.if_statement(line),
             "while" => {
                 self.advance()?;
@@ -285,7 +305,7 @@ impl Parser<'_> {
                 self.advance()?;
                 let is_end = ["end", "else", "elseif", "until", ";"]
                     .iter()
-                    .any(|sign| self.is(sign));
+                    .any(|symbol| self.is(symbol));
                 let values = if is_end || self.token == Token::End {
                     Vec::new()
                 } else {
@@ -294,18 +314,17 @@ impl Parser<'_> {
                 Ok(Statement::Return(values))
             }
             "break" => {
-                if self.scope().loops == 0 {
-                    self.advance()?;
-                    return Err(self.lexer.problem("no loop to break"));
-                }
                 self.advance()?;
+                if self.scope().loops == 0 {
+                    return Err(self.lexer.error(Reason::BreakOutsideLoop));
+                }
                 Ok(Statement::Break)
             }
             _ => self.expression_statement(),
         }
     }
 
-    fn loop_body(&mut self, open: &str, line: u32) -> Result<Block, Problem> {
+    fn loop_body(&mut self, open: &'static str, line: u32) -> Result<Block, SyntaxError> {
         self.scope().loops += 1;
         let body = self.block()?;
         self.scope().loops -= 1;
@@ -313,8 +332,8 @@ impl Parser<'_> {
         Ok(body)
     }
 
-    fn if_statement(&mut self, line: u32) -> Result<Statement, Problem> {
-        let (mut branches, mut other) = (Vec::new(), None);
+    fn if_statement(&mut self, line: u32) -> Result<Statement, SyntaxError> {
+        let mut branches = Vec::new();
         loop {
             self.advance()?;
             let condition = self.expression()?;
@@ -324,17 +343,21 @@ impl Parser<'_> {
                 break;
             }
         }
-        if self.accept("else")? {
-            other = Some(self.block()?);
-        }
+
+        let otherwise = if self.accept("else")? {
+            Some(self.block()?)
+        } else {
+            None
+        };
         self.close("end", "if", line)?;
-        Ok(Statement::If(branches, other))
+        Ok(Statement::If(branches, otherwise))
     }
 
-    fn for_statement(&mut self, line: u32) -> Result<Statement, Problem> {
+    fn for_statement(&mut self, line: u32) -> Result<Statement, SyntaxError> {
         self.advance()?;
         let mut names = vec![self.name()?];
         let visible = self.scope().locals.len();
+
         if self.accept("=")? {
             let from = self.expression()?;
             self.expect(",")?;
@@ -345,20 +368,23 @@ impl Parser<'_> {
                 Expr::Number(1.0)
             };
             self.expect("do")?;
+
             let local = Local::new(&names[0]);
             self.declare(&local)?;
             let body = self.loop_body("for", line)?;
             self.scope().locals.truncate(visible);
             return Ok(Statement::For(local, Box::new([from, to, step]), body));
         }
+
         while self.accept(",")? {
             names.push(self.name()?);
         }
         if !self.accept("in")? {
-            return Err(self.lexer.problem("'=' or 'in' expected"));
+            return Err(self.lexer.error(Reason::ExpectedEqualsOrIn));
         }
         let values = self.expressions()?;
         self.expect("do")?;
+
         let locals: Vec<_> = names.iter().map(Local::new).collect();
         locals.iter().try_for_each(|local| self.declare(local))?;
         let body = self.loop_body("for", line)?;
@@ -367,19 +393,20 @@ impl Parser<'_> {
     }
 
     /// Parses a loop whose condition sees the variables of its body.
-    fn repeat(&mut self, line: u32) -> Result<Statement, Problem> {
+    fn repeat(&mut self, line: u32) -> Result<Statement, SyntaxError> {
         self.advance()?;
         let visible = self.scope().locals.len();
         self.scope().loops += 1;
         let body = self.statements()?;
         self.scope().loops -= 1;
+
         self.close("until", "repeat", line)?;
         let condition = self.expression()?;
         self.scope().locals.truncate(visible);
         Ok(Statement::Repeat(body, condition))
     }
 
-    fn function_statement(&mut self, line: u32) -> Result<Statement, Problem> {
+    fn function_statement(&mut self, line: u32) -> Result<Statement, SyntaxError> {
         self.advance()?;
         let name = self.name()?;
         let mut target = self.resolve(&name)?;
@@ -390,7 +417,8 @@ impl Parser<'_> {
             let key = Expr::Text(self.name()?.as_bytes().into());
             target = Expr::Index(Box::new((target, key)), line);
         }
-        self.note_assignment(&target);
+        self.mark_assigned(&target);
+
         let function = self.function(has_self, line)?;
         Ok(Statement::Assign(
             vec![target],
@@ -398,19 +426,20 @@ impl Parser<'_> {
         ))
     }
 
-    fn local(&mut self, line: u32) -> Result<Statement, Problem> {
+    fn local(&mut self, line: u32) -> Result<Statement, SyntaxError> {
         self.advance()?;
         if self.accept("function")? {
             let local = Local::new(&self.name()?);
-            // The function sees itself.
+            // Declared before the body, so that the function can call itself.
             self.declare(&local)?;
             let function = self.function(false, line)?;
             // A recursive function captures the variable before it has its value.
-            local
-                .is_assigned
-                .set(local.is_assigned.get() || local.is_captured.get());
+            if local.is_captured.get() {
+                local.is_assigned.set(true);
+            }
             return Ok(Statement::LocalFunction(local, Box::new(function)));
         }
+
         let mut locals = vec![Local::new(&self.name()?)];
         while self.accept(",")? {
             locals.push(Local::new(&self.name()?));
@@ -424,7 +453,7 @@ impl Parser<'_> {
         Ok(Statement::Local(locals, values))
     }
 
-    fn expression_statement(&mut self) -> Result<Statement, Problem> {
+    fn expression_statement(&mut self) -> Result<Statement, SyntaxError> {
         let first = self.suffixed()?;
         if !self.is("=") && !self.is(",") {
             return match first {
@@ -432,9 +461,10 @@ impl Parser<'_> {
                 Expr::Local(_) | Expr::Outer(..) | Expr::Global(_) | Expr::Index(..) => {
                     Err(self.expected("="))
                 }
-                _ => Err(self.lexer.problem("syntax error")),
+                _ => Err(self.lexer.error(Reason::Syntax)),
             };
         }
+
         let mut targets = vec![first];
         while self.accept(",")? {
             targets.push(self.suffixed()?);
@@ -443,10 +473,11 @@ impl Parser<'_> {
             .iter()
             .any(|target| matches!(target, Expr::Call(_) | Expr::Single(_)))
         {
-            return Err(self.lexer.problem("syntax error"));
+            return Err(self.lexer.error(Reason::Syntax));
         }
+
         for target in &targets {
-            self.note_assignment(target);
+            self.mark_assigned(target);
         }
         self.expect("=")?;
         Ok(Statement::Assign(targets, self.expressions()?))

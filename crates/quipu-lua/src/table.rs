@@ -1,7 +1,7 @@
 //! Tables: an array for the keys 1, 2, 3 …, and a hash part for all others.
 //!
 //! The sizes of both parts, the length, and the order of keys that are numbers follow Lua 5.1. Other keys come last,
-//! in the order in which they were added. They have a secret hash function, so that data cannot make a table slow.
+//! in the order in which they were added. They have a secret hash function, so that clients cannot choose colliding keys.
 //!
 //! - `parts.rs`: the content. `nodes.rs`: numbers outside the array. `sizing.rs`: the rehash and the length.
 
@@ -122,12 +122,12 @@ impl Table {
             .inherited(key, index, depth.checked_sub(1)?)
     }
 
-    /// Returns the value of a text, or `nil`.
+    /// Returns the value of a string, or `nil`.
     pub fn get_text(&self, key: &[u8]) -> Value {
         self.0.parts.borrow().field_with(key, &self.0.meter).clone()
     }
 
-    /// Returns the text with these bytes from a table in which texts are their own keys. Adds it if it is
+    /// Returns the text with these bytes from a table in which strings are their own keys. Adds it if it is
     /// new.
     pub(crate) fn intern(&self, bytes: &[u8]) -> Text {
         if let Value::Text(text) = self.get_text(bytes) {
@@ -210,7 +210,8 @@ impl Table {
     /// Returns the entry after a key, or the first one after `nil`. The key after the last one is `nil`.
     /// Fails if there is no such key.
     pub(crate) fn next(&self, key: &Value) -> Result<(Value, Value), BadKey> {
-        let (parts, meter) = (self.0.parts.borrow(), &*self.0.meter);
+        let parts = self.0.parts.borrow();
+        let meter = &*self.0.meter;
         let mut slot = parts.slot_after(key, meter).ok_or(BadKey::Unknown)?;
         Ok(parts.next_from(&mut slot, meter))
     }
@@ -227,7 +228,7 @@ impl Table {
         }
     }
 
-    /// Lends the first elements to a function, which must not use the table or leave holes.
+    /// Passes the array's elements to a function, which must not use the table or leave holes.
     pub(crate) fn with_list<T>(&self, work: impl FnOnce(&mut [Value]) -> T) -> T {
         work(&mut self.0.parts.borrow_mut().list)
     }
@@ -240,13 +241,15 @@ impl Table {
     /// Inserts an element, and moves those up to the index `last`. Returns false, and does nothing, unless that
     /// is a move within the array.
     pub(crate) fn insert_at(&self, index: usize, last: usize, value: &Value) -> bool {
-        let (mut parts, meter) = (self.0.parts.borrow_mut(), &*self.0.meter);
+        let mut parts = self.0.parts.borrow_mut();
+        let meter = &*self.0.meter;
         if !(1..=last).contains(&index)
             || last != parts.list.len()
             || last >= parts.array_size as usize
         {
             return false;
         }
+
         meter.spend_on_copy((last - index) * size_of::<Value>());
         parts.has_holes |= value.is_nil();
         parts.list.insert(index - 1, value.clone());
@@ -270,7 +273,8 @@ impl Table {
     /// Takes the listed values of a constructor, as the elements from the index `first` on.
     #[inline]
     pub(crate) fn extend(&self, first: usize, values: &mut [Value]) {
-        let (mut parts, meter) = (self.0.parts.borrow_mut(), &*self.0.meter);
+        let mut parts = self.0.parts.borrow_mut();
+        let meter = &*self.0.meter;
         let last = first - 1 + values.len();
         if last > parts.array_size as usize {
             parts.grow_array(last, meter);
@@ -279,6 +283,7 @@ impl Table {
             let missing = last - parts.list.len();
             parts.reserve(missing, meter);
         }
+
         // No other table holds this one yet, so an old value can be dropped during the borrow.
         for (at, value) in (first - 1..).zip(values) {
             parts.set_element(at, value.take(), meter).discard();
@@ -298,7 +303,7 @@ impl Table {
         })
     }
 
-    /// Adds an element that is not `nil` to a table that has no other keys than earlier such elements.
+    /// Appends an element, which must not be `nil`. The table must contain only elements that were added this way.
     #[inline]
     pub fn push(&self, value: Value) {
         let mut parts = self.0.parts.borrow_mut();

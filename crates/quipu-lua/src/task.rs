@@ -1,7 +1,7 @@
 //! Library calls that can be paused.
 //!
 //! A call whose work is not bounded by one pass over its arguments is a future. It counts its steps with [`Maker::work`],
-//! which suspends it when the machine must look at the time. The machine polls it again in place of the next instruction.
+//! which suspends it when the machine must check its limits. The machine polls it again in place of the next instruction.
 //! A task can also wait for a function of the program, with [`Maker::call`].
 
 use std::pin::Pin;
@@ -22,19 +22,19 @@ const TASK_BYTES: usize = 1024;
 pub(crate) type Task = Pin<Box<dyn Future<Output = Outcome>>>;
 
 /// The results of a task.
-pub(crate) type Outcome = Result<Values, Problem>;
+pub(crate) type Outcome = Result<Values, TaskError>;
 
 /// Several values, without an allocation if they are few.
 pub(crate) type Values = SmallVec<[Value; 4]>;
 
 /// The reason for which a task failed.
-pub(crate) enum Problem {
+pub(crate) enum TaskError {
     /// An error that the program can catch.
     Raised(String),
     Memory,
 }
 
-impl From<&str> for Problem {
+impl From<&str> for TaskError {
     fn from(text: &str) -> Self {
         Self::Raised(text.to_owned())
     }
@@ -62,7 +62,7 @@ impl Maker {
     #[inline]
     pub(crate) fn work(&self, steps: usize) -> Pause {
         self.0.count(steps);
-        Pause(self.0.is_tired())
+        Pause(self.0.is_out_of_fuel())
     }
 
     /// Calls a function, and returns its first result. Meanwhile the `held` bytes of the task count as used.
@@ -87,25 +87,25 @@ impl Maker {
 
     /// Fails if this many more bytes are not allowed.
     #[inline]
-    pub(crate) fn reserve(&self, bytes: usize) -> Result<(), Problem> {
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<(), TaskError> {
         if self.has_room(bytes) {
             Ok(())
         } else {
-            Err(Problem::Memory)
+            Err(TaskError::Memory)
         }
     }
 
     /// Adds bytes to a buffer, unless it would need too much memory.
     #[inline]
-    pub(crate) fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> Result<(), Problem> {
+    pub(crate) fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> Result<(), TaskError> {
         self.reserve(buffer.len() + bytes.len())?;
         self.0.spend(bytes.len());
         buffer.extend_from_slice(bytes);
         Ok(())
     }
 
-    /// Turns a buffer into a text, unless it needs too much memory.
-    pub(crate) fn finish(&self, bytes: Vec<u8>) -> Result<Value, Problem> {
+    /// Turns a buffer into a string, unless it needs too much memory.
+    pub(crate) fn finish(&self, bytes: Vec<u8>) -> Result<Value, TaskError> {
         self.reserve(bytes.len())?;
         Ok(Value::Text(Text::from_vec(bytes, &self.0)))
     }
@@ -135,16 +135,16 @@ impl Call<'_> {
             Poll::Ready(Ok(ref mut values)) => {
                 values.iter_mut().for_each(|value| self.give(value.take()));
             }
-            Poll::Ready(Err(problem)) => return Err(self.failure(problem)),
+            Poll::Ready(Err(error)) => return Err(self.failure(error)),
         }
         Ok(true)
     }
 
-    /// Returns the error for a problem.
-    pub(crate) fn failure(&self, problem: Problem) -> Error {
-        match problem {
-            Problem::Raised(text) => self.error(&text),
-            Problem::Memory => Error::out_of_memory(),
+    /// Converts a task's error into a Lua error.
+    pub(crate) fn failure(&self, error: TaskError) -> Error {
+        match error {
+            TaskError::Raised(text) => self.error(&text),
+            TaskError::Memory => Error::out_of_memory(),
         }
     }
 }

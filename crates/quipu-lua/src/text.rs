@@ -12,21 +12,21 @@ use smallvec::SmallVec;
 use crate::memory::Meter;
 use crate::number::parse_number;
 
-/// Size of texts that need no second allocation.
-const SHORT: usize = 24;
+/// Maximum length of a string that is stored inline.
+const MAX_INLINE_LEN: usize = 24;
 
-/// Size up to which a text is copied out of its buffer, so that the buffer can be used again.
-const COPIED: usize = 256;
+/// Size up to which a string is copied out of its buffer, so that the buffer can be used again.
+const MAX_COPIED_LEN: usize = 256;
 
 /// The time for parsing a byte of a number, as the number of bytes that are copied in the same time.
-pub(crate) const PARSING: usize = 4;
+pub(crate) const PARSE_COST: usize = 4;
 
 /// A string of bytes.
 #[derive(Clone)]
 pub struct Text(Rc<TextBody>);
 
 struct TextBody {
-    bytes: SmallVec<[u8; SHORT]>,
+    bytes: SmallVec<[u8; MAX_INLINE_LEN]>,
     /// 0 until it is needed.
     hash: Cell<u32>,
     /// The entry in which a table last had this key. Tables that are built alike have it in the same one.
@@ -41,7 +41,7 @@ impl Text {
     }
 
     pub(crate) fn from_vec(mut bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
-        if bytes.len() <= COPIED {
+        if bytes.len() <= MAX_COPIED_LEN {
             return Self::from_copy(bytes, meter);
         }
         meter.spend(bytes.len());
@@ -49,9 +49,9 @@ impl Text {
         Self::wrap(SmallVec::from_vec(bytes), meter)
     }
 
-    /// Makes a text of bytes that were only copied, which takes less time than computing them.
+    /// Makes a string of bytes that were only copied, which takes less time than computing them.
     pub(crate) fn from_copy(bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
-        if bytes.len() <= COPIED {
+        if bytes.len() <= MAX_COPIED_LEN {
             let text = Self::new(&bytes, meter);
             meter.recycle(bytes);
             return text;
@@ -61,7 +61,7 @@ impl Text {
     }
 
     #[inline]
-    fn wrap(bytes: SmallVec<[u8; SHORT]>, meter: &Rc<Meter>) -> Self {
+    fn wrap(bytes: SmallVec<[u8; MAX_INLINE_LEN]>, meter: &Rc<Meter>) -> Self {
         let body = TextBody {
             bytes,
             hash: Cell::new(0),
@@ -110,7 +110,7 @@ impl Text {
     }
 
     pub(crate) fn to_number(&self) -> Option<f64> {
-        self.0.meter.spend(PARSING * self.bytes().len());
+        self.0.meter.spend(PARSE_COST * self.bytes().len());
         parse_number(self.bytes())
     }
 
@@ -137,12 +137,12 @@ impl Text {
 
 impl TextBody {
     fn size(&self) -> usize {
-        size_of::<Self>()
-            + if self.bytes.spilled() {
-                self.bytes.capacity()
-            } else {
-                0
-            }
+        let heap = if self.bytes.spilled() {
+            self.bytes.capacity()
+        } else {
+            0
+        };
+        size_of::<Self>() + heap
     }
 }
 

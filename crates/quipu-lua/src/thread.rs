@@ -6,32 +6,32 @@ use crate::memory::{Charge, Meter};
 use crate::task::Task;
 use crate::value::{Closure, Value};
 
-/// Most calls inside each other, as in Lua.
-pub(crate) const CALLS: usize = 20_000;
+/// Maximum call depth, as in Lua.
+pub(crate) const MAX_CALL_DEPTH: usize = 20_000;
 
-/// Most values on a stack.
-pub(crate) const STACK: usize = 1 << 20;
+/// Maximum number of values on a stack.
+pub(crate) const MAX_STACK_LEN: usize = 1 << 20;
 
-/// Most values and calls for which an idle thread keeps room.
-const KEPT: usize = 256;
+/// The capacity, in values and in frames, that an idle thread keeps.
+const IDLE_CAPACITY: usize = 256;
 
 /// The number of wanted results of a call whose results are not stored.
-pub(crate) const OTHER_USE: usize = usize::MAX;
+pub(crate) const NOT_STORED: usize = usize::MAX;
 
 /// A stack of values and calls.
 pub(crate) struct Thread {
     pub(crate) stack: Vec<Value>,
     /// The calls, innermost last. The first is that of a function without instructions, and never ends.
     pub(crate) frames: Vec<Frame>,
-    /// The use of the results of each call that does not store them. It is apart so that the other calls stay
+    /// The continuation of each call that does not simply store its results. It is separate so that the other calls stay
     /// cheap.
-    uses: Vec<Then>,
-    /// The place for the next values, if the thread has yielded.
-    pub(crate) waiting: Option<(usize, Then)>,
+    continuations: Vec<Continuation>,
+    /// The position and continuation of the `yield` call, if the thread has yielded.
+    pub(crate) waiting: Option<(usize, Continuation)>,
     size: Charge,
 }
 
-/// A call of a function of Lua.
+/// A call of a Lua function.
 pub(crate) struct Frame {
     pub(crate) closure: Rc<Closure>,
     /// The next instruction.
@@ -40,14 +40,14 @@ pub(crate) struct Frame {
     pub(crate) base: usize,
     /// The number of arguments beyond the parameters. They lie just before the first register.
     pub(crate) rest: usize,
-    /// The position and the number of the results, as in [`Then::Store`]. The number is [`OTHER_USE`] if they
+    /// The position and the number of the results, as in [`Continuation::Store`]. The number is [`NOT_STORED`] if they
     /// are not stored.
     pub(crate) to: usize,
     pub(crate) wanted: usize,
 }
 
-/// The use of a call's results.
-pub(crate) enum Then {
+/// A continuation: what happens to the results of a call.
+pub(crate) enum Continuation {
     /// They go to a position of the stack. `count` of them are wanted, or [`ALL`](crate::code::ALL).
     Store {
         to: usize,
@@ -57,7 +57,7 @@ pub(crate) enum Then {
     Compare {
         is: bool,
     },
-    /// The result is a part of a text that is being joined.
+    /// The result is a part of a string that is being joined.
     Concat {
         to: u8,
         from: u8,
@@ -80,14 +80,14 @@ pub(crate) struct Paused {
     pub(crate) task: Task,
     pub(crate) at: usize,
     pub(crate) count: usize,
-    pub(crate) then: Then,
+    pub(crate) then: Continuation,
 }
 
-/// A call of `pcall` or `xpcall`: its position, the handler or `nil`, and the use of its results.
+/// A call of `pcall` or `xpcall`: its position, the handler or `nil`, and its continuation.
 pub(crate) struct Protection {
     pub(crate) at: usize,
     pub(crate) handler: Value,
-    pub(crate) then: Then,
+    pub(crate) then: Continuation,
 }
 
 impl Thread {
@@ -101,9 +101,9 @@ impl Thread {
                 base: 0,
                 rest: 0,
                 to: 0,
-                wanted: OTHER_USE,
+                wanted: NOT_STORED,
             }],
-            uses: Vec::new(),
+            continuations: Vec::new(),
             waiting: None,
             size: Charge::new(0, meter),
         }
@@ -112,11 +112,11 @@ impl Thread {
     /// Drops all calls and values.
     pub(crate) fn reset(&mut self) {
         self.frames.truncate(1);
-        self.frames.shrink_to(KEPT);
-        self.uses.clear();
-        self.uses.shrink_to(KEPT);
+        self.frames.shrink_to(IDLE_CAPACITY);
+        self.continuations.clear();
+        self.continuations.shrink_to(IDLE_CAPACITY);
         self.stack.clear();
-        self.stack.shrink_to(KEPT);
+        self.stack.shrink_to(IDLE_CAPACITY);
         self.waiting = None;
         self.measure();
     }
@@ -127,7 +127,7 @@ impl Thread {
         let values = self.stack.capacity() * size_of::<Value>();
         self.size.set(
             values
-                + self.uses.capacity() * size_of::<Then>()
+                + self.continuations.capacity() * size_of::<Continuation>()
                 + self.frames.capacity() * size_of::<Frame>(),
         );
     }
@@ -139,7 +139,7 @@ impl Thread {
             roots.push(Value::Function(Rc::clone(&frame.closure)));
         }
         for then in self
-            .uses
+            .continuations
             .iter()
             .chain(self.waiting.iter().map(|(_, then)| then))
         {
@@ -165,16 +165,17 @@ impl Thread {
         self.frame_and_stack().0.pc = to;
     }
 
-    /// Takes the value at a position if it is a function of Lua with this many parameters, and there is room
+    /// Takes the value at a position if it is a Lua function with this many parameters, and there is room
     /// for its call.
     #[inline(always)]
     pub(crate) fn take_callee(&mut self, at: usize, arguments: u8) -> Option<Rc<Closure>> {
-        let room = self.stack.len().min(STACK);
+        let room = self.stack.len().min(MAX_STACK_LEN);
         let slot = self.stack.get_mut(at)?;
         let Value::Function(closure) = slot else {
             return None;
         };
-        let fits = at + usize::from(closure.proto.registers) < room && self.frames.len() <= CALLS;
+        let fits =
+            at + usize::from(closure.proto.registers) < room && self.frames.len() <= MAX_CALL_DEPTH;
         if fits && closure.proto.parameters == arguments {
             slot.take_function()
         } else {
@@ -184,17 +185,24 @@ impl Thread {
 
     /// Begins a call.
     #[inline(always)]
-    pub(crate) fn push(&mut self, closure: Rc<Closure>, base: usize, rest: usize, then: Then) {
-        let (to, wanted) = if let Then::Store { to, count } = then {
+    pub(crate) fn push(
+        &mut self,
+        closure: Rc<Closure>,
+        base: usize,
+        rest: usize,
+        then: Continuation,
+    ) {
+        let (to, wanted) = if let Continuation::Store { to, count } = then {
             // There is nothing to drop, but the compiler would call the destructor.
             std::mem::forget(then);
             (to, count.into())
         } else {
-            self.uses.push(then);
-            (0, OTHER_USE)
+            self.continuations.push(then);
+            (0, NOT_STORED)
         };
+
         // With known room, the frame is written in its place. Otherwise it is copied there, which stalls the
-        // processor.
+        // CPU.
         if self.frames.len() < self.frames.capacity() {
             self.frames.push(Frame {
                 closure,
@@ -225,13 +233,13 @@ impl Thread {
         }
     }
 
-    /// Ends the innermost call, and returns the use of its results.
-    pub(crate) fn leave(&mut self) -> Option<Then> {
+    /// Ends the innermost call, and returns its continuation.
+    pub(crate) fn leave(&mut self) -> Option<Continuation> {
         let Frame { to, wanted, .. } = *self.frame();
-        let then = if wanted == OTHER_USE {
-            self.uses.pop()?
+        let then = if wanted == NOT_STORED {
+            self.continuations.pop()?
         } else {
-            Then::Store {
+            Continuation::Store {
                 to,
                 count: wanted as u8,
             }
@@ -274,8 +282,8 @@ impl Thread {
         self.stack.push(value);
     }
 
-    /// Returns the source and the line of the innermost function that is not one of this crate.
-    pub(crate) fn place(&self, level: usize) -> Option<(&Rc<str>, u32)> {
+    /// Returns the source and the line of the innermost function outside the prelude, or of its caller at `level`.
+    pub(crate) fn location(&self, level: usize) -> Option<(&Rc<str>, u32)> {
         let mut visible = self
             .frames
             .iter()
@@ -283,14 +291,8 @@ impl Thread {
             .filter(|frame| !frame.closure.proto.source.is_empty());
         let frame = visible.nth(level)?;
         let proto = &frame.closure.proto;
-        Some((
-            &proto.source,
-            proto
-                .lines
-                .get(frame.pc.saturating_sub(1))
-                .copied()
-                .unwrap_or(0),
-        ))
+        let line = proto.lines.get(frame.pc.saturating_sub(1));
+        Some((&proto.source, line.copied().unwrap_or(0)))
     }
 }
 
@@ -311,7 +313,7 @@ impl Frame {
     }
 }
 
-impl Then {
+impl Continuation {
     pub(crate) fn add_roots(&self, roots: &mut Vec<Value>) {
         if let Self::Protected(protection) | Self::Handled(protection) = self {
             roots.push(protection.handler.clone());

@@ -1,4 +1,4 @@
-//! Values of Lua.
+//! Lua values.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -12,10 +12,10 @@ use crate::table::Table;
 use crate::text::Text;
 use crate::thread::Thread;
 
-/// A value of Lua.
+/// A Lua value.
 ///
 /// Each variant holds one integer or pointer at most. Rust then passes a value in two registers, and not
-/// through memory. The variants that count references come last, so that one comparison tells them from the
+/// through memory. The variants that count references come last, so that one comparison distinguishes them from the
 /// others.
 #[derive(Default)]
 pub enum Value {
@@ -30,13 +30,13 @@ pub enum Value {
     Null,
     /// A number.
     Number(Float),
-    /// A function of Rust.
+    /// A native function.
     Native(&'static Native),
     /// A string of bytes.
     Text(Text),
     /// A table.
     Table(Table),
-    /// A function of Lua.
+    /// A Lua function.
     Function(Rc<Closure>),
     /// A coroutine.
     Thread(Rc<Coroutine>),
@@ -49,7 +49,7 @@ pub enum Value {
 #[derive(Clone, Copy)]
 pub struct Float(u64);
 
-/// A function of Lua, with the variables that it has captured.
+/// A Lua function, with the variables that it has captured.
 pub struct Closure {
     pub(crate) proto: Rc<Proto>,
     /// The cell of each variable, or its value if the variable is never assigned.
@@ -147,7 +147,7 @@ impl Value {
     /// Returns a length or a position as a number.
     #[inline]
     pub(crate) fn from_index(index: usize) -> Self {
-        // Processors convert signed integers faster.
+        // CPUs convert signed integers faster.
         (index as i64 as f64).into()
     }
 
@@ -209,7 +209,7 @@ impl Value {
         std::mem::take(self)
     }
 
-    /// Takes the value if it is a function of Lua.
+    /// Takes the value if it is a Lua function.
     #[inline(always)]
     pub(crate) fn take_function(&mut self) -> Option<Rc<Closure>> {
         if matches!(self, Self::Function(_))
@@ -281,7 +281,7 @@ impl Value {
         }
     }
 
-    /// Returns the number. Texts are not converted.
+    /// Returns the number. Strings are not converted.
     #[inline]
     pub const fn number(&self) -> Option<f64> {
         match self {
@@ -290,7 +290,7 @@ impl Value {
         }
     }
 
-    /// Returns the value as a number. Texts are converted.
+    /// Returns the value as a number. Strings are converted.
     #[inline]
     pub fn to_number(&self) -> Option<f64> {
         match self {
@@ -300,7 +300,7 @@ impl Value {
         }
     }
 
-    /// Returns the bytes of a text, or the digits of a number.
+    /// Returns the bytes of a string, or the digits of a number.
     pub fn to_bytes(&self) -> Option<std::borrow::Cow<'_, [u8]>> {
         match self {
             Self::Text(text) => Some(text.bytes().into()),
@@ -309,7 +309,7 @@ impl Value {
         }
     }
 
-    /// Appends the bytes of a text, or the digits of a number.
+    /// Appends the bytes of a string, or the digits of a number.
     #[inline]
     pub(crate) fn write_to(&self, out: &mut Vec<u8>) {
         match self {

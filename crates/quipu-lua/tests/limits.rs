@@ -1,4 +1,4 @@
-//! Programs that run for ever, need too much memory, or are damaged.
+//! Programs that run for ever, need too much memory, or are corrupt.
 
 use quipu_lua::{Call, Error, Host, Machine, Progress};
 
@@ -6,7 +6,7 @@ use quipu_lua::{Call, Error, Host, Machine, Progress};
 const SOME: u64 = 200_000;
 const MANY: u64 = 100_000_000;
 
-/// Most bytes of a program.
+/// The memory limit of a program.
 const BYTES: usize = 8 << 20;
 
 struct NoHost;
@@ -21,7 +21,7 @@ impl Host for NoHost {
 fn run(machine: &mut Machine, program: &str, steps: u64) -> String {
     let program = match machine.compile(program.as_bytes(), "test") {
         Ok(program) => program,
-        Err(problem) => return problem,
+        Err(error) => return error.to_string(),
     };
     machine.begin(&program, BYTES, 7);
     let end = loop {
@@ -384,9 +384,9 @@ fn deep_values_are_dropped_without_a_deep_stack() {
     }
 }
 
-/// Damages programs that use everything, at random.
+/// Corrupts programs that use everything, at random.
 #[test]
-fn damaged_programs_end_with_an_error() {
+fn corrupt_programs_end_with_an_error() {
     let recorded = include_str!("../../quipu-store/tests/scripts/recorded.txt");
     let programs: Vec<&str> = recorded
         .lines()
@@ -397,11 +397,11 @@ fn damaged_programs_end_with_an_error() {
         .flat_map(|program| program.split(' '))
         .collect();
     let (mut machine, mut state) = (Machine::new(7), 1_usize);
-    let mut next = |most: usize| {
+    let mut next = |bound: usize| {
         state = state
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        (state >> 33) % most
+        (state >> 33) % bound
     };
     for _ in 0..3000 {
         let mut words: Vec<&str> = programs[next(programs.len())].split(' ').collect();

@@ -4,17 +4,17 @@ use std::rc::Rc;
 
 use super::{Compiler, compile_function};
 use crate::ast::{Binary, Call, Expr, Field, Function, Local, Unary};
-use crate::code::{ALL, CONSTANTS, Op};
-use crate::lexer::Problem;
+use crate::code::{ALL, FIRST_CONSTANT, Op, OperandName};
+use crate::syntax_error::{Reason, SyntaxError};
 use crate::value::Value;
 
-/// Number of list elements that a table receives at once.
-const BATCH: usize = 50;
+/// Maximum number of list elements in one [`Op::Extend`].
+const BATCH_SIZE: usize = 50;
 
-/// Most constants that are compared with a new one.
-const COMPARED: usize = 64;
+/// Number of recent constants that are searched for a duplicate of a new one.
+const DEDUP_WINDOW: usize = 64;
 
-/// A place that an assignment changes.
+/// The target of an assignment.
 enum Target {
     Variable,
     /// The operands of a table and its key. `None` is a variable that is read when the element is set.
@@ -22,30 +22,39 @@ enum Target {
 }
 
 impl Compiler<'_> {
-    /// Returns the index of a constant.
+    /// Returns the index of a constant, and adds the constant if it is new.
     fn constant(&mut self, value: Value) -> usize {
         let is_same = |known: &Value| match (known, &value) {
-            // Zero has two forms that are equal.
+            // Compares bits, to keep 0 and -0 apart.
             (Value::Number(one), Value::Number(other)) => {
                 one.get().to_bits() == other.get().to_bits()
             }
             _ => known.is_same(&value),
         };
+
         let last = self.constants.len();
-        if let Some(from_end) = self.constants.iter().rev().take(COMPARED).position(is_same) {
+        if let Some(from_end) = self
+            .constants
+            .iter()
+            .rev()
+            .take(DEDUP_WINDOW)
+            .position(is_same)
+        {
             return last - 1 - from_end;
         }
+
         self.constants.push(value);
         last
     }
 
     /// Returns an operand for a constant. If there are too many constants, it is a new register.
-    pub(super) fn constant_operand(&mut self, value: Value) -> Result<u16, Problem> {
+    pub(super) fn constant_operand(&mut self, value: Value) -> Result<u16, SyntaxError> {
         let index = self.constant(value);
-        if let Ok(operand) = u16::try_from(index + usize::from(CONSTANTS)) {
+        if let Ok(operand) = u16::try_from(index + usize::from(FIRST_CONSTANT)) {
             return Ok(operand);
         }
-        let to = self.take(1)?;
+
+        let to = self.allocate(1)?;
         self.emit(Op::Constant {
             to,
             index: index as u32,
@@ -53,7 +62,7 @@ impl Compiler<'_> {
         Ok(to.into())
     }
 
-    /// Returns the constant that an expression is.
+    /// Returns the value of an expression if it is a constant.
     fn constant_of(&self, expr: &Expr) -> Option<Value> {
         match expr {
             Expr::Nil => Some(Value::Nil),
@@ -68,7 +77,7 @@ impl Compiler<'_> {
     }
 
     /// Returns an operand with the value of an expression. Constants and variables need no new register.
-    fn operand(&mut self, expr: &Expr) -> Result<u16, Problem> {
+    fn operand(&mut self, expr: &Expr) -> Result<u16, SyntaxError> {
         match expr {
             Expr::Local(local) if !local.needs_cell() => Ok(local.register.get().into()),
             Expr::Single(inner) if !matches!(**inner, Expr::Varargs | Expr::Call(_)) => {
@@ -85,7 +94,7 @@ impl Compiler<'_> {
     ///
     /// In Lua, an instruction reads a local variable from its register, so it sees what a call in a later operand
     /// has assigned. Variables in cells are therefore read last.
-    fn operands<const N: usize>(&mut self, exprs: [&Expr; N]) -> Result<[u16; N], Problem> {
+    fn operands<const N: usize>(&mut self, exprs: [&Expr; N]) -> Result<[u16; N], SyntaxError> {
         let mut operands = [0; N];
         for is_late in [false, true] {
             for (operand, expr) in operands.iter_mut().zip(exprs) {
@@ -98,7 +107,7 @@ impl Compiler<'_> {
     }
 
     /// Computes an expression in the next free register.
-    pub(super) fn push(&mut self, expr: &Expr) -> Result<u8, Problem> {
+    pub(super) fn push(&mut self, expr: &Expr) -> Result<u8, SyntaxError> {
         match expr {
             Expr::Call(call) => return self.call(call, 1),
             Expr::Single(inner) => return self.push(inner),
@@ -113,21 +122,23 @@ impl Compiler<'_> {
                 });
                 self.free = to;
                 self.push(&pair.1)?;
-                self.lead_here(&[jump]);
+                self.patch_to_here(&[jump]);
                 return Ok(to);
             }
             _ => {}
         }
+
+        // Checks that the register exists, but leaves it free for the operands until the result is computed.
         let to = self.free;
-        self.take(1)?;
+        self.allocate(1)?;
         self.free = to;
         self.compute(expr, to)?;
         self.free = to;
-        self.take(1)
+        self.allocate(1)
     }
 
     /// Computes an expression in a register. It reads the register's old value before it writes.
-    fn compute(&mut self, expr: &Expr, to: u8) -> Result<(), Problem> {
+    fn compute(&mut self, expr: &Expr, to: u8) -> Result<(), SyntaxError> {
         match expr {
             Expr::Local(local) => {
                 let from = local.register.get();
@@ -164,9 +175,8 @@ impl Compiler<'_> {
             Expr::Nil => _ = self.emit(Op::Nil { to, count: 1 }),
             Expr::Bool(value) => _ = self.emit(Op::Bool { to, value: *value }),
             _ => {
-                let index = self
-                    .constant_of(expr)
-                    .map_or(0, |value| self.constant(value)) as u32;
+                let value = self.constant_of(expr);
+                let index = value.map_or(0, |value| self.constant(value)) as u32;
                 self.emit(Op::Constant { to, index });
             }
         }
@@ -179,17 +189,18 @@ impl Compiler<'_> {
         pair: &(Expr, Expr),
         line: u32,
         to: u8,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), SyntaxError> {
         if is_comparison(operator) {
             self.compare(operator, pair, line, true)?;
             let jump = self.emit(Op::Jump { to: 0 });
             self.emit(Op::Bool { to, value: false });
             let end = self.emit(Op::Jump { to: 0 });
-            self.lead_here(&[jump]);
+            self.patch_to_here(&[jump]);
             self.emit(Op::Bool { to, value: true });
-            self.lead_here(&[end]);
+            self.patch_to_here(&[end]);
             return Ok(());
         }
+
         let [x, y] = self.operands([&pair.0, &pair.1])?;
         self.line = line;
         self.describe(0, &pair.0);
@@ -205,20 +216,25 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// Joins a whole chain of texts at once.
-    fn concat(&mut self, expr: &Expr, to: u8) -> Result<(), Problem> {
-        let (from, mut rest, mut parts, mut last_line) = (self.free, expr, Vec::new(), self.line);
+    /// Compiles a whole sequence such as `a .. b .. c` to one instruction.
+    fn concat(&mut self, expr: &Expr, to: u8) -> Result<(), SyntaxError> {
+        let from = self.free;
+        let mut rest = expr;
+        let mut parts = Vec::new();
+        let mut last_line = self.line;
         while let Expr::Binary(Binary::Concat, pair, line) = rest {
             self.push(&pair.0)?;
             parts.push(&pair.0);
-            (rest, last_line) = (&pair.1, *line);
+            rest = &pair.1;
+            last_line = *line;
         }
         self.push(rest)?;
         parts.push(rest);
+
         self.line = last_line;
-        (0..)
-            .zip(&parts)
-            .for_each(|(number, part)| self.describe(number, part));
+        for (operand, part) in (0..).zip(&parts) {
+            self.describe(operand, part);
+        }
         self.emit(Op::Concat {
             to,
             from,
@@ -234,10 +250,11 @@ impl Compiler<'_> {
         pair: &(Expr, Expr),
         line: u32,
         is: bool,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), SyntaxError> {
         let free = self.free;
         let [x, y] = self.operands([&pair.0, &pair.1])?;
         self.free = free;
+
         self.line = line;
         self.emit(match operator {
             Binary::Equal => Op::Equal { x, y, is },
@@ -250,13 +267,13 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// Adds jumps that are taken if the truth of a condition is `is`.
+    /// Emits jumps that are taken if the truth of a condition is `is`, and adds them to `jumps` for patching.
     pub(super) fn jump(
         &mut self,
         condition: &Expr,
         is: bool,
         jumps: &mut Vec<usize>,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), SyntaxError> {
         match condition {
             Expr::Unary(Unary::Not, inner, _) => self.jump(inner, !is, jumps)?,
             Expr::Single(inner) => self.jump(inner, is, jumps)?,
@@ -268,7 +285,7 @@ impl Compiler<'_> {
                 let mut skips = Vec::new();
                 self.jump(&pair.0, !is, &mut skips)?;
                 self.jump(&pair.1, is, jumps)?;
-                self.lead_here(&skips);
+                self.patch_to_here(&skips);
             }
             Expr::Binary(operator, pair, line) if is_comparison(*operator) => {
                 self.compare(*operator, pair, *line, is)?;
@@ -287,9 +304,9 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// Notes the text of an operand of the next instruction, for errors.
+    /// Records the name of an operand of the next instruction, for error messages.
     fn describe(&mut self, operand: u8, expr: &Expr) {
-        let name = match expr {
+        let description = match expr {
             Expr::Local(local) => format!("local '{}'", local.name),
             Expr::Outer(_, name) => format!("upvalue '{name}'"),
             Expr::Global(name) => format!("global '{name}'"),
@@ -299,13 +316,19 @@ impl Compiler<'_> {
             },
             _ => return,
         };
-        self.names.push((self.here() as u32, operand, name));
+
+        self.names.push(OperandName {
+            pc: self.here() as u32,
+            operand,
+            is_method: false,
+            description,
+        });
     }
 
-    pub(super) fn function(&mut self, function: &Function) -> Result<u8, Problem> {
+    pub(super) fn function(&mut self, function: &Function) -> Result<u8, SyntaxError> {
         let proto = compile_function(function, self.unit)?;
         self.protos.push(proto);
-        let to = self.take(1)?;
+        let to = self.allocate(1)?;
         self.emit(Op::Function {
             to,
             index: (self.protos.len() - 1) as u32,
@@ -313,9 +336,10 @@ impl Compiler<'_> {
         Ok(to)
     }
 
-    fn table(&mut self, fields: &[Field], line: u32) -> Result<u8, Problem> {
+    fn table(&mut self, fields: &[Field], line: u32) -> Result<u8, SyntaxError> {
         self.line = line;
-        let at = self.take(1)?;
+        let at = self.allocate(1)?;
+
         let items = fields
             .iter()
             .filter(|field| matches!(field, Field::Item(_)))
@@ -325,17 +349,18 @@ impl Compiler<'_> {
             fields.last(),
             Some(Field::Item(Expr::Call(_) | Expr::Varargs))
         );
-        let (listed, entries) = (
-            size(items - usize::from(is_open)),
-            size(fields.len() - items),
-        );
+        let listed = size(items - usize::from(is_open));
+        let entries = size(fields.len() - items);
         self.emit(Op::Table {
             to: at,
             list: listed,
             entries,
             is_open,
         });
-        let (mut first, mut waiting) = (1, 0);
+
+        // List items collect in registers, and move into the table in batches.
+        let mut first = 1;
+        let mut pending = 0;
         for (number, field) in fields.iter().enumerate() {
             match field {
                 Field::Entry(key, value) => {
@@ -344,54 +369,59 @@ impl Compiler<'_> {
                     self.emit(Op::Set { x: at.into(), y, z });
                     self.free = free;
                 }
-                Field::Item(Expr::Call(_) | Expr::Varargs) if number + 1 == fields.len() => {
-                    let Field::Item(last) = field else { continue };
+                Field::Item(last @ (Expr::Call(_) | Expr::Varargs))
+                    if number + 1 == fields.len() =>
+                {
                     self.push_open(last)?;
                     self.emit(Op::Extend {
                         at,
                         count: ALL,
                         first,
                     });
-                    waiting = 0;
+                    pending = 0;
                 }
                 Field::Item(value) => {
                     self.push(value)?;
-                    waiting += 1;
+                    pending += 1;
                 }
             }
-            if waiting == BATCH || waiting > 0 && number + 1 == fields.len() {
+
+            if pending == BATCH_SIZE || pending > 0 && number + 1 == fields.len() {
                 self.emit(Op::Extend {
                     at,
-                    count: waiting as u8,
+                    count: pending as u8,
                     first,
                 });
-                first += waiting as u32;
-                (waiting, self.free) = (0, at + 1);
+                first += pending as u32;
+                pending = 0;
+                self.free = at + 1;
             }
         }
+
         self.free = at + 1;
         Ok(at)
     }
 
     /// Computes all values of a call or of `...` in the next free registers.
-    fn push_open(&mut self, expr: &Expr) -> Result<(), Problem> {
+    fn push_open(&mut self, expr: &Expr) -> Result<(), SyntaxError> {
         if let Expr::Call(call) = expr {
             self.call(call, ALL)?;
         } else {
-            let to = self.take(1)?;
+            let to = self.allocate(1)?;
             self.emit(Op::Varargs { to, count: ALL });
         }
         Ok(())
     }
 
     /// Computes a list of values in the next free registers. Returns their number, or [`ALL`].
-    pub(super) fn push_all(&mut self, values: &[Expr]) -> Result<u8, Problem> {
+    pub(super) fn push_all(&mut self, values: &[Expr]) -> Result<u8, SyntaxError> {
         let Some((last, others)) = values.split_last() else {
             return Ok(0);
         };
-        others
-            .iter()
-            .try_for_each(|value| self.push(value).map(|_| ()))?;
+        for value in others {
+            self.push(value)?;
+        }
+
         if matches!(last, Expr::Call(_) | Expr::Varargs) {
             self.push_open(last)?;
             return Ok(ALL);
@@ -400,8 +430,12 @@ impl Compiler<'_> {
         Ok(values.len() as u8)
     }
 
-    /// Computes values in the next free registers, and adjusts their number.
-    pub(super) fn push_exactly(&mut self, values: &[Expr], count: usize) -> Result<(), Problem> {
+    /// Computes values in the next free registers, and truncates them or pads them with `nil` to `count`.
+    pub(super) fn push_exactly(
+        &mut self,
+        values: &[Expr],
+        count: usize,
+    ) -> Result<(), SyntaxError> {
         let first = self.free;
         let missing = (count + 1).checked_sub(values.len());
         for (number, value) in values.iter().enumerate() {
@@ -411,7 +445,7 @@ impl Compiler<'_> {
                     _ = self.call(call, missing as u8)?;
                 }
                 (Expr::Varargs, Some(missing)) if is_last => {
-                    let to = self.take(missing)?;
+                    let to = self.allocate(missing)?;
                     self.emit(Op::Varargs {
                         to,
                         count: missing as u8,
@@ -420,9 +454,10 @@ impl Compiler<'_> {
                 _ => _ = self.push(value)?,
             }
         }
+
         let have = usize::from(self.free - first);
         if have < count {
-            let to = self.take(count - have)?;
+            let to = self.allocate(count - have)?;
             self.emit(Op::Nil {
                 to,
                 count: (count - have) as u8,
@@ -432,15 +467,15 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// Calls a function, and takes registers for its results. Returns the first.
-    pub(super) fn call(&mut self, call: &Call, results: u8) -> Result<u8, Problem> {
+    /// Compiles a call, and allocates registers for its results. Returns the first.
+    pub(super) fn call(&mut self, call: &Call, results: u8) -> Result<u8, SyntaxError> {
         let at = self.free;
         match &call.method {
             None => _ = self.push(&call.function)?,
             Some(name) => {
                 let x = self.operand(&call.function)?;
                 self.free = at;
-                self.take(2)?;
+                self.allocate(2)?;
                 let y = self.text(name.as_bytes())?;
                 self.free = at + 2;
                 self.line = call.line;
@@ -448,16 +483,21 @@ impl Compiler<'_> {
                 self.emit(Op::Method { to: at, x, y });
             }
         }
-        let own = u8::from(call.method.is_some());
+
+        let receivers = u8::from(call.method.is_some());
         let arguments = match self.push_all(&call.arguments)? {
             ALL => ALL,
-            count => count + own,
+            count => count + receivers,
         };
+
         self.line = call.line;
         match &call.method {
-            Some(name) => self
-                .names
-                .push((self.here() as u32, 0, format!("method '{name}'"))),
+            Some(name) => self.names.push(OperandName {
+                pc: self.here() as u32,
+                operand: 0,
+                is_method: true,
+                description: format!("method '{name}'"),
+            }),
             None => self.describe(0, &call.function),
         }
         self.emit(Op::Call {
@@ -465,8 +505,9 @@ impl Compiler<'_> {
             arguments,
             results,
         });
+
         self.free = at;
-        self.take(if results == ALL {
+        self.allocate(if results == ALL {
             1
         } else {
             usize::from(results)
@@ -474,41 +515,36 @@ impl Compiler<'_> {
         Ok(at)
     }
 
-    pub(super) fn assign(&mut self, targets: &[Expr], values: &[Expr]) -> Result<(), Problem> {
+    pub(super) fn assign(&mut self, targets: &[Expr], values: &[Expr]) -> Result<(), SyntaxError> {
         if let ([target], [value]) = (targets, values) {
             return self.assign_one(target, value);
         }
-        let places = targets
-            .iter()
-            .enumerate()
-            .map(|(number, target)| match target {
-                Expr::Index(pair, _) => {
-                    let later = &targets[number + 1..];
-                    Ok(Target::Element(
-                        self.part_of_target(&pair.0, later)?,
-                        self.part_of_target(&pair.1, later)?,
-                    ))
-                }
-                _ => Ok(Target::Variable),
+
+        let mut resolved = Vec::with_capacity(targets.len());
+        for (number, target) in targets.iter().enumerate() {
+            let later = &targets[number + 1..];
+            resolved.push(match target {
+                Expr::Index(pair, _) => Target::Element(
+                    self.part_of_target(&pair.0, later)?,
+                    self.part_of_target(&pair.1, later)?,
+                ),
+                _ => Target::Variable,
             });
-        let places = places.collect::<Result<Vec<_>, Problem>>()?;
+        }
+
         let first = self.free;
         self.push_exactly(values, targets.len())?;
-        for ((value, place), target) in (first..)
-            .zip(places)
-            .zip(targets)
-            .collect::<Vec<_>>()
-            .into_iter()
-            .rev()
-        {
-            self.put(target, &place, value.into())?;
+
+        // Lua assigns from right to left.
+        for (number, (target, resolved)) in targets.iter().zip(&resolved).enumerate().rev() {
+            self.put(target, resolved, u16::from(first) + number as u16)?;
         }
         Ok(())
     }
 
     /// Computes the table or the key of an element in a multiple assignment, unless it is a variable that is read
     /// late. The `later` targets are assigned before the element, so a variable among them is copied now.
-    fn part_of_target(&mut self, part: &Expr, later: &[Expr]) -> Result<Option<u16>, Problem> {
+    fn part_of_target(&mut self, part: &Expr, later: &[Expr]) -> Result<Option<u16>, SyntaxError> {
         let is_target = |local| {
             later
                 .iter()
@@ -521,7 +557,7 @@ impl Compiler<'_> {
         Ok(Some(self.push(part)?.into()))
     }
 
-    fn assign_one(&mut self, target: &Expr, value: &Expr) -> Result<(), Problem> {
+    fn assign_one(&mut self, target: &Expr, value: &Expr) -> Result<(), SyntaxError> {
         let is_simple = !matches!(
             value,
             Expr::Call(_)
@@ -531,6 +567,7 @@ impl Compiler<'_> {
                 | Expr::And(_)
                 | Expr::Or(_)
         );
+
         match target {
             Expr::Local(local) if is_simple && !local.needs_cell() => {
                 self.compute(value, local.register.get())
@@ -550,9 +587,9 @@ impl Compiler<'_> {
         }
     }
 
-    /// Stores a value at the place that an expression names.
-    fn put(&mut self, target: &Expr, place: &Target, value: u16) -> Result<(), Problem> {
-        match (target, place) {
+    /// Emits the instruction that assigns a value to a target.
+    fn put(&mut self, target: &Expr, resolved: &Target, value: u16) -> Result<(), SyntaxError> {
+        match (target, resolved) {
             (Expr::Index(pair, line), Target::Element(x, y)) => {
                 let free = self.free;
                 let x = x.map_or_else(|| self.operand(&pair.0), Ok)?;
@@ -573,13 +610,13 @@ impl Compiler<'_> {
                 let index = self.constant(self.unit.text(name.as_bytes())) as u32;
                 self.emit(Op::SetGlobal { x: value, index });
             }
-            _ => return Err(self.problem("syntax error")),
+            _ => return Err(self.error(Reason::Syntax)),
         }
         Ok(())
     }
 }
 
-/// Returns the variable in a cell that an expression is.
+/// Returns the variable if the expression is a local variable that needs a cell.
 fn cell_of(expr: &Expr) -> Option<&Rc<Local>> {
     match expr {
         Expr::Local(local) if local.needs_cell() => Some(local),

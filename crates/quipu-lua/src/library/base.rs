@@ -1,13 +1,13 @@
-//! Functions without a library, and `coroutine`.
+//! The global functions, and `coroutine`.
 
 use crate::machine::{Error, Event};
 use crate::native::{Call, Kind, MAX_RESULTS, Native};
 use crate::number::parse_in_base;
-use crate::text::PARSING;
+use crate::text::PARSE_COST;
 use crate::value::{Closure, Status, Value};
 
-/// Most bytes of a chunk's name in errors.
-const MAX_NAME: usize = 256;
+/// Maximum length of a chunk's name in error messages, in bytes.
+const MAX_NAME_LEN: usize = 256;
 
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("assert", assert),
@@ -46,7 +46,7 @@ static NEXT: Native = Native::special("next", Kind::Next(next));
 static NEXT_INDEX: Native = Native::special("ipairs", Kind::NextIndex(next_index));
 
 #[inline]
-fn some_value<'a>(call: &'a Call<'_>, index: usize) -> Result<&'a Value, Error> {
+fn required_arg<'a>(call: &'a Call<'_>, index: usize) -> Result<&'a Value, Error> {
     if index < call.len() {
         Ok(call.get(index))
     } else {
@@ -55,14 +55,15 @@ fn some_value<'a>(call: &'a Call<'_>, index: usize) -> Result<&'a Value, Error> 
 }
 
 fn assert(call: &mut Call<'_>) -> Result<(), Error> {
-    if !some_value(call, 0)?.is_true() {
+    if !required_arg(call, 0)?.is_true() {
         let text = if call.get(1).is_nil() {
             b"assertion failed!".into()
         } else {
             call.bytes(1)?
         };
-        return Err(call.machine.fault_at(&text, 0));
+        return Err(call.machine.runtime_error_at(&text, 0));
     }
+
     for index in 0..call.len() {
         call.give(call.get(index).clone());
     }
@@ -75,6 +76,7 @@ fn collectgarbage(call: &mut Call<'_>) -> Result<(), Error> {
     } else {
         call.bytes(0)?
     };
+
     match &*option {
         b"count" => call.give(call.machine.memory() as f64 / 1024.0),
         b"collect" | b"step" => {
@@ -83,7 +85,7 @@ fn collectgarbage(call: &mut Call<'_>) -> Result<(), Error> {
             } else {
                 Value::from(0.0)
             };
-            call.machine.shared.meter.ask_for_collection();
+            call.machine.shared.meter.request_collection();
             call.give(result);
         }
         // These only tune the collector, which the memory limit depends on.
@@ -105,20 +107,20 @@ fn gcinfo(call: &mut Call<'_>) -> Result<(), Error> {
 fn error(call: &mut Call<'_>) -> Result<(), Error> {
     let level = call.integer_or(1, 1)?;
     Err(match call.get(0) {
-        Value::Text(_) | Value::Number(_) if level > 0 => {
-            call.machine.fault_at(&call.bytes(0)?, (level - 1) as usize)
-        }
+        Value::Text(_) | Value::Number(_) if level > 0 => call
+            .machine
+            .runtime_error_at(&call.bytes(0)?, (level - 1) as usize),
         other => Error::new(other.clone()),
     })
 }
 
 /// Raises an error of a function of the prelude.
 pub(super) fn error_for_caller(call: &mut Call<'_>) -> Result<(), Error> {
-    Err(call.machine.fault_at(&call.bytes(0)?, 0))
+    Err(call.machine.runtime_error_at(&call.bytes(0)?, 0))
 }
 
 fn getmetatable(call: &mut Call<'_>) -> Result<(), Error> {
-    let meta = match some_value(call, 0)? {
+    let meta = match required_arg(call, 0)? {
         Value::Table(table) => table.meta(),
         Value::Text(_) => Some(call.machine.shared.strings.clone()),
         _ => None,
@@ -144,6 +146,7 @@ fn setmetatable(call: &mut Call<'_>) -> Result<(), Error> {
     if table.is_fixed() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
+
     table.set_meta(meta);
     call.give(table);
     Ok(())
@@ -190,17 +193,19 @@ fn next(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
     let program = call.text(0)?;
+    // A precompiled chunk begins with ESC.
     if program.bytes().first() == Some(&27) {
         call.give(Value::Nil);
         return call.give_text(b"binary chunks are not supported".to_vec());
     }
+
     let name = if call.get(1).is_nil() {
         program.clone()
     } else {
         call.text(1)?
     };
     let name =
-        String::from_utf8_lossy(&name.bytes()[..name.bytes().len().min(MAX_NAME)]).into_owned();
+        String::from_utf8_lossy(&name.bytes()[..name.bytes().len().min(MAX_NAME_LEN)]).into_owned();
     let name = match name.strip_prefix(['=', '@']) {
         Some(name) => name.to_owned(),
         None => match name.split_once('\n') {
@@ -208,6 +213,8 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
             None => format!("[string \"{name}\"]"),
         },
     };
+
+    // Compiling cannot pause, so its estimated time and memory are charged in advance.
     call.spend(128 * program.bytes().len());
     call.reserve(32 * program.bytes().len())?;
     match crate::compiler::compile(
@@ -217,31 +224,34 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
         &call.machine.shared.meter,
     ) {
         Ok(proto) => call.give(Value::Function(Closure::new(proto, Box::default()))),
-        Err(problem) => {
+        Err(error) => {
             call.give(Value::Nil);
-            call.give_text(problem.into_bytes())?;
+            call.give_text(error.to_string().into_bytes())?;
         }
     }
     Ok(())
 }
 
 fn rawequal(call: &mut Call<'_>) -> Result<(), Error> {
-    let is_same = some_value(call, 0)?.is_same(some_value(call, 1)?);
+    let is_same = required_arg(call, 0)?.is_same(required_arg(call, 1)?);
     call.give(is_same);
     Ok(())
 }
 
 fn rawget(call: &mut Call<'_>) -> Result<(), Error> {
-    let value = call.table(0)?.get(some_value(call, 1)?);
+    let value = call.table(0)?.get(required_arg(call, 1)?);
     call.give(value);
     Ok(())
 }
 
 fn rawset(call: &mut Call<'_>) -> Result<(), Error> {
-    let (table, key, value) = (call.table(0)?, some_value(call, 1)?, some_value(call, 2)?);
+    let table = call.table(0)?;
+    let key = required_arg(call, 1)?;
+    let value = required_arg(call, 2)?;
     if table.is_fixed() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
+
     call.machine.set_raw(&table, key, value.clone())?;
     call.give(table);
     Ok(())
@@ -253,11 +263,13 @@ fn select(call: &mut Call<'_>) -> Result<(), Error> {
         call.give(count as f64);
         return Ok(());
     }
+
     let index = call.integer(0)?;
     let first = if index < 0 { count + index } else { index - 1 };
     if first < 0 {
         return Err(call.bad_argument(0, "index out of range"));
     }
+
     for index in first..count {
         call.give(call.get(index as usize + 1).clone());
     }
@@ -267,14 +279,14 @@ fn select(call: &mut Call<'_>) -> Result<(), Error> {
 fn tonumber(call: &mut Call<'_>) -> Result<(), Error> {
     let base = call.integer_or(1, 10)?;
     let number = if base == 10 {
-        some_value(call, 0)?.to_number()
+        required_arg(call, 0)?.to_number()
     } else {
         let base = u32::try_from(base)
             .ok()
             .filter(|base| (2..=36).contains(base));
         let base = base.ok_or_else(|| call.bad_argument(1, "base out of range"))?;
         let text = call.bytes(0)?;
-        call.spend(PARSING * text.len());
+        call.spend(PARSE_COST * text.len());
         parse_in_base(&text, base)
     };
     call.give(number.map_or(Value::Nil, Value::from));
@@ -282,19 +294,18 @@ fn tonumber(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn type_of(call: &mut Call<'_>) -> Result<(), Error> {
-    call.give(call.machine.shared.names.type_of(some_value(call, 0)?));
+    call.give(call.machine.shared.names.type_of(required_arg(call, 0)?));
     Ok(())
 }
 
 fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    let (first, last) = (
-        call.integer_or(1, 1)?,
-        call.integer_or(2, table.len() as i64)?,
-    );
+    let first = call.integer_or(1, 1)?;
+    let last = call.integer_or(2, table.len() as i64)?;
     if last.saturating_sub(first) >= MAX_RESULTS as i64 {
         return Err(call.error("too many results to unpack"));
     }
+
     for index in first..=last {
         call.give(table.get(&Value::from(index as f64)));
     }

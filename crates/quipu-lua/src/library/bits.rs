@@ -21,8 +21,8 @@ pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("tohex", tohex),
 ];
 
-/// Returns the lowest 32 bits of an argument, which is rounded. From 2^51 on they are other bits, the same ones as
-/// in Redis. Hash functions get there, and their results must stay the same after a migration.
+/// Rounds an argument and returns its lowest 32 bits. From 2^51 on, the result is inexact in the same way as in
+/// Redis. Hash functions in scripts reach such values, and their results must not change after a migration.
 fn bits(call: &Call<'_>, index: usize) -> Result<u32, Error> {
     Ok((call.number(index)? + ROUNDER).to_bits() as u32)
 }
@@ -58,6 +58,8 @@ fn tohex(call: &mut Call<'_>) -> Result<(), Error> {
     } else {
         8
     };
+
+    // A negative number of digits selects uppercase.
     let count = digits.unsigned_abs().min(8) as usize;
     let text = if digits < 0 {
         format!("{bits:08X}")

@@ -10,7 +10,8 @@ static MEMBERSHIPS: [u16; 256] = {
     let mut table = [0; 256];
     let mut at = 0;
     while at < 256 * LETTERS.len() {
-        let (byte, letter) = (at % 256, at / 256);
+        let byte = at % 256;
+        let letter = at / 256;
         table[byte] |= (is_member(byte as u8, LETTERS[letter]) as u16) << letter;
         at += 1;
     }
@@ -62,7 +63,7 @@ impl<'a> Class<'a> {
         }
     }
 
-    /// Returns the work for testing a byte, in comparisons.
+    /// Returns the cost of testing a byte, in comparisons.
     pub(super) const fn size(self) -> usize {
         if let Self::Set(set, _) = self {
             1 + set.len()
@@ -83,7 +84,7 @@ impl<'a> Class<'a> {
         }
     }
 
-    /// Returns the number of bytes at the beginning of a text that are in the class, or that are not.
+    /// Returns the length of the longest prefix whose bytes are all `inside` the class, or all outside it.
     #[inline]
     pub(super) fn count(self, text: &[u8], inside: bool) -> usize {
         // The frequent variants have loops of their own, which do not test the variant for each byte.

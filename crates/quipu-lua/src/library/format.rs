@@ -5,16 +5,16 @@ use std::borrow::Cow;
 use crate::machine::Error;
 use crate::native::Call;
 use crate::number::{FRACTION_STEPS, fixed, general, scientific, to_unsigned, write_digits};
-use crate::text::PARSING;
+use crate::text::PARSE_COST;
 
-/// Texts from this length on are not padded, as in Lua.
-const LONG: usize = 100;
+/// Strings from this length on are not padded, as in Lua.
+const LONG_STRING_LEN: usize = 100;
 
-/// The part of a format between `%` and the letter.
+/// The flags, width and precision between `%` and the conversion specifier.
 #[derive(Default)]
 #[expect(
     clippy::struct_excessive_bools,
-    reason = "each is a letter of the format"
+    reason = "each is a flag of the format"
 )]
 struct Options {
     is_left: bool,
@@ -28,9 +28,11 @@ struct Options {
 
 pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
     let format = call.text(0)?;
-    call.spend(PARSING * format.bytes().len());
-    let (mut rest, mut result, mut argument) =
-        (format.bytes(), call.machine.shared.meter.buffer(), 0);
+    call.spend(PARSE_COST * format.bytes().len());
+
+    let mut rest = format.bytes();
+    let mut result = call.machine.shared.meter.buffer();
+    let mut argument = 0;
     while let [byte, after @ ..] = rest {
         rest = after;
         if *byte != b'%' {
@@ -41,15 +43,16 @@ pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
         } else {
             argument += 1;
             let options = options(call, &mut rest)?;
-            let Some((letter, after)) = rest.split_first() else {
+            let Some((specifier, after)) = rest.split_first() else {
                 return Err(call.error("invalid option '%' to 'format'"));
             };
             rest = after;
-            convert(call, &options, *letter, argument, &mut result)?;
+            convert(call, &options, *specifier, argument, &mut result)?;
             call.reserve(result.len())?;
             call.check_time()?;
         }
     }
+
     call.give_text(result)
 }
 
@@ -65,11 +68,13 @@ fn options(call: &Call<'_>, rest: &mut &[u8]) -> Result<Options, Error> {
         }
         *rest = after;
     }
+
     options.width = digits(rest);
     if let [b'.', after @ ..] = *rest {
         *rest = after;
         options.precision = Some(digits(rest));
     }
+
     if rest.first().is_some_and(u8::is_ascii_digit) {
         return Err(call.error("invalid format (width or precision too long)"));
     }
@@ -88,17 +93,17 @@ fn digits(rest: &mut &[u8]) -> usize {
     number
 }
 
-/// Appends an argument.
+/// Appends an argument, formatted by one conversion specifier.
 fn convert(
     call: &Call<'_>,
     options: &Options,
-    letter: u8,
+    specifier: u8,
     argument: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), Error> {
     let begin = out.len();
     let mut can_have_zeros = false;
-    match letter {
+    match specifier {
         b'c' => {
             out.push(call.integer(argument)? as u8);
             options.pad(out, begin, false);
@@ -111,10 +116,10 @@ fn convert(
             let text = text(call, argument)?;
             // C ends the text at a zero.
             let end = match options.precision {
-                None if text.len() >= LONG => text.len(),
-                most => text
+                None if text.len() >= LONG_STRING_LEN => text.len(),
+                limit => text
                     .iter()
-                    .take(most.unwrap_or(LONG))
+                    .take(limit.unwrap_or(LONG_STRING_LEN))
                     .take_while(|byte| **byte != 0)
                     .count(),
             };
@@ -128,29 +133,32 @@ fn convert(
         }
         b'u' | b'o' | b'x' | b'X' => {
             let integer = to_unsigned(call.number(argument)?);
-            if options.is_alternate && integer != 0 && matches!(letter, b'x' | b'X') {
-                out.extend([b'0', letter]);
+            if options.is_alternate && integer != 0 && matches!(specifier, b'x' | b'X') {
+                out.extend([b'0', specifier]);
             }
-            options.integer(integer, letter, out);
-            if options.is_alternate && letter == b'o' && out.get(begin) != Some(&b'0') {
+            options.integer(integer, specifier, out);
+            if options.is_alternate && specifier == b'o' && out.get(begin) != Some(&b'0') {
                 out.insert(begin, b'0');
             }
             can_have_zeros = options.precision.is_none();
         }
         b'e' | b'E' | b'f' | b'g' | b'G' => {
-            let (number, precision) = (call.number(argument)?, options.precision.unwrap_or(6));
+            let number = call.number(argument)?;
+            let precision = options.precision.unwrap_or(6);
             // The time grows with the digits before and after the point.
             let digits = precision + libm::ilogb(number).clamp(0, 1024) as usize;
             call.machine.shared.meter.count(FRACTION_STEPS + 8 * digits);
+
             out.extend(options.sign(number.is_sign_negative()));
-            options.fraction(number.abs(), letter, precision, out);
+            options.float(number.abs(), specifier, precision, out);
             can_have_zeros = number.is_finite();
         }
         other => {
-            let letter = char::from(other);
-            return Err(call.error(&format!("invalid option '%{letter}' to 'format'")));
+            let specifier = char::from(other);
+            return Err(call.error(&format!("invalid option '%{specifier}' to 'format'")));
         }
     }
+
     options.pad(out, begin, can_have_zeros);
     Ok(())
 }
@@ -173,42 +181,43 @@ impl Options {
     }
 
     /// Appends the digits of an integer, with zeros up to the precision.
-    fn integer(&self, integer: u64, letter: u8, out: &mut Vec<u8>) {
+    fn integer(&self, integer: u64, specifier: u8, out: &mut Vec<u8>) {
         let begin = out.len();
-        match letter {
+        match specifier {
             _ if integer == 0 && self.precision == Some(0) => {}
             b'u' => write_digits(integer, out),
             b'o' => out.extend(format!("{integer:o}").bytes()),
             b'x' => out.extend(format!("{integer:x}").bytes()),
             _ => out.extend(format!("{integer:X}").bytes()),
         }
+
+        let min_digits = self.precision.unwrap_or(0);
         insert(
             out,
             begin,
             b'0',
-            self.precision
-                .unwrap_or(0)
-                .saturating_sub(out.len() - begin),
+            min_digits.saturating_sub(out.len() - begin),
         );
     }
 
     /// Appends a number that is not negative.
-    fn fraction(&self, number: f64, letter: u8, precision: usize, out: &mut Vec<u8>) {
-        let mut digits = match letter.to_ascii_lowercase() {
+    fn float(&self, number: f64, specifier: u8, precision: usize, out: &mut Vec<u8>) {
+        let mut digits = match specifier.to_ascii_lowercase() {
             b'e' => scientific(number, precision),
             b'f' => fixed(number, precision),
             _ => general(number, precision, self.is_alternate),
         };
+
         if self.is_alternate && number.is_finite() && !digits.contains('.') {
             digits.insert(digits.find('e').unwrap_or(digits.len()), '.');
         }
-        if letter.is_ascii_uppercase() {
+        if specifier.is_ascii_uppercase() {
             digits.make_ascii_uppercase();
         }
         out.extend_from_slice(digits.as_bytes());
     }
 
-    /// Fills the text from `begin` on up to the width.
+    /// Pads the output from `begin` on to the field width.
     #[inline(always)]
     fn pad(&self, out: &mut Vec<u8>, begin: usize, can_have_zeros: bool) {
         let missing = self.width.saturating_sub(out.len() - begin);
@@ -232,9 +241,9 @@ fn insert(out: &mut Vec<u8>, at: usize, byte: u8, count: usize) {
     (0..count).for_each(|_| out.insert(at, byte));
 }
 
-/// Writes a text as a program can read it.
+/// Appends a string as a Lua literal, for `%q`.
 fn quoted(call: &Call<'_>, text: &[u8], result: &mut Vec<u8>) -> Result<(), Error> {
-    call.spend(PARSING * text.len());
+    call.spend(PARSE_COST * text.len());
     result.push(b'"');
     for byte in text {
         match byte {

@@ -5,20 +5,20 @@ use smallvec::smallvec;
 use super::json_reader::Reader;
 use crate::machine::Error;
 use crate::native::{Call, Maker, Native};
-use crate::number::{floor, steps_to_show, write_number};
+use crate::number::{floor, formatting_steps, write_number};
 use crate::table::Table;
-use crate::task::Problem;
+use crate::task::TaskError;
 use crate::value::Value;
 
 /// The steps for writing a value, and those that a table adds.
 const VALUE_STEPS: usize = 2;
 const TABLE_STEPS: usize = 10;
 
-/// Bytes of a text that are escaped without a pause.
+/// Bytes of a string that are escaped without a pause.
 const CHUNK: usize = 1 << 16;
 
-/// Deepest nesting, whatever the settings allow. Reading and writing need a part of the stack for each level.
-pub(super) const DEEPEST: i64 = 1000;
+/// Maximum nesting depth, whatever the settings allow. Encoding and decoding use native stack for each level.
+pub(super) const MAX_DEPTH: i64 = 1000;
 
 /// The settings of `cjson`, with its defaults.
 #[derive(Clone, Copy)]
@@ -39,7 +39,7 @@ pub(crate) struct Settings {
     writes_infinite: bool,
     writes_null: bool,
     pub(super) reads_infinite: bool,
-    /// Only tunes the library in Redis.
+    /// Has no effect here. In Redis it only affects performance.
     keeps_buffer: bool,
 }
 
@@ -49,8 +49,8 @@ impl Default for Settings {
             converts_sparse: false,
             ratio: 2,
             safe: 10,
-            encode_depth: DEEPEST,
-            decode_depth: DEEPEST,
+            encode_depth: MAX_DEPTH,
+            decode_depth: MAX_DEPTH,
             digits: 14,
             writes_infinite: false,
             writes_null: false,
@@ -97,13 +97,14 @@ impl Settings {
             self.reads_infinite,
             self.keeps_buffer,
         ];
+
         let values = numbers
             .map(|number| Value::from(number as f64))
             .into_iter()
             .chain(flags.map(Value::from));
-        (1..)
-            .zip(values)
-            .for_each(|(index, value)| table.set(&Value::from_index(index), value));
+        for (index, value) in (1..).zip(values) {
+            table.set(&Value::from_index(index), value);
+        }
     }
 }
 
@@ -128,11 +129,13 @@ impl Instances {
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("decode", decode),
     Native::new("decode_invalid_numbers", |call| {
-        configure(call, |call, own| switch(call, &mut own.reads_infinite))
+        configure(call, |call, settings| {
+            set_flag(call, &mut settings.reads_infinite)
+        })
     }),
     Native::new("decode_max_depth", |call| {
-        configure(call, |call, own| {
-            number(call, 0, &mut own.decode_depth, 1..=INT)
+        configure(call, |call, settings| {
+            number(call, 0, &mut settings.decode_depth, 1..=MAX_SETTING)
         })
     }),
     Native::new("encode", encode),
@@ -140,27 +143,31 @@ pub(super) const FUNCTIONS: &[Native] = &[
         configure(call, invalid_numbers)
     }),
     Native::new("encode_keep_buffer", |call| {
-        configure(call, |call, own| switch(call, &mut own.keeps_buffer))
+        configure(call, |call, settings| {
+            set_flag(call, &mut settings.keeps_buffer)
+        })
     }),
     Native::new("encode_max_depth", |call| {
-        configure(call, |call, own| {
-            number(call, 0, &mut own.encode_depth, 1..=INT)
+        configure(call, |call, settings| {
+            number(call, 0, &mut settings.encode_depth, 1..=MAX_SETTING)
         })
     }),
     Native::new("encode_number_precision", |call| {
-        configure(call, |call, own| number(call, 0, &mut own.digits, 1..=14))
+        configure(call, |call, settings| {
+            number(call, 0, &mut settings.digits, 1..=14)
+        })
     }),
     Native::new("encode_sparse_array", |call| {
-        configure(call, |call, own| {
-            switch(call, &mut own.converts_sparse)?;
-            number(call, 1, &mut own.ratio, 0..=INT)?;
-            number(call, 2, &mut own.safe, 0..=INT)
+        configure(call, |call, settings| {
+            set_flag(call, &mut settings.converts_sparse)?;
+            number(call, 1, &mut settings.ratio, 0..=MAX_SETTING)?;
+            number(call, 2, &mut settings.safe, 0..=MAX_SETTING)
         })
     }),
 ];
 
 /// The largest integer of a setting.
-const INT: i64 = i32::MAX as i64;
+const MAX_SETTING: i64 = i32::MAX as i64;
 
 /// Makes the next call use the settings of a copy.
 pub(super) fn choose_instance(call: &mut Call<'_>) -> Result<(), Error> {
@@ -191,15 +198,15 @@ fn number(
 ) -> Result<(), Error> {
     *value = call.integer_or(index, *value)?;
     if !range.contains(value) {
-        let (least, most) = range.into_inner();
-        return Err(call.bad_argument(0, &format!("expected integer between {least} and {most}")));
+        let (min, max) = range.into_inner();
+        return Err(call.bad_argument(0, &format!("expected integer between {min} and {max}")));
     }
     call.give(*value as f64);
     Ok(())
 }
 
 /// Sets a boolean unless the argument is `nil`, and returns it.
-fn switch(call: &mut Call<'_>, value: &mut bool) -> Result<(), Error> {
+fn set_flag(call: &mut Call<'_>, value: &mut bool) -> Result<(), Error> {
     *value = match call.get(0) {
         Value::Nil => *value,
         Value::False => false,
@@ -226,11 +233,12 @@ fn invalid_numbers(call: &mut Call<'_>, settings: &mut Settings) -> Result<(), E
     if settings.writes_null {
         return call.give_text(b"null".to_vec());
     }
-    switch(call, &mut settings.writes_infinite)
+    set_flag(call, &mut settings.writes_infinite)
 }
 
 fn decode(call: &mut Call<'_>) -> Result<(), Error> {
-    let (settings, maker) = (call.machine.settings.json.take(), call.maker());
+    let settings = call.machine.settings.json.take();
+    let maker = call.maker();
     if call.len() != 1 {
         return Err(call.bad_argument(0, "expected 1 argument"));
     }
@@ -238,6 +246,7 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
     if matches!(text.bytes(), [0, ..] | [_, 0, ..]) {
         return Err(call.error("JSON parser does not support UTF-16 or UTF-32"));
     }
+
     call.start(async move {
         Ok(smallvec![
             Reader::new(text.bytes(), &settings, maker)
@@ -248,10 +257,12 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn encode(call: &mut Call<'_>) -> Result<(), Error> {
-    let (settings, maker) = (call.machine.settings.json.take(), call.maker());
+    let settings = call.machine.settings.json.take();
+    let maker = call.maker();
     if call.len() != 1 {
         return Err(call.bad_argument(0, "expected 1 argument"));
     }
+
     let value = call.get(0).clone();
     call.start(async move {
         let mut writer = Writer {
@@ -270,12 +281,12 @@ struct Writer {
     bytes: Vec<u8>,
 }
 
-fn unsupported(value: &Value, reason: &str) -> Problem {
-    Problem::Raised(format!("Cannot serialise {}: {reason}", value.type_name()))
+fn unsupported(value: &Value, reason: &str) -> TaskError {
+    TaskError::Raised(format!("Cannot serialise {}: {reason}", value.type_name()))
 }
 
 impl Writer {
-    async fn value(&mut self, value: &Value, depth: i64) -> Result<(), Problem> {
+    async fn value(&mut self, value: &Value, depth: i64) -> Result<(), TaskError> {
         match value {
             Value::Nil | Value::Null => self.bytes.extend(b"null"),
             Value::False => self.bytes.extend(b"false"),
@@ -285,11 +296,12 @@ impl Writer {
             Value::Table(table) => Box::pin(self.table(table, depth + 1)).await?,
             other => return Err(unsupported(other, "type not supported")),
         }
+
         self.maker.work(VALUE_STEPS).await;
         self.maker.reserve(self.bytes.len())
     }
 
-    fn number(&mut self, number: f64) -> Result<(), Problem> {
+    fn number(&mut self, number: f64) -> Result<(), TaskError> {
         let settings = &self.settings;
         if !number.is_finite() && settings.writes_null {
             self.bytes.extend(b"null");
@@ -298,13 +310,13 @@ impl Writer {
         } else if number.is_nan() {
             self.bytes.extend(b"nan");
         } else {
-            self.maker.0.count(steps_to_show(&Value::from(number)));
+            self.maker.0.count(formatting_steps(&Value::from(number)));
             write_number(number, settings.digits as usize, &mut self.bytes);
         }
         Ok(())
     }
 
-    async fn quoted(&mut self, text: &[u8]) -> Result<(), Problem> {
+    async fn quoted(&mut self, text: &[u8]) -> Result<(), TaskError> {
         self.bytes.push(b'"');
         for chunk in text.chunks(CHUNK) {
             self.escape(chunk);
@@ -340,13 +352,14 @@ impl Writer {
         }
     }
 
-    async fn table(&mut self, table: &Table, depth: i64) -> Result<(), Problem> {
-        if depth > self.settings.encode_depth.min(DEEPEST) {
-            return Err(Problem::Raised(format!(
+    async fn table(&mut self, table: &Table, depth: i64) -> Result<(), TaskError> {
+        if depth > self.settings.encode_depth.min(MAX_DEPTH) {
+            return Err(TaskError::Raised(format!(
                 "Cannot serialise, excessive nesting ({depth})"
             )));
         }
         self.maker.work(TABLE_STEPS).await;
+
         let length = self.length(table)?;
         if length > 0 {
             for index in 1..=length {
@@ -357,6 +370,7 @@ impl Writer {
             self.bytes.push(b']');
             return Ok(());
         }
+
         self.bytes.push(b'{');
         for (index, (key, value)) in table.entries().enumerate() {
             if index > 0 {
@@ -379,24 +393,28 @@ impl Writer {
     }
 
     /// Returns the length of the array that a table becomes, or 0 if it becomes an object.
-    fn length(&self, table: &Table) -> Result<i64, Problem> {
+    fn length(&self, table: &Table) -> Result<i64, TaskError> {
         // An index beyond 32 bits, such as a time in milliseconds, makes the table an object, as in Redis.
-        let Some(most) = largest_index(table).filter(|(most, _)| *most <= INT) else {
+        let Some((max_index, count)) = largest_index(table) else {
             return Ok(0);
         };
+        if max_index > MAX_SETTING {
+            return Ok(0);
+        }
+
         let Settings {
             converts_sparse,
             ratio,
             safe,
             ..
         } = self.settings;
-        if ratio > 0 && most.0 > most.1.saturating_mul(ratio) && most.0 > safe {
+        if ratio > 0 && max_index > count.saturating_mul(ratio) && max_index > safe {
             if converts_sparse {
                 return Ok(0);
             }
             return Err("Cannot serialise table: excessively sparse array".into());
         }
-        Ok(most.0)
+        Ok(max_index)
     }
 }
 
@@ -407,9 +425,9 @@ pub(super) fn largest_index(table: &Table) -> Option<(i64, i64)> {
     }
     table
         .entries()
-        .try_fold((0, 0), |(most, count), (key, _)| match key.number() {
+        .try_fold((0, 0), |(max, count), (key, _)| match key.number() {
             Some(number) if number >= 1.0 && floor(number) == number => {
-                Some((i64::max(most, number as i64), count + 1))
+                Some((i64::max(max, number as i64), count + 1))
             }
             _ => None,
         })

@@ -1,18 +1,18 @@
-//! The reader of `cjson`. Its errors are those of the library in Redis.
+//! The decoder of `cjson`. Its error messages equal those in Redis.
 
-use super::json::{DEEPEST, Settings};
+use super::json::{MAX_DEPTH, Settings};
 use crate::native::Maker;
 use crate::number::parse_number;
-use crate::task::Problem;
-use crate::text::PARSING;
+use crate::task::TaskError;
+use crate::text::PARSE_COST;
 use crate::value::Value;
 
 /// The steps for reading a value.
 const VALUE_STEPS: usize = 12;
 
-/// A part of a document.
+/// A token of JSON.
 enum Token {
-    Sign(u8),
+    Symbol(u8),
     Value(Value),
     End,
     Error(&'static str),
@@ -38,7 +38,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub(super) async fn document(&mut self) -> Result<Value, Problem> {
+    pub(super) async fn document(&mut self) -> Result<Value, TaskError> {
         let token = self.next();
         let value = self.value(token, 0).await?;
         match self.next() {
@@ -47,14 +47,14 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn unexpected(&self, wanted: &str, found: &Token) -> Problem {
+    fn unexpected(&self, expected: &str, found: &Token) -> TaskError {
         let name = match found {
-            Token::Sign(b'{') => "T_OBJ_BEGIN",
-            Token::Sign(b'}') => "T_OBJ_END",
-            Token::Sign(b'[') => "T_ARR_BEGIN",
-            Token::Sign(b']') => "T_ARR_END",
-            Token::Sign(b':') => "T_COLON",
-            Token::Sign(_) => "T_COMMA",
+            Token::Symbol(b'{') => "T_OBJ_BEGIN",
+            Token::Symbol(b'}') => "T_OBJ_END",
+            Token::Symbol(b'[') => "T_ARR_BEGIN",
+            Token::Symbol(b']') => "T_ARR_END",
+            Token::Symbol(b':') => "T_COLON",
+            Token::Symbol(_) => "T_COMMA",
             Token::Value(Value::Text(_)) => "T_STRING",
             Token::Value(Value::Number(_)) => "T_NUMBER",
             Token::Value(Value::False | Value::True) => "T_BOOLEAN",
@@ -62,71 +62,75 @@ impl<'a> Reader<'a> {
             Token::End => "T_END",
             Token::Error(name) => name,
         };
-        Problem::Raised(format!(
-            "Expected {wanted} but found {name} at character {}",
+
+        TaskError::Raised(format!(
+            "Expected {expected} but found {name} at character {}",
             self.begin + 1
         ))
     }
 
-    async fn value(&mut self, token: Token, depth: i64) -> Result<Value, Problem> {
+    async fn value(&mut self, token: Token, depth: i64) -> Result<Value, TaskError> {
         self.maker.reserve(0)?;
         self.maker.work(VALUE_STEPS).await;
         match token {
             Token::Value(value) => Ok(value),
-            Token::Sign(b'{') => Box::pin(self.object(depth + 1)).await,
-            Token::Sign(b'[') => Box::pin(self.array(depth + 1)).await,
+            Token::Symbol(b'{') => Box::pin(self.object(depth + 1)).await,
+            Token::Symbol(b'[') => Box::pin(self.array(depth + 1)).await,
             other => Err(self.unexpected("value", &other)),
         }
     }
 
-    fn check(&self, depth: i64) -> Result<(), Problem> {
-        if depth > self.settings.decode_depth.min(DEEPEST) {
+    fn check_depth(&self, depth: i64) -> Result<(), TaskError> {
+        if depth > self.settings.decode_depth.min(MAX_DEPTH) {
             let at = self.begin + 1;
-            return Err(Problem::Raised(format!(
+            return Err(TaskError::Raised(format!(
                 "Found too many nested data structures ({depth}) at character {at}"
             )));
         }
         Ok(())
     }
 
-    async fn object(&mut self, depth: i64) -> Result<Value, Problem> {
-        self.check(depth)?;
+    async fn object(&mut self, depth: i64) -> Result<Value, TaskError> {
+        self.check_depth(depth)?;
         let table = self.maker.table(0, 0);
         let mut token = self.next();
-        if matches!(token, Token::Sign(b'}')) {
+        if matches!(token, Token::Symbol(b'}')) {
             return Ok(Value::Table(table));
         }
+
         loop {
             let key = match token {
                 Token::Value(key @ Value::Text(_)) => key,
                 other => return Err(self.unexpected("object key string", &other)),
             };
             match self.next() {
-                Token::Sign(b':') => {}
+                Token::Symbol(b':') => {}
                 other => return Err(self.unexpected("colon", &other)),
             }
+
             let value = self.next();
             table.set(&key, self.value(value, depth).await?);
             match self.next() {
-                Token::Sign(b'}') => return Ok(Value::Table(table)),
-                Token::Sign(b',') => token = self.next(),
+                Token::Symbol(b'}') => return Ok(Value::Table(table)),
+                Token::Symbol(b',') => token = self.next(),
                 other => return Err(self.unexpected("comma or object end", &other)),
             }
         }
     }
 
-    async fn array(&mut self, depth: i64) -> Result<Value, Problem> {
-        self.check(depth)?;
+    async fn array(&mut self, depth: i64) -> Result<Value, TaskError> {
+        self.check_depth(depth)?;
         let table = self.maker.table(0, 0);
         let mut token = self.next();
-        if matches!(token, Token::Sign(b']')) {
+        if matches!(token, Token::Symbol(b']')) {
             return Ok(Value::Table(table));
         }
+
         loop {
             table.push(self.value(token, depth).await?);
             match self.next() {
-                Token::Sign(b']') => break,
-                Token::Sign(b',') => token = self.next(),
+                Token::Symbol(b']') => break,
+                Token::Symbol(b',') => token = self.next(),
                 other => return Err(self.unexpected("comma or array end", &other)),
             }
         }
@@ -136,7 +140,7 @@ impl<'a> Reader<'a> {
     fn next(&mut self) -> Token {
         let before = self.at;
         let token = self.token();
-        self.maker.0.spend(PARSING * (self.at - before));
+        self.maker.0.spend(PARSE_COST * (self.at - before));
         token
     }
 
@@ -147,34 +151,36 @@ impl<'a> Reader<'a> {
             .take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r'))
             .count();
         self.begin = self.at;
+
         let rest = &self.text[self.at..];
         match rest.first() {
             None => Token::End,
-            Some(sign @ (b'{' | b'}' | b'[' | b']' | b':' | b',')) => {
+            Some(symbol @ (b'{' | b'}' | b'[' | b']' | b':' | b',')) => {
                 self.at += 1;
-                Token::Sign(*sign)
+                Token::Symbol(*symbol)
             }
             Some(b'"') => self.quoted(),
-            Some(b'n') if rest.starts_with(b"null") => self.word(4, Value::Null),
-            Some(b't') if rest.starts_with(b"true") => self.word(4, Value::True),
-            Some(b'f') if rest.starts_with(b"false") => self.word(5, Value::False),
+            Some(b'n') if rest.starts_with(b"null") => self.literal(4, Value::Null),
+            Some(b't') if rest.starts_with(b"true") => self.literal(4, Value::True),
+            Some(b'f') if rest.starts_with(b"false") => self.literal(5, Value::False),
             Some(b'-' | b'0'..=b'9' | b'i' | b'I' | b'n' | b'N') => self.number(),
             _ => Token::Error("invalid token"),
         }
     }
 
-    const fn word(&mut self, length: usize, value: Value) -> Token {
+    const fn literal(&mut self, length: usize, value: Value) -> Token {
         self.at += length;
         Token::Value(value)
     }
 
-    /// Reads the longest text that is a number.
+    /// Reads the longest prefix that parses as a number.
     fn number(&mut self) -> Token {
         let rest = &self.text[self.at..];
         let is_part =
             |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'+' | b'-');
-        let most = rest.iter().take(64).take_while(is_part).count();
-        for length in (1..=most).rev() {
+        let max_len = rest.iter().take(64).take_while(is_part).count();
+
+        for length in (1..=max_len).rev() {
             let text = &rest[..length];
             let is_plain = text
                 .iter()
@@ -186,6 +192,7 @@ impl<'a> Reader<'a> {
                 return Token::Value(Value::from(number));
             }
         }
+
         Token::Error(if self.text[self.at].is_ascii_alphabetic() {
             "invalid token"
         } else {
@@ -203,64 +210,64 @@ impl<'a> Reader<'a> {
                 .position(|byte| matches!(byte, b'"' | b'\\'))
                 .unwrap_or(rest.len());
             self.at += plain;
+
             // A string without escapes needs no buffer.
             if text.is_empty() && rest.get(plain) == Some(&b'"') {
                 self.at += 1;
                 return Token::Value(self.maker.text(&rest[..plain]));
             }
+
             text.extend_from_slice(&rest[..plain]);
             match rest[plain..] {
                 [b'"', ..] => {
                     self.at += 1;
                     return Token::Value(self.maker.text(&text));
                 }
-                [b'\\', letter, ..] => {
-                    let byte = match letter {
+                [b'\\', ch, ..] => {
+                    let byte = match ch {
                         b'b' => 8,
                         b't' => b'\t',
                         b'n' => b'\n',
                         b'f' => 12,
                         b'r' => b'\r',
-                        b'"' | b'\\' | b'/' => letter,
+                        b'"' | b'\\' | b'/' => ch,
                         b'u' => match self.unicode() {
-                            Some(letter) => {
+                            Some(ch) => {
                                 let mut buffer = [0; 4];
-                                text.extend_from_slice(letter.encode_utf8(&mut buffer).as_bytes());
+                                text.extend_from_slice(ch.encode_utf8(&mut buffer).as_bytes());
                                 continue;
                             }
-                            None => return self.wrong("invalid unicode escape code"),
+                            None => return self.error_here("invalid unicode escape code"),
                         },
-                        _ => return self.wrong("invalid escape code"),
+                        _ => return self.error_here("invalid escape code"),
                     };
                     text.push(byte);
                     self.at += 2;
                 }
                 _ => {
                     self.at = self.text.len();
-                    return self.wrong("unexpected end of string");
+                    return self.error_here("unexpected end of string");
                 }
             }
         }
     }
 
     /// Returns an error at the current position.
-    const fn wrong(&mut self, text: &'static str) -> Token {
+    const fn error_here(&mut self, text: &'static str) -> Token {
         self.begin = self.at;
         Token::Error(text)
     }
 
-    /// Reads a letter written as `\u` and four digits, or as two of them.
+    /// Reads a character written as one `\uXXXX` escape, or as a surrogate pair of them.
     fn unicode(&mut self) -> Option<char> {
         let unit = |at: usize| {
-            let digits = self
-                .text
-                .get(at + 2..at + 6)
-                .filter(|_| self.text[at..].starts_with(b"\\u"))?;
+            let digits = self.text.get(at..at + 6)?.strip_prefix(b"\\u")?;
             u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
         };
+
         let units = [unit(self.at)?, unit(self.at + 6).unwrap_or(0)];
-        let letter = char::decode_utf16(units).next()?.ok()?;
-        self.at += 6 * letter.len_utf16();
-        Some(letter)
+        let ch = char::decode_utf16(units).next()?.ok()?;
+        self.at += 6 * ch.len_utf16();
+        Some(ch)
     }
 }

@@ -7,8 +7,8 @@ use crate::machine::Error;
 use crate::native::{Call, Native};
 use crate::number::floor;
 
-/// The largest number of `math.random`, in C and Redis.
-const MOST: u64 = 0x7fff_ffff;
+/// The largest raw result of the random generator, as in C and Redis.
+const RAND_MAX: u64 = 0x7fff_ffff;
 
 /// One degree in radians.
 const DEGREE: f64 = std::f64::consts::PI / 180.0;
@@ -81,15 +81,13 @@ fn frexp(call: &mut Call<'_>) -> Result<(), Error> {
 fn modf(call: &mut Call<'_>) -> Result<(), Error> {
     let number = call.number(0)?;
     let whole = number.trunc();
+    let fraction = if number.is_infinite() {
+        0.0
+    } else {
+        number - whole
+    };
     call.give(whole);
-    call.give(
-        (if number.is_infinite() {
-            0.0
-        } else {
-            number - whole
-        })
-        .copysign(number),
-    );
+    call.give(fraction.copysign(number));
     Ok(())
 }
 
@@ -97,25 +95,28 @@ fn modf(call: &mut Call<'_>) -> Result<(), Error> {
 fn random(call: &mut Call<'_>) -> Result<(), Error> {
     let state = &mut call.machine.settings.random;
     *state = state.wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) & 0xFFFF_FFFF_FFFF;
-    let part = ((*state >> 17) % MOST) as f64 / MOST as f64;
+    let fraction = ((*state >> 17) % RAND_MAX) as f64 / RAND_MAX as f64;
+
     let result = match call.len() {
-        0 => part,
+        0 => fraction,
         1 => {
-            let most = call.integer(0)?;
-            if most < 1 {
+            let max = call.integer(0)?;
+            if max < 1 {
                 return Err(call.bad_argument(0, "interval is empty"));
             }
-            (part * most as f64).floor() + 1.0
+            (fraction * max as f64).floor() + 1.0
         }
         2 => {
-            let (least, most) = (call.integer(0)?, call.integer(1)?);
-            if most < least {
+            let min = call.integer(0)?;
+            let max = call.integer(1)?;
+            if max < min {
                 return Err(call.bad_argument(1, "interval is empty"));
             }
-            (part * (most.wrapping_sub(least).wrapping_add(1)) as f64).floor() + least as f64
+            (fraction * (max.wrapping_sub(min).wrapping_add(1)) as f64).floor() + min as f64
         }
         _ => return Err(call.error("wrong number of arguments")),
     };
+
     call.give(result);
     Ok(())
 }

@@ -6,27 +6,28 @@ use super::json::largest_index;
 use crate::machine::Error;
 use crate::native::{Call, MAX_RESULTS, Maker, Native};
 use crate::table::Table;
-use crate::task::{Problem, Values};
+use crate::task::{TaskError, Values};
 use crate::value::Value;
 
-/// Deepest nesting that is written. What is deeper becomes nil, as in Redis.
-const DEEPEST: usize = 16;
+/// Maximum nesting depth for encoding. Deeper tables become nil, as in Redis.
+const MAX_ENCODE_DEPTH: usize = 16;
 
-/// Deepest nesting that is read.
-const NESTED: usize = 200;
+/// Maximum nesting depth for decoding.
+const MAX_DECODE_DEPTH: usize = 200;
 
 /// The steps for reading or writing a value, and those that a table adds.
 const VALUE_STEPS: usize = 3;
 const TABLE_STEPS: usize = 10;
 
-const SHORT: &str = "Missing bytes in input.";
+const TRUNCATED: &str = "Missing bytes in input.";
 const MALFORMED: &str = "Bad data format in input.";
 
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("pack", pack),
     Native::new("unpack", |call| unpack(call, 0, 0)),
     Native::new("unpack_limit", |call| {
-        let (limit, offset) = (call.integer(1)?, call.integer_or(2, 0)?);
+        let limit = call.integer(1)?;
+        let offset = call.integer_or(2, 0)?;
         unpack(call, limit, offset)
     }),
     Native::new("unpack_one", |call| {
@@ -39,6 +40,7 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
     if call.is_empty() {
         return Err(call.error("bad argument #0 to 'pack' (MessagePack pack needs input.)"));
     }
+
     let values: Values = (0..call.len())
         .map(|index| call.get(index).clone())
         .collect();
@@ -57,7 +59,7 @@ async fn write(
     value: &Value,
     out: &mut Vec<u8>,
     depth: usize,
-) -> Result<(), Problem> {
+) -> Result<(), TaskError> {
     match value {
         Value::False => out.push(0xc2),
         Value::True => out.push(0xc3),
@@ -72,11 +74,12 @@ async fn write(
             }
             maker.append(out, text.bytes())?;
         }
-        Value::Table(table) if depth < DEEPEST => {
+        Value::Table(table) if depth < MAX_ENCODE_DEPTH => {
             Box::pin(write_table(maker, table, out, depth)).await?;
         }
         _ => out.push(0xc0),
     }
+
     maker.work(VALUE_STEPS).await;
     maker.reserve(out.len())
 }
@@ -95,6 +98,7 @@ fn write_number(number: f64, out: &mut Vec<u8>) {
         }
         return write_head(0xcb, &number.to_be_bytes(), out);
     }
+
     match integer {
         -32..128 => out.push(integer as u8),
         128..256 => out.extend([0xcc, integer as u8]),
@@ -113,9 +117,10 @@ async fn write_table(
     table: &Table,
     out: &mut Vec<u8>,
     depth: usize,
-) -> Result<(), Problem> {
+) -> Result<(), TaskError> {
     maker.work(TABLE_STEPS).await;
-    let length = largest_index(table).filter(|(most, count)| most == count);
+
+    let length = largest_index(table).filter(|(max_index, count)| max_index == count);
     if let Some((length, _)) = length {
         match length {
             0..16 => out.push(0x90 | length as u8),
@@ -123,16 +128,12 @@ async fn write_table(
             _ => write_head(0xdd, &(length as u32).to_be_bytes(), out),
         }
         for index in 1..=length {
-            write(
-                maker,
-                &table.get(&Value::from(index as f64)),
-                out,
-                depth + 1,
-            )
-            .await?;
+            let element = table.get(&Value::from(index as f64));
+            write(maker, &element, out, depth + 1).await?;
         }
         return Ok(());
     }
+
     match table.entries().count() {
         length @ 0..16 => out.push(0x80 | length as u8),
         length @ 16..0x1_0000 => write_head(0xde, &(length as u16).to_be_bytes(), out),
@@ -159,6 +160,7 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
             "Start offset {offset} greater than input length {length}."
         )));
     }
+
     let maker = call.maker();
     call.start(async move {
         let mut reader = Reader { rest: &text.bytes()[offset as usize..], maker };
@@ -169,6 +171,7 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
             }
             values.push(reader.value(0).await?);
         }
+
         if limit > 0 {
             let end = length - reader.rest.len();
             values.insert(0, Value::from(if end == length { -1.0 } else { end as f64 }));
@@ -183,31 +186,32 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn take(&mut self, count: usize) -> Result<&[u8], Problem> {
-        let (taken, rest) = self.rest.split_at_checked(count).ok_or(SHORT)?;
+    fn take(&mut self, count: usize) -> Result<&[u8], TaskError> {
+        let (taken, rest) = self.rest.split_at_checked(count).ok_or(TRUNCATED)?;
         self.rest = rest;
         Ok(taken)
     }
 
-    /// Reads a number of some bytes, the highest first.
-    fn unsigned(&mut self, size: usize) -> Result<u64, Problem> {
+    /// Reads a big-endian integer of `size` bytes.
+    fn unsigned(&mut self, size: usize) -> Result<u64, TaskError> {
         Ok(self
             .take(size)?
             .iter()
             .fold(0, |sum, byte| sum << 8 | u64::from(*byte)))
     }
 
-    fn signed(&mut self, size: usize) -> Result<f64, Problem> {
+    fn signed(&mut self, size: usize) -> Result<f64, TaskError> {
         let shift = 64 - 8 * size as u32;
         Ok((((self.unsigned(size)? << shift) as i64) >> shift) as f64)
     }
 
-    async fn value(&mut self, depth: usize) -> Result<Value, Problem> {
-        if depth > NESTED {
+    async fn value(&mut self, depth: usize) -> Result<Value, TaskError> {
+        if depth > MAX_DECODE_DEPTH {
             return Err(MALFORMED.into());
         }
         self.maker.reserve(0)?;
         self.maker.work(VALUE_STEPS).await;
+
         let kind = self.take(1)?[0];
         Ok(match kind {
             0..0x80 => Value::from(f64::from(kind)),
@@ -222,14 +226,12 @@ impl Reader<'_> {
             0xcb => Value::from(f64::from_bits(self.unsigned(8)?)),
             0xcc..=0xcf => Value::from(self.unsigned(1 << (kind - 0xcc))? as f64),
             0xd0..=0xd3 => Value::from(self.signed(1 << (kind - 0xd0))?),
-            0xc4..=0xc6 | 0xd9..=0xdb => {
-                let size = 1
-                    << if kind < 0xd0 {
-                        kind - 0xc4
-                    } else {
-                        kind - 0xd9
-                    };
-                let length = self.unsigned(size)?;
+            0xc4..=0xc6 => {
+                let length = self.unsigned(1 << (kind - 0xc4))?;
+                self.text(length)?
+            }
+            0xd9..=0xdb => {
+                let length = self.unsigned(1 << (kind - 0xd9))?;
                 self.text(length)?
             }
             0xdc | 0xdd => {
@@ -244,12 +246,12 @@ impl Reader<'_> {
         })
     }
 
-    fn text(&mut self, length: u64) -> Result<Value, Problem> {
+    fn text(&mut self, length: u64) -> Result<Value, TaskError> {
         let maker = self.maker.clone();
         Ok(maker.text(self.take(usize::try_from(length).unwrap_or(usize::MAX))?))
     }
 
-    async fn array(&mut self, length: u64, depth: usize) -> Result<Value, Problem> {
+    async fn array(&mut self, length: u64, depth: usize) -> Result<Value, TaskError> {
         let table = self.maker.table(0, 0);
         for index in 1..=length {
             table.set(&Value::from(index as f64), self.value(depth + 1).await?);
@@ -257,10 +259,11 @@ impl Reader<'_> {
         Ok(Value::Table(table))
     }
 
-    async fn map(&mut self, length: u64, depth: usize) -> Result<Value, Problem> {
+    async fn map(&mut self, length: u64, depth: usize) -> Result<Value, TaskError> {
         let table = self.maker.table(0, 0);
         for _ in 0..length {
-            let (key, value) = (self.value(depth + 1).await?, self.value(depth + 1).await?);
+            let key = self.value(depth + 1).await?;
+            let value = self.value(depth + 1).await?;
             table.set(&key, value);
         }
         Ok(Value::Table(table))

@@ -1,16 +1,16 @@
-//! `struct`: values as bytes of a given format.
+//! `struct`: packs values into bytes, as a format string describes.
 
 use crate::machine::Error;
 use crate::native::{Call, MAX_RESULTS, Native};
 use crate::number::to_unsigned;
-use crate::text::PARSING;
+use crate::text::PARSE_COST;
 use crate::value::Value;
 
-/// Largest size of an integer.
-const LARGEST: usize = 32;
+/// Maximum size of an integer, in bytes.
+const MAX_INTEGER_SIZE: usize = 32;
 
-/// The steps for a letter of a format.
-const LETTER_STEPS: usize = 4;
+/// The steps for one option of a format.
+const OPTION_STEPS: usize = 4;
 
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("pack", pack),
@@ -18,16 +18,16 @@ pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("unpack", unpack),
 ];
 
-/// Reads a format, and knows its byte order and alignment so far.
+/// A parser of format strings, with the current byte order and alignment.
 struct Format<'a> {
     rest: &'a [u8],
-    is_big: bool,
+    is_big_endian: bool,
     alignment: usize,
 }
 
 /// One value of a format.
 struct Item {
-    letter: u8,
+    option: u8,
     size: usize,
     /// Number of zeros before the value.
     padding: usize,
@@ -35,10 +35,10 @@ struct Item {
 
 impl<'a> Format<'a> {
     fn new(call: &Call<'_>, text: &'a [u8]) -> Self {
-        call.spend(PARSING * text.len());
+        call.spend(PARSE_COST * text.len());
         Self {
             rest: text,
-            is_big: false,
+            is_big_endian: false,
             alignment: 1,
         }
     }
@@ -51,6 +51,7 @@ impl<'a> Format<'a> {
             .count();
         let (number, rest) = self.rest.split_at(digits);
         self.rest = rest;
+
         let add = |sum: usize, digit: &u8| {
             sum.saturating_mul(10)
                 .saturating_add(usize::from(digit - b'0'))
@@ -60,14 +61,15 @@ impl<'a> Format<'a> {
 
     /// Returns the next value. `at` is the number of bytes before it.
     fn next(&mut self, call: &Call<'_>, at: usize) -> Result<Option<Item>, Error> {
-        while let [letter, rest @ ..] = self.rest {
+        while let [option, rest @ ..] = self.rest {
             self.rest = rest;
-            call.machine.shared.meter.count(LETTER_STEPS);
+            call.machine.shared.meter.count(OPTION_STEPS);
             call.check_time()?;
-            let size = match letter {
+
+            let size = match option {
                 b' ' => continue,
                 b'<' | b'>' => {
-                    self.is_big = *letter == b'>';
+                    self.is_big_endian = *option == b'>';
                     continue;
                 }
                 b'!' => {
@@ -88,16 +90,17 @@ impl<'a> Format<'a> {
                 b'c' => self.number().unwrap_or(1),
                 b's' => 0,
                 other => {
-                    let letter = char::from(*other);
-                    return Err(call.bad_argument(0, &format!("invalid format option '{letter}'")));
+                    let option = char::from(*other);
+                    return Err(call.bad_argument(0, &format!("invalid format option '{option}'")));
                 }
             };
-            if matches!(letter, b'i' | b'I') && size > LARGEST {
+            if matches!(option, b'i' | b'I') && size > MAX_INTEGER_SIZE {
                 return Err(call.error(&format!(
-                    "integral size {size} is larger than limit of {LARGEST}"
+                    "integral size {size} is larger than limit of {MAX_INTEGER_SIZE}"
                 )));
             }
-            let unit = if matches!(letter, b'c' | b's') {
+
+            let unit = if matches!(option, b'c' | b's') {
                 0
             } else {
                 size.min(self.alignment)
@@ -108,7 +111,7 @@ impl<'a> Format<'a> {
                 0
             };
             return Ok(Some(Item {
-                letter: *letter,
+                option: *option,
                 size,
                 padding,
             }));
@@ -116,8 +119,9 @@ impl<'a> Format<'a> {
         Ok(None)
     }
 
+    /// Converts between little-endian and the format's byte order.
     fn order(&self, mut bytes: Vec<u8>) -> Vec<u8> {
-        if self.is_big {
+        if self.is_big_endian {
             bytes.reverse();
         }
         bytes
@@ -126,15 +130,18 @@ impl<'a> Format<'a> {
 
 fn pack(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
-    let (mut format, mut bytes, mut argument) = (Format::new(call, text.bytes()), Vec::new(), 1);
+    let mut format = Format::new(call, text.bytes());
+    let mut bytes = Vec::new();
+    let mut argument = 1;
+
     while let Some(Item {
-        letter,
+        option,
         size,
         padding,
     }) = format.next(call, bytes.len())?
     {
         bytes.resize(bytes.len() + padding, 0);
-        let value = match letter {
+        let value = match option {
             b'x' => {
                 bytes.push(0);
                 continue;
@@ -144,11 +151,13 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
             b'c' | b's' => {
                 let text = call.text(argument)?;
                 let size = if size == 0 { text.bytes().len() } else { size };
-                let part = text.bytes().get(..size);
-                let mut part = part
-                    .ok_or_else(|| call.bad_argument(argument, "string too short"))?
-                    .to_vec();
-                part.extend((letter == b's').then_some(0));
+                let Some(part) = text.bytes().get(..size) else {
+                    return Err(call.bad_argument(argument, "string too short"));
+                };
+                let mut part = part.to_vec();
+                if option == b's' {
+                    part.push(0);
+                }
                 part
             }
             _ => {
@@ -157,43 +166,50 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
                 format.order(value)
             }
         };
+
         argument += 1;
         bytes.extend(value);
         call.reserve(bytes.len())?;
     }
+
     call.give_text(bytes)
 }
 
 fn size(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
-    let (mut format, mut total) = (Format::new(call, text.bytes()), 0_usize);
+    let mut format = Format::new(call, text.bytes());
+    let mut total = 0_usize;
     while let Some(Item {
-        letter,
+        option,
         size,
         padding,
     }) = format.next(call, total)?
     {
-        if letter == b's' {
+        if option == b's' {
             return Err(call.bad_argument(0, "variable-size format 's'"));
         }
-        if letter == b'c' && size == 0 {
+        if option == b'c' && size == 0 {
             return Err(call.bad_argument(0, "variable-length format 'c0'"));
         }
         total = total.saturating_add(padding).saturating_add(size);
     }
+
     call.give(total as f64);
     Ok(())
 }
 
 fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
-    let (text, data) = (call.text(0)?, call.text(1)?);
+    let text = call.text(0)?;
+    let data = call.text(1)?;
     let Ok(mut at) = usize::try_from(call.integer_or(2, 1)?.saturating_sub(1)) else {
         return Err(call.bad_argument(2, "offset must be 1 or greater"));
     };
-    let (mut format, data) = (Format::new(call, text.bytes()), data.bytes());
+
+    let mut format = Format::new(call, text.bytes());
+    let data = data.bytes();
     let mut values = Vec::new();
     while let Some(Item {
-        letter,
+        option,
         mut size,
         padding,
     }) = format.next(call, at)?
@@ -201,34 +217,39 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
         if values.len() >= MAX_RESULTS {
             return Err(call.error("stack overflow (too many results)"));
         }
+
         at += padding;
-        if letter == b'c' && size == 0 {
+        if option == b'c' && size == 0 {
             let Some(previous) = values.pop().as_ref().and_then(Value::number) else {
                 return Err(call.error("format 'c0' needs a previous size"));
             };
             size = previous as usize;
         }
         let rest = data.get(at..).unwrap_or_default();
-        if letter == b's' {
+        if option == b's' {
             let end = rest.iter().position(|byte| *byte == 0);
             call.spend(end.unwrap_or(rest.len()));
             size = end.ok_or_else(|| call.error("unfinished string in data"))?;
         }
-        let Some(bytes) = rest.get(..size).filter(|_| at <= data.len()) else {
+
+        if at > data.len() || size > rest.len() {
             return Err(call.bad_argument(1, "data string too short"));
-        };
+        }
+        let bytes = &rest[..size];
         call.reserve(size)?;
         at += size;
-        match letter {
+
+        match option {
             b'x' => {}
             b'c' => values.push(call.maker().text(bytes)),
             b's' => {
                 values.push(call.maker().text(bytes));
                 at += 1;
             }
-            _ => values.push(Value::from(number(letter, format.order(bytes.to_vec())))),
+            _ => values.push(Value::from(number(option, format.order(bytes.to_vec())))),
         }
     }
+
     for value in values {
         call.give(value);
     }
@@ -236,15 +257,16 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the number that some bytes mean, the lowest first.
-fn number(letter: u8, mut bytes: Vec<u8>) -> f64 {
+/// Decodes a number from little-endian bytes.
+fn number(option: u8, mut bytes: Vec<u8>) -> f64 {
     let size = bytes.len().min(8);
     bytes.resize(8, 0);
     let bits = bytes
         .iter()
         .rev()
         .fold(0, |sum, byte| sum << 8 | u64::from(*byte));
-    match letter {
+
+    match option {
         b'f' => f32::from_bits(bits as u32).into(),
         b'd' => f64::from_bits(bits),
         b'b' | b'h' | b'l' | b'i' if size > 0 => {

@@ -1,6 +1,6 @@
 //! Patterns, as in `string.find`.
 //!
-//! The matcher backtracks with a stack of its own, so that a search can pause.
+//! The matcher backtracks with an explicit stack, so that a search can pause.
 
 use std::task::Poll;
 
@@ -8,31 +8,31 @@ use smallvec::SmallVec;
 
 use super::class::Class;
 use crate::native::Maker;
-use crate::task::Problem;
+use crate::task::TaskError;
 use crate::value::Value;
 
-/// Most captures of a pattern.
-const CAPTURES: usize = 32;
+/// Maximum number of captures in a pattern.
+const MAX_CAPTURES: usize = 32;
 
-/// Most parts of a pattern that wait for the rest of it.
-const DEEPEST: usize = 1 << 16;
+/// Maximum size of the backtracking stack.
+const MAX_RETRIES: usize = 1 << 16;
 
 /// Bytes of the pattern that are compared with the text without a pause.
 const CHUNK: usize = 1 << 14;
 
-/// The length of a capture whose end was not found yet, and of one that is only a position.
+/// The length of a capture whose end has not been found yet, and of a position capture.
 const OPEN: usize = usize::MAX;
 const POSITION: usize = usize::MAX - 1;
 
-type Found = Result<Option<usize>, Problem>;
+type Found = Result<Option<usize>, TaskError>;
 
 /// A position in the text and one in the pattern.
-type Place = (usize, usize);
+type Cursor = (usize, usize);
 
 /// A backtracking point, resumed if the rest of the pattern fails. `s` is a position in the text, `p` one in the pattern.
 enum Retry {
-    /// Continues at `s`, and then at each earlier position down to `least`.
-    Shorter { least: usize, s: usize, p: usize },
+    /// Continues at `s`, and then at each earlier position down to `min`.
+    Shorter { min: usize, s: usize, p: usize },
     /// Continues after `s`, if that byte fits the class between `p` and `end`.
     Longer { s: usize, p: usize, end: usize },
     /// Removes the latest capture.
@@ -57,9 +57,9 @@ pub(super) struct Matcher<'a> {
     retries: SmallVec<[Retry; 8]>,
     /// The class with which the pattern begins, and the byte after it.
     leading: Option<(Class<'a>, Option<u8>)>,
-    /// The position at which the match is being tried, and the place at which that try has paused.
+    /// The position at which the match is being tried, and the cursor at which that attempt has paused.
     begin: usize,
-    paused: Option<Place>,
+    paused: Option<Cursor>,
     /// The position up to which a repetition had been scanned when the search paused.
     scanned: usize,
     /// True if the pattern begins with `^`, and matches only at the first position.
@@ -81,13 +81,13 @@ impl<'a> Matcher<'a> {
         } else {
             leading_class(pattern, maker)
         };
-        let (captures, retries) = (SmallVec::new(), SmallVec::new());
+
         Self {
             text,
             pattern,
             maker,
-            captures,
-            retries,
+            captures: SmallVec::new(),
+            retries: SmallVec::new(),
             leading,
             begin: 0,
             paused: None,
@@ -105,8 +105,8 @@ impl<'a> Matcher<'a> {
         !self.captures.is_empty()
     }
 
-    /// Finds the first match that begins at a position or later. Returns its begin and end.
-    pub(super) async fn search(&mut self, at: usize) -> Result<Option<(usize, usize)>, Problem> {
+    /// Finds the first match that begins at a position or later. Returns its start and end.
+    pub(super) async fn search(&mut self, at: usize) -> Result<Option<(usize, usize)>, TaskError> {
         self.begin = at;
         loop {
             match self.advance()? {
@@ -116,20 +116,20 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Does the same, unless it needs a pause.
+    /// Like [`search`](Self::search), but returns `Pending` where that would pause.
     pub(super) fn try_search(
         &mut self,
         at: usize,
-    ) -> Result<Poll<Option<(usize, usize)>>, Problem> {
+    ) -> Result<Poll<Option<(usize, usize)>>, TaskError> {
         self.begin = at;
         Ok(self.advance()?.map(|end| end.map(|end| (self.begin, end))))
     }
 
-    /// Continues the search until it ends or the meter is tired. Returns the end of the match.
-    fn advance(&mut self) -> Result<Poll<Option<usize>>, Problem> {
+    /// Continues the search until it ends or the meter is out of fuel. Returns the end of the match.
+    fn advance(&mut self) -> Result<Poll<Option<usize>>, TaskError> {
         while self.begin <= self.text.len() {
-            let place = self.paused.take().unwrap_or_else(|| self.begin_try());
-            match self.run(place)? {
+            let cursor = self.paused.take().unwrap_or_else(|| self.begin_attempt());
+            match self.run(cursor)? {
                 Poll::Ready(None) if !self.is_anchored => self.begin = self.next_begin(),
                 other => return Ok(other),
             }
@@ -137,10 +137,10 @@ impl<'a> Matcher<'a> {
         Ok(Poll::Ready(None))
     }
 
-    /// Skips the bytes with which no match can begin, and returns the first place of a try.
-    fn begin_try(&mut self) -> Place {
-        if let Some((class, sign)) = self.leading
-            && !matches!(sign, Some(b'*' | b'?' | b'-'))
+    /// Skips the bytes with which no match can begin, and returns the initial cursor of an attempt.
+    fn begin_attempt(&mut self) -> Cursor {
+        if let Some((class, quantifier)) = self.leading
+            && !matches!(quantifier, Some(b'*' | b'?' | b'-'))
         {
             self.begin = self.scan(self.begin, class, false).0;
         }
@@ -149,7 +149,7 @@ impl<'a> Matcher<'a> {
         (self.begin, self.is_anchored.into())
     }
 
-    /// Returns the next position at which a match can begin, after a failed try.
+    /// Returns the next position at which a match can begin, after a failed attempt.
     ///
     /// If a pattern such as `(.-):` fails at the first byte of a run of its class, it fails at the others
     /// too: it would try its rest at the same positions. Skipping them makes the search linear. That does not
@@ -157,13 +157,14 @@ impl<'a> Matcher<'a> {
     fn next_begin(&self) -> usize {
         match self.leading {
             Some((class, Some(b'*' | b'+' | b'-')))
-                if self.fits(self.begin, class) && !self.has_back_reference() =>
+                if self.matches_at(self.begin, class) && !self.has_back_reference() =>
             {
-                let mut scanned = (self.begin, false);
-                while !scanned.1 && !self.maker.0.is_exhausted() {
-                    scanned = self.scan(scanned.0, class, true);
+                let mut end = self.begin;
+                let mut is_complete = false;
+                while !is_complete && !self.maker.0.exceeds_call_limit() {
+                    (end, is_complete) = self.scan(end, class, true);
                 }
-                scanned.0 + usize::from(scanned.1)
+                end + usize::from(is_complete)
             }
             _ => self.begin + 1,
         }
@@ -176,33 +177,33 @@ impl<'a> Matcher<'a> {
             .any(|pair| matches!(pair, [b'%', b'0'..=b'9']))
     }
 
-    /// Passes on the captures of a match, or the whole match if there are none.
+    /// Calls `give` with each capture of a match, or the whole match if there are none.
     pub(super) fn give_captures(
         &self,
         begin: usize,
         end: usize,
         give: &mut dyn FnMut(Value),
-    ) -> Result<(), Problem> {
+    ) -> Result<(), TaskError> {
         for index in 0..self.captures.len().max(1) {
             give(match self.capture(index, begin, end)? {
-                Capture::Text(text) => self
-                    .maker
-                    .reserve(text.len())
-                    .map(|()| self.maker.text(text))?,
+                Capture::Text(text) => {
+                    self.maker.reserve(text.len())?;
+                    self.maker.text(text)
+                }
                 Capture::Position(at) => Value::from_index(at),
             });
         }
         Ok(())
     }
 
-    /// Returns one of those, counted from 0.
+    /// Returns a capture by its index from 0. Without captures, index 0 is the whole match.
     #[inline]
     pub(super) fn capture(
         &self,
         index: usize,
         begin: usize,
         end: usize,
-    ) -> Result<Capture<'a>, Problem> {
+    ) -> Result<Capture<'a>, TaskError> {
         match self.captures.get(index) {
             None if index == 0 => Ok(Capture::Text(&self.text[begin..end])),
             None => Err("invalid capture index".into()),
@@ -212,13 +213,14 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Continues the try at one position until it ends or the meter is tired. Returns the end of the match.
-    fn run(&mut self, (mut s, mut p): Place) -> Result<Poll<Option<usize>>, Problem> {
-        while !self.maker.0.is_tired() {
+    /// Continues the attempt at one position until it ends or the meter is out of fuel. Returns the end of the match.
+    fn run(&mut self, (mut s, mut p): Cursor) -> Result<Poll<Option<usize>>, TaskError> {
+        while !self.maker.0.is_out_of_fuel() {
             self.maker.0.count(1);
-            if self.retries.len() > DEEPEST {
+            if self.retries.len() > MAX_RETRIES {
                 return Err("pattern too complex".into());
             }
+
             let next = match self.pattern.get(p..).unwrap_or_default() {
                 [] => return Ok(Poll::Ready(Some(s))),
                 [b'$'] => (s == self.text.len()).then_some((s, p + 1)),
@@ -227,7 +229,9 @@ impl<'a> Matcher<'a> {
                 [b')', ..] => self.close(s).map(|()| Some((s, p + 1)))?,
                 [b'%', b'b', ..] => self.balanced(s, p + 2)?.map(|s| (s, p + 4)),
                 [b'%', b'f', ..] => self.frontier(s, p + 2)?.map(|p| (s, p)),
-                [b'%', digit @ b'0'..=b'9', ..] => self.repeated(s, *digit)?.map(|s| (s, p + 2)),
+                [b'%', digit @ b'0'..=b'9', ..] => {
+                    self.back_reference(s, *digit)?.map(|s| (s, p + 2))
+                }
                 _ => self.item(s, p)?,
             };
             match next.or_else(|| self.backtrack()) {
@@ -235,38 +239,41 @@ impl<'a> Matcher<'a> {
                 None => return Ok(Poll::Ready(None)),
             }
         }
+
         self.paused = Some((s, p));
         Ok(Poll::Pending)
     }
 
-    /// Matches a class, or a repetition of one. Returns the next place.
+    /// Matches a class, or a repetition of one. Returns the next cursor.
     #[inline]
-    fn item(&mut self, s: usize, p: usize) -> Result<Option<Place>, Problem> {
+    fn item(&mut self, s: usize, p: usize) -> Result<Option<Cursor>, TaskError> {
         let end = end_of_class(self.pattern, p, self.maker)?;
         let class = Class::new(&self.pattern[p..end]);
         Ok(match self.pattern.get(end) {
-            Some(b'?') => self.longest(s, s + usize::from(self.fits(s, class)), end + 1),
-            Some(sign @ (b'*' | b'+')) => {
+            Some(b'?') => self.longest(s, s + usize::from(self.matches_at(s, class)), end + 1),
+            Some(quantifier @ (b'*' | b'+')) => {
                 let from = s.max(std::mem::take(&mut self.scanned));
-                let (most, is_complete) = self.scan(from, class, true);
+                let (max, is_complete) = self.scan(from, class, true);
                 if !is_complete {
                     // The same item continues, possibly after a pause.
-                    self.scanned = most;
+                    self.scanned = max;
                     return Ok(Some((s, p)));
                 }
-                self.longest(s + usize::from(*sign == b'+'), most, end + 1)
+                self.longest(s + usize::from(*quantifier == b'+'), max, end + 1)
             }
             Some(b'-') => Some(self.shortest(s, p, end)),
-            _ => self.fits(s, class).then_some((s + 1, end)),
+            _ => self.matches_at(s, class).then_some((s + 1, end)),
         })
     }
 
-    /// Undoes the latest parts of the match, and returns the next place to try.
-    fn backtrack(&mut self) -> Option<Place> {
+    /// Undoes the latest parts of the match, and returns the next cursor to try.
+    fn backtrack(&mut self) -> Option<Cursor> {
         loop {
             match self.retries.pop()? {
-                Retry::Shorter { least, s, p } => return self.longest(least, s, p),
-                Retry::Longer { s, p, end } if self.fits(s, Class::new(&self.pattern[p..end])) => {
+                Retry::Shorter { min, s, p } => return self.longest(min, s, p),
+                Retry::Longer { s, p, end }
+                    if self.matches_at(s, Class::new(&self.pattern[p..end])) =>
+                {
                     return Some(self.shortest(s + 1, p, end));
                 }
                 Retry::Longer { .. } => {}
@@ -276,37 +283,37 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Continues at `s`, and later at the positions before it down to `least`.
-    fn longest(&mut self, least: usize, s: usize, p: usize) -> Option<Place> {
+    /// Continues at `s`, and later at the positions before it down to `min`.
+    fn longest(&mut self, min: usize, s: usize, p: usize) -> Option<Cursor> {
         // Nothing can fail after the end of the pattern.
-        if s > least && p < self.pattern.len() {
-            self.retries.push(Retry::Shorter { least, s: s - 1, p });
+        if s > min && p < self.pattern.len() {
+            self.retries.push(Retry::Shorter { min, s: s - 1, p });
         }
-        (s >= least).then_some((s, p))
+        (s >= min).then_some((s, p))
     }
 
     /// Continues at `s`, and later after each further byte that fits a class.
-    fn shortest(&mut self, s: usize, p: usize, end: usize) -> Place {
+    fn shortest(&mut self, s: usize, p: usize, end: usize) -> Cursor {
         self.retries.push(Retry::Longer { s, p, end });
         (s, end + 1)
     }
 
     /// Skips the bytes from `s` on that fit a class, or those that do not. Returns the position after them,
     /// and false if it has stopped early because there are many.
-    fn scan(&self, s: usize, class: Class<'_>, fitting: bool) -> (usize, bool) {
-        let most = if class.size() == 1 {
+    fn scan(&self, s: usize, class: Class<'_>, inside: bool) -> (usize, bool) {
+        let max = if class.size() == 1 {
             CHUNK
         } else {
             1 + CHUNK / class.size()
         };
-        let rest = &self.text[s..self.text.len().min(s + most)];
-        let count = class.count(rest, fitting);
+        let rest = &self.text[s..self.text.len().min(s + max)];
+        let count = class.count(rest, inside);
         self.maker.0.count((count + 1) * class.size() / 4);
-        (s + count, count < most)
+        (s + count, count < max)
     }
 
-    fn open(&mut self, s: usize, length: usize) -> Result<(), Problem> {
-        if self.captures.len() >= CAPTURES {
+    fn open(&mut self, s: usize, length: usize) -> Result<(), TaskError> {
+        if self.captures.len() >= MAX_CAPTURES {
             return Err("too many captures".into());
         }
         self.captures.push((s, length));
@@ -314,7 +321,7 @@ impl<'a> Matcher<'a> {
         Ok(())
     }
 
-    fn close(&mut self, s: usize) -> Result<(), Problem> {
+    fn close(&mut self, s: usize) -> Result<(), TaskError> {
         let open = self
             .captures
             .iter()
@@ -325,7 +332,7 @@ impl<'a> Matcher<'a> {
         Ok(())
     }
 
-    /// Matches a text between two balanced bytes, `%bxy`.
+    /// Matches a string between two balanced bytes, `%bxy`.
     fn balanced(&self, s: usize, p: usize) -> Found {
         let Some([open, close]) = self.pattern.get(p..p + 2) else {
             return Err("unbalanced pattern".into());
@@ -333,6 +340,7 @@ impl<'a> Matcher<'a> {
         if self.text.get(s) != Some(open) {
             return Ok(None);
         }
+
         let mut depth = 0_usize;
         for (at, byte) in self.text.iter().enumerate().skip(s) {
             if byte == close && at > s {
@@ -349,11 +357,12 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    /// Matches the border between a byte outside a set and one inside, `%f[set]`. Returns the pattern's rest.
+    /// Matches the border between a byte outside a set and one inside, `%f[set]`. Returns the position of the rest of the pattern.
     fn frontier(&self, s: usize, p: usize) -> Found {
         if self.pattern.get(p) != Some(&b'[') {
             return Err("missing '[' after '%f' in pattern".into());
         }
+
         let end = end_of_class(self.pattern, p, self.maker)?;
         let before = if s == 0 { 0 } else { self.text[s - 1] };
         let after = self.text.get(s).copied().unwrap_or(0);
@@ -361,8 +370,8 @@ impl<'a> Matcher<'a> {
         Ok((!set.contains(before) && set.contains(after)).then_some(end))
     }
 
-    /// Matches the text of an earlier capture.
-    fn repeated(&self, s: usize, digit: u8) -> Found {
+    /// Matches a back reference, `%1` to `%9`.
+    fn back_reference(&self, s: usize, digit: u8) -> Found {
         let capture = usize::from(digit)
             .checked_sub(usize::from(b'1'))
             .and_then(|at| self.captures.get(at));
@@ -371,6 +380,7 @@ impl<'a> Matcher<'a> {
             Some((begin, length)) if *length != OPEN => (*begin, *length),
             _ => return Err("invalid capture index".into()),
         };
+
         self.maker.0.spend(length);
         let captured = &self.text[begin..begin + length];
         Ok(self.text[s..].starts_with(captured).then_some(s + length))
@@ -378,7 +388,7 @@ impl<'a> Matcher<'a> {
 
     /// Returns true if there is a byte at `s` that fits a class.
     #[inline]
-    fn fits(&self, s: usize, class: Class<'_>) -> bool {
+    fn matches_at(&self, s: usize, class: Class<'_>) -> bool {
         self.maker.0.count(class.size() / 4);
         self.text.get(s).is_some_and(|byte| class.contains(*byte))
     }
@@ -389,7 +399,7 @@ impl<'a> Matcher<'a> {
 fn leading_class<'a>(pattern: &'a [u8], maker: &Maker) -> Option<(Class<'a>, Option<u8>)> {
     let p = pattern
         .iter()
-        .take(CAPTURES)
+        .take(MAX_CAPTURES)
         .position(|byte| *byte != b'(')?;
     if matches!(
         pattern[p..],
@@ -397,13 +407,14 @@ fn leading_class<'a>(pattern: &'a [u8], maker: &Maker) -> Option<(Class<'a>, Opt
     ) {
         return None;
     }
+
     let end = end_of_class(pattern, p, maker).ok()?;
     Some((Class::new(&pattern[p..end]), pattern.get(end).copied()))
 }
 
 /// Returns the end of the single byte, class or set that begins at `p`.
 #[inline(always)]
-fn end_of_class(pattern: &[u8], p: usize, maker: &Maker) -> Result<usize, Problem> {
+fn end_of_class(pattern: &[u8], p: usize, maker: &Maker) -> Result<usize, TaskError> {
     match pattern[p..] {
         [b'%'] => Err("malformed pattern (ends with '%')".into()),
         [b'%', ..] => Ok(p + 2),

@@ -1,4 +1,4 @@
-//! `table.sort` for numbers or texts in their natural order. The prelude sorts all other lists.
+//! `table.sort` for numbers or strings in their natural order. The prelude sorts all other lists.
 
 use crate::memory::Meter;
 use crate::value::Value;
@@ -19,9 +19,9 @@ impl Sorter {
         }
     }
 
-    /// Sorts until the meter is tired. Returns true if the list is sorted.
+    /// Sorts until the meter is out of fuel. Returns true if the list is sorted.
     pub(super) fn run(&mut self, list: &mut [Value], meter: &Meter) -> bool {
-        while self.end > 1 && !meter.is_tired() {
+        while self.end > 1 && !meter.is_out_of_fuel() {
             if self.begin > 0 {
                 self.begin -= 1;
             } else {
@@ -35,7 +35,7 @@ impl Sorter {
     }
 }
 
-/// Moves an element down to its place in a heap.
+/// Moves an element down to its position in a heap.
 fn sift_down(heap: &mut [Value], mut at: usize) {
     while let mut child = 2 * at + 1
         && child < heap.len()

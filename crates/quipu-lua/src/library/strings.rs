@@ -9,19 +9,19 @@ use super::format::format;
 use super::pattern::{Capture, Matcher};
 use crate::machine::Error;
 use crate::native::{Call, MAX_RESULTS, Maker, Native};
-use crate::number::steps_to_show;
+use crate::number::formatting_steps;
 use crate::table::Table;
-use crate::task::{Problem, Values};
-use crate::text::PARSING;
+use crate::task::{TaskError, Values};
+use crate::text::PARSE_COST;
 use crate::value::Value;
 
-/// Bytes that have a meaning in patterns.
+/// The special characters of patterns.
 const SPECIAL: &[u8] = b"^$*+?.([%-";
 
-/// Bytes that a search for a plain text skips without a pause.
+/// Bytes that a search for a plain string skips without a pause.
 const CHUNK: usize = 1 << 16;
 
-/// The steps for a match, beside those for finding it.
+/// The steps for a match, besides those for finding it.
 const MATCH_STEPS: usize = 8;
 
 pub(super) const FUNCTIONS: &[Native] = &[
@@ -59,6 +59,7 @@ fn byte(call: &mut Call<'_>) -> Result<(), Error> {
     if last - first >= MAX_RESULTS as i64 {
         return Err(call.error("string slice too long"));
     }
+
     for at in first..=last {
         call.give(f64::from(text.bytes()[(at - 1) as usize]));
     }
@@ -107,10 +108,8 @@ fn transform(call: &mut Call<'_>, change: fn(&mut [u8])) -> Result<(), Error> {
 }
 
 fn rep(call: &mut Call<'_>) -> Result<(), Error> {
-    let (text, count) = (
-        call.text(0)?,
-        usize::try_from(call.integer(1)?).unwrap_or(0),
-    );
+    let text = call.text(0)?;
+    let count = usize::try_from(call.integer(1)?).unwrap_or(0);
     call.reserve(text.bytes().len().saturating_mul(count))?;
     call.give_text(
         text.bytes()
@@ -123,6 +122,7 @@ fn sub(call: &mut Call<'_>) -> Result<(), Error> {
     let length = text.bytes().len();
     let first = position(call.integer(1)?, length).max(1);
     let last = position(call.integer_or(2, -1)?, length).min(length as i64);
+
     let part = if first > last {
         &[][..]
     } else {
@@ -132,15 +132,19 @@ fn sub(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn find(call: &mut Call<'_>) -> Result<(), Error> {
-    let (text, pattern, maker) = (call.text(0)?, call.text(1)?, call.maker());
-    call.spend(PARSING * pattern.bytes().len());
+    let text = call.text(0)?;
+    let pattern = call.text(1)?;
+    let maker = call.maker();
+    call.spend(PARSE_COST * pattern.bytes().len());
+
     let is_plain =
         call.get(3).is_true() || !pattern.bytes().iter().any(|byte| SPECIAL.contains(byte));
     let first = (position(call.integer_or(2, 1)?, text.bytes().len()).max(1) - 1) as usize;
     let first = first.min(text.bytes().len());
     if !is_plain {
-        return search_from(call, first, Wanted::Positions);
+        return search_from(call, first, Output::Positions);
     }
+
     call.start(async move {
         let Some(at) = find_plain(&maker, text.bytes(), pattern.bytes(), first).await else {
             return Ok(smallvec![Value::Nil]);
@@ -152,23 +156,25 @@ fn find(call: &mut Call<'_>) -> Result<(), Error> {
     })
 }
 
-/// Finds a text in another one.
-async fn find_plain(maker: &Maker, text: &[u8], wanted: &[u8], mut at: usize) -> Option<usize> {
-    let Some(first) = wanted.first() else {
+/// Finds a substring, from the offset `at` on.
+async fn find_plain(maker: &Maker, text: &[u8], output: &[u8], mut at: usize) -> Option<usize> {
+    let Some(first) = output.first() else {
         return Some(at);
     };
-    let last = text.len().checked_sub(wanted.len())?;
+    let last = text.len().checked_sub(output.len())?;
+
     while at <= last {
         let chunk = &text[at..=last.min(at + CHUNK)];
         let skipped = memchr(*first, chunk).unwrap_or(chunk.len());
         at += skipped;
-        let same = wanted
+
+        let common = output
             .iter()
             .zip(&text[at..])
             .take_while(|(one, other)| one == other)
             .count();
-        maker.work(1 + skipped / 64 + same / 8).await;
-        if same == wanted.len() {
+        maker.work(1 + skipped / 64 + common / 8).await;
+        if common == output.len() {
             return Some(at);
         }
         at += 1;
@@ -180,11 +186,11 @@ fn match_text(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
     let length = text.bytes().len();
     let first = position(call.integer_or(2, 1)?, length).max(1) - 1;
-    search_from(call, (first as usize).min(length), Wanted::Captures)
+    search_from(call, (first as usize).min(length), Output::Captures)
 }
 
-/// The results of a search.
-enum Wanted {
+/// The values that a search returns.
+enum Output {
     /// The captures, or the match itself.
     Captures,
     /// The same for `gmatch`, with a list that receives the position of the next search.
@@ -193,42 +199,48 @@ enum Wanted {
     Positions,
 }
 
-/// Finds the pattern in the second argument in the first one.
-fn search_from(call: &mut Call<'_>, first: usize, wanted: Wanted) -> Result<(), Error> {
-    let (text, pattern, maker) = (call.text(0)?, call.text(1)?, call.maker());
-    let has_anchor = !matches!(wanted, Wanted::Next(_));
+/// Searches the first argument for the pattern in the second one, from the offset `first` on.
+fn search_from(call: &mut Call<'_>, first: usize, output: Output) -> Result<(), Error> {
+    let text = call.text(0)?;
+    let pattern = call.text(1)?;
+    let maker = call.maker();
+    let has_anchor = !matches!(output, Output::Next(_));
     maker.0.count(MATCH_STEPS);
-    // Nearly all searches end without a pause, and need no task. The others begin again as one.
+
+    // Nearly all searches end without a pause, and need no task. The others restart as a task.
     let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &maker);
     if let Poll::Ready(found) = matcher
         .try_search(first)
-        .map_err(|problem| call.failure(problem))?
+        .map_err(|error| call.failure(error))?
     {
-        return wanted
+        return output
             .give(&matcher, found, &mut |value| call.give(value))
-            .map_err(|problem| call.failure(problem));
+            .map_err(|error| call.failure(error));
     }
     drop(matcher);
+
     call.start(async move {
         let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &maker);
-        let (found, mut values) = (matcher.search(first).await?, Values::new());
-        wanted.give(&matcher, found, &mut |value| values.push(value))?;
+        let found = matcher.search(first).await?;
+        let mut values = Values::new();
+        output.give(&matcher, found, &mut |value| values.push(value))?;
         Ok(values)
     })
 }
 
-impl Wanted {
-    /// Passes on the results of a search that has `found` a match with a begin and an end.
+impl Output {
+    /// Calls `give` with each result of a search. `found` is the start and end of the match.
     fn give(
         &self,
         matcher: &Matcher<'_>,
         found: Option<(usize, usize)>,
         give: &mut dyn FnMut(Value),
-    ) -> Result<(), Problem> {
+    ) -> Result<(), TaskError> {
         let Some((begin, end)) = found else {
             give(Value::Nil);
             return Ok(());
         };
+
         match self {
             Self::Captures => {}
             Self::Next(cursor) => {
@@ -248,51 +260,60 @@ impl Wanted {
 
 fn gmatch(call: &mut Call<'_>) -> Result<(), Error> {
     static NEXT_MATCH: Native = Native::new("gmatch", next_match);
-    let (text, pattern, cursor) = (call.text(0)?, call.text(1)?, call.maker().table(1, 0));
+
+    let text = call.text(0)?;
+    let pattern = call.text(1)?;
+    let cursor = call.maker().table(1, 0);
     cursor.push(Value::from(0.0));
-    call.give(
-        call.machine.bind(
-            [
-                Value::Native(&NEXT_MATCH),
-                text.into(),
-                pattern.into(),
-                cursor.into(),
-            ]
-            .into(),
-        ),
-    );
+
+    let bound = [
+        Value::Native(&NEXT_MATCH),
+        text.into(),
+        pattern.into(),
+        cursor.into(),
+    ];
+    call.give(call.machine.bind(bound.into()));
     Ok(())
 }
 
-/// Returns the captures of the next match. The third argument is a list with the position from 0, which
-/// moves.
+/// Returns the captures of the next match. The third argument is a one-element list with the offset at which the
+/// search continues.
 fn next_match(call: &mut Call<'_>) -> Result<(), Error> {
     let cursor = call.table(2)?;
     let Some(first) = cursor.with_list(|list| list[0].take().number()) else {
         return Ok(());
     };
-    search_from(call, first as usize, Wanted::Next(cursor))
+    search_from(call, first as usize, Output::Next(cursor))
 }
 
-/// Replaces matches by a text, in which `%1` is a capture, or by what a function returns for the captures.
+/// Replaces matches by a string, in which `%1` is a capture, or by what a function returns for the captures.
 pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
-    let (text, pattern, maker) = (call.text(0)?, call.text(1)?, call.maker());
+    let text = call.text(0)?;
+    let pattern = call.text(1)?;
+    let maker = call.maker();
     let replacement = match call.get(2) {
         function @ (Value::Function(_) | Value::Native(_)) => function.clone(),
         Value::Text(_) | Value::Number(_) => call.text(2)?.into(),
         _ => return Err(call.bad_argument(2, "string/function/table expected")),
     };
-    let most = call.integer_or(3, text.bytes().len() as i64 + 1)?;
+    let max_count = call.integer_or(3, text.bytes().len() as i64 + 1)?;
+
     call.start(async move {
         let text = text.bytes();
         let mut matcher = Matcher::new(text, pattern.bytes(), true, &maker);
-        let (mut result, mut at, mut copied, mut count) = (maker.0.buffer(), 0, 0, 0);
-        while count < most {
+        let mut result = maker.0.buffer();
+        let mut at = 0;
+        // The input up to this offset is already in the result.
+        let mut copied = 0;
+        let mut count = 0;
+
+        while count < max_count {
             let Some((begin, end)) = matcher.search(at).await? else {
                 break;
             };
             count += 1;
             maker.append(&mut result, &text[copied..begin])?;
+
             if let Value::Text(template) = &replacement {
                 replace(
                     &maker,
@@ -312,36 +333,39 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
                         result.capacity() + matcher.size(),
                     )
                     .await;
-                maker.work(MATCH_STEPS + steps_to_show(&value)).await;
+                maker.work(MATCH_STEPS + formatting_steps(&value)).await;
                 match value.to_bytes() {
                     Some(bytes) => maker.append(&mut result, &bytes)?,
                     None if !value.is_true() => maker.append(&mut result, &text[begin..end])?,
                     None => {
-                        return Err(Problem::Raised(format!(
+                        return Err(TaskError::Raised(format!(
                             "invalid replacement value (a {})",
                             value.type_name()
                         )));
                     }
                 }
             }
+
             copied = end;
             at = if end > begin { end } else { end + 1 };
             if matcher.is_anchored {
                 break;
             }
         }
+
         maker.append(&mut result, &text[copied..])?;
         Ok(smallvec![maker.finish(result)?, Value::from(count as f64)])
     })
 }
 
+/// Appends a replacement template, with `%0` to `%9` expanded.
 async fn replace(
     maker: &Maker,
     mut replacement: &[u8],
     matcher: &Matcher<'_>,
     (begin, end): (usize, usize),
     result: &mut Vec<u8>,
-) -> Result<(), Problem> {
+) -> Result<(), TaskError> {
     loop {
         let plain = replacement.iter().take_while(|byte| **byte != b'%').count();
         maker.append(result, &replacement[..plain])?;

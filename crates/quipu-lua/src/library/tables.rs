@@ -5,9 +5,9 @@ use smallvec::smallvec;
 use super::sort::Sorter;
 use crate::machine::Error;
 use crate::native::{Call, Native};
-use crate::number::steps_to_show;
+use crate::number::formatting_steps;
 use crate::table::Table;
-use crate::task::Problem;
+use crate::task::TaskError;
 use crate::value::Value;
 
 /// The steps for reading an element and writing another one.
@@ -29,10 +29,9 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
     } else {
         Some(call.text(1)?)
     };
-    let (first, last) = (
-        call.integer_or(2, 1)?,
-        call.integer_or(3, table.len() as i64)?,
-    );
+    let first = call.integer_or(2, 1)?;
+    let last = call.integer_or(3, table.len() as i64)?;
+
     let maker = call.maker();
     call.start(async move {
         let mut text = maker.0.buffer();
@@ -40,17 +39,18 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
             let value = table.get(&Value::from(index as f64));
             let Some(part) = value.to_bytes() else {
                 let kind = value.type_name();
-                return Err(Problem::Raised(format!(
+                return Err(TaskError::Raised(format!(
                     "invalid value ({kind}) at index {index} in table for 'concat'"
                 )));
             };
-            let separator = separator
-                .as_ref()
-                .filter(|_| index < last)
-                .map_or(&[][..], |text| text.bytes());
+            let separator = match &separator {
+                Some(separator) if index < last => separator.bytes(),
+                _ => &[],
+            };
+
             maker.append(&mut text, &part)?;
             maker.append(&mut text, separator)?;
-            maker.work(1 + steps_to_show(&value)).await;
+            maker.work(1 + formatting_steps(&value)).await;
         }
         Ok(smallvec![maker.finish(text)?])
     })
@@ -71,12 +71,14 @@ fn insert(call: &mut Call<'_>) -> Result<(), Error> {
     if table.is_fixed() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
+
     let last = table.len() as i64;
     let (at, value) = match call.len() {
         2 => (last + 1, call.get(1)),
         3 => (call.integer(1)?, call.get(2)),
         _ => return Err(call.error("wrong number of arguments to 'insert'")),
     };
+
     if at > last || !table.insert_at(at as usize, last as usize, value) {
         for index in (at..=last).rev() {
             copy_element(call, &table, index, index + 1)?;
@@ -101,15 +103,18 @@ fn remove(call: &mut Call<'_>) -> Result<(), Error> {
     if table.is_fixed() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
+
     let end = table.len() as i64;
     let at = call.integer_or(1, end)?;
     if !(1..=end).contains(&at) {
         return Ok(());
     }
+
     if let Some(value) = table.remove_at(at as usize, end as usize) {
         call.give(value);
         return Ok(());
     }
+
     let value = table.get_index(at as usize);
     for index in at..end {
         copy_element(call, &table, index + 1, index)?;
@@ -121,16 +126,16 @@ fn remove(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    let most = table.entries().fold(0.0_f64, |most, (key, _)| {
-        key.number().map_or(most, |number| most.max(number))
+    let max = table.entries().fold(0.0_f64, |max, (key, _)| {
+        key.number().map_or(max, |number| max.max(number))
     });
-    call.give(most);
+    call.give(max);
     Ok(())
 }
 
 /// Checks the arguments of `sort`, and returns the number of elements that are left to sort.
 ///
-/// Numbers, or texts, in their natural order need no function of the program. They are sorted here, and none
+/// Numbers, or strings, in their natural order need no function of the program. They are sorted here, and none
 /// is left.
 pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
@@ -144,7 +149,9 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
         let kind = call.get(1).type_name();
         return Err(call.bad_argument(1, &format!("function expected, got {kind}")));
     }
-    let (length, maker) = (table.len(), call.maker());
+
+    let length = table.len();
+    let maker = call.maker();
     let is_plain = |list: &mut [Value]| {
         let Some(list) = list.get(..length) else {
             return false;
@@ -158,6 +165,7 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
         call.give(length as f64);
         return Ok(());
     }
+
     call.start(async move {
         let mut sorter = Sorter::new(length);
         while !table.with_list(|list| sorter.run(list, &maker.0)) {
@@ -167,7 +175,7 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     })
 }
 
-/// Returns false for NaN and -0, whose place in a sorted list depends on the algorithm.
+/// Returns false for NaN and -0, whose position in a sorted list depends on the algorithm.
 fn is_ordered(number: f64) -> bool {
     !number.is_nan() && (number != 0.0 || number.is_sign_positive())
 }

@@ -7,23 +7,25 @@ use super::{Error, Event, Host, Machine, Parent};
 use crate::code::{ALL, Proto};
 use crate::memory::Charge;
 use crate::native::{Call, Kind, Native};
-use crate::number::steps_to_show;
+use crate::number::formatting_steps;
 use crate::task::Task;
 use crate::text::Text;
-use crate::thread::{CALLS, Frame, OTHER_USE, Paused, Protection, STACK, Then, Thread};
+use crate::thread::{
+    Continuation, Frame, MAX_CALL_DEPTH, MAX_STACK_LEN, NOT_STORED, Paused, Protection, Thread,
+};
 use crate::value::{Closure, Coroutine, Status, Value};
 
-/// Most coroutines that have resumed each other.
-const COROUTINES: usize = 200;
+/// Maximum nesting depth of coroutines.
+const MAX_COROUTINE_DEPTH: usize = 200;
 
-/// Most functions of Rust that call each other directly, such as `pcall(pcall, ...)`, as in Lua.
+/// Maximum depth of direct calls between native functions, such as `pcall(pcall, ...)`, as in Lua.
 const MAX_NATIVE_CALLS: usize = 200;
 
-/// The steps of a call of a function of Rust, beside one for each argument and result.
+/// The steps of a call of a native function, besides one for each argument and result.
 const NATIVE_STEPS: usize = 2;
 
-/// A call: the function's position, the number of arguments, and the use of the results.
-type Prepared = (usize, usize, Then);
+/// A call: the function's position, the number of arguments, and its continuation.
+type Prepared = (usize, usize, Continuation);
 
 impl Machine {
     #[inline]
@@ -34,11 +36,11 @@ impl Machine {
         arguments: u8,
         results: u8,
     ) -> Result<(), Error> {
-        let (at, count) = self.called(at, arguments);
+        let (at, count) = self.locate_call(at, arguments);
         self.call_stored(host, at, count, results)
     }
 
-    /// Calls a value, and stores its results in its place.
+    /// Calls a value, and stores its results from its stack position on.
     #[inline(never)]
     fn call_stored(
         &mut self,
@@ -49,18 +51,15 @@ impl Machine {
     ) -> Result<(), Error> {
         if let Some(closure) = self.thread.stack[at].take_function() {
             if !closure.proto.is_bound {
-                return self.enter(
-                    closure,
-                    at,
-                    count,
-                    Then::Store {
-                        to: at,
-                        count: results,
-                    },
-                );
+                let then = Continuation::Store {
+                    to: at,
+                    count: results,
+                };
+                return self.enter(closure, at, count, then);
             }
             count = self.unbind(&closure, at, count);
         }
+
         match self.thread.stack[at] {
             Value::Native(
                 native @ Native {
@@ -72,7 +71,7 @@ impl Machine {
                 host,
                 at,
                 count,
-                Then::Store {
+                Continuation::Store {
                     to: at,
                     count: results,
                 },
@@ -80,7 +79,7 @@ impl Machine {
         }
     }
 
-    /// Calls a function of Rust for an instruction. This is [`call_native`](Self::call_native) for its most
+    /// Calls a native function for an instruction. This is [`call_native`](Self::call_native) for its most
     /// frequent case.
     #[inline]
     fn call_plain(
@@ -105,8 +104,9 @@ impl Machine {
         } = call;
         self.shared.meter.count(NATIVE_STEPS + count + results);
         result?;
+
         if let Some(task) = paused {
-            let then = Then::Store {
+            let then = Continuation::Store {
                 to: at,
                 count: wanted,
             };
@@ -120,22 +120,21 @@ impl Machine {
                 }),
             );
         }
+
         self.store(at + 1 + count, results, at, wanted);
         Ok(())
     }
 
     /// Returns the position of a function, and the number of its arguments.
     #[inline]
-    fn called(&self, at: u8, arguments: u8) -> (usize, usize) {
+    fn locate_call(&self, at: u8, arguments: u8) -> (usize, usize) {
         let at = self.thread.frame().base + usize::from(at);
-        (
-            at,
-            if arguments == ALL {
-                self.top - at - 1
-            } else {
-                arguments.into()
-            },
-        )
+        let count = if arguments == ALL {
+            self.top - at - 1
+        } else {
+            arguments.into()
+        };
+        (at, count)
     }
 
     pub(super) fn tail_call(
@@ -144,39 +143,45 @@ impl Machine {
         at: u8,
         arguments: u8,
     ) -> Result<(), Error> {
-        let (at, count) = self.called(at, arguments);
-        // Functions of this crate are no replacement: errors show the line of their caller.
+        let (at, count) = self.locate_call(at, arguments);
+        // A prelude function keeps its caller's frame, because errors show the caller's line.
         let closure = match &self.thread.stack[at] {
             Value::Function(closure) if !closure.proto.source.is_empty() => closure,
             _ => return self.call_stored(host, at, count, ALL),
         };
-        let (closure, to) = (Rc::clone(closure), self.thread.frame().begin());
+
+        let closure = Rc::clone(closure);
+        let to = self.thread.frame().begin();
         self.shared.meter.count(count / 4);
         (0..count).for_each(|index| self.thread.shift(at + 1 + index, to + 1 + index));
-        let (base, rest) = self.place_registers(&closure.proto, to, count)?;
+
+        let (base, rest) = self.allocate_registers(&closure.proto, to, count)?;
         let (frame, _) = self.thread.frame_and_stack();
-        (frame.closure, frame.pc, frame.base, frame.rest) = (closure, 0, base, rest);
+        frame.closure = closure;
+        frame.pc = 0;
+        frame.base = base;
+        frame.rest = rest;
         Ok(())
     }
 
-    /// Begins a call of a function of Lua. Its arguments become its first registers.
+    /// Begins a call of a Lua function. Its arguments become its first registers.
     #[inline(always)]
     pub(super) fn enter(
         &mut self,
         closure: Rc<Closure>,
         at: usize,
         count: usize,
-        then: Then,
+        then: Continuation,
     ) -> Result<(), Error> {
-        let (base, rest) = self.place_registers(&closure.proto, at, count)?;
+        let (base, rest) = self.allocate_registers(&closure.proto, at, count)?;
         self.thread.push(closure, base, rest, then);
         Ok(())
     }
 
     /// Makes room for the registers of a call. Returns the position of the first, and the number of
-    /// additional arguments.
+    /// extra arguments.
     #[inline(always)]
-    fn place_registers(
+    fn allocate_registers(
         &mut self,
         proto: &Proto,
         at: usize,
@@ -190,8 +195,9 @@ impl Machine {
         };
         let base = at + 1 + if rest > 0 { count } else { 0 };
         let end = base + usize::from(proto.registers);
-        if self.thread.frames.len() > CALLS || end > STACK {
-            return Err(self.fault("stack overflow"));
+
+        if self.thread.frames.len() > MAX_CALL_DEPTH || end > MAX_STACK_LEN {
+            return Err(self.runtime_error("stack overflow"));
         }
         if self.thread.stack.len() < end {
             self.thread.grow(end);
@@ -199,20 +205,21 @@ impl Machine {
         Ok((base, rest))
     }
 
-    /// Adds missing arguments, or moves the parameters behind the additional ones. Returns the number of
-    /// those.
+    /// Pads missing arguments with `nil`, or moves the parameters behind the extra arguments of a variadic call.
+    /// Returns the number of extra arguments.
     fn adjust(&mut self, at: usize, count: usize, proto: &Proto) -> usize {
         let parameters = usize::from(proto.parameters);
         (count..parameters).for_each(|index| self.thread.write(at + 1 + index, Value::Nil));
         if count < parameters || !proto.has_varargs {
             return 0;
         }
+
         self.shared.meter.count(count / 4);
         (0..parameters).for_each(|index| self.thread.shift(at + 1 + index, at + 1 + count + index));
         count - parameters
     }
 
-    /// Creates a function that calls the first value, a function of Rust, with the others before its own
+    /// Creates a function that calls the first value, a native function, with the others before its own
     /// arguments.
     pub(crate) fn bind(&self, values: Box<[Value]>) -> Value {
         Value::Function(Closure::new(Rc::clone(&self.idle.proto), values))
@@ -221,12 +228,12 @@ impl Machine {
     /// Replaces a bound function by its captures. Returns the new number of arguments.
     fn unbind(&mut self, closure: &Closure, at: usize, count: usize) -> usize {
         let added = closure.captures.len() - 1;
-        (at + 1..at + 1 + count)
-            .rev()
-            .for_each(|from| self.thread.shift(from, from + added));
-        (at..)
-            .zip(&closure.captures)
-            .for_each(|(to, value)| self.thread.write(to, value.clone()));
+        for from in (at + 1..at + 1 + count).rev() {
+            self.thread.shift(from, from + added);
+        }
+        for (to, value) in (at..).zip(&closure.captures) {
+            self.thread.write(to, value.clone());
+        }
         count + added
     }
 
@@ -236,7 +243,7 @@ impl Machine {
         host: &mut dyn Host,
         mut at: usize,
         mut count: usize,
-        mut then: Then,
+        mut then: Continuation,
     ) -> Result<(), Error> {
         for _ in 0..MAX_NATIVE_CALLS {
             let native = match &self.thread.stack[at] {
@@ -258,6 +265,7 @@ impl Machine {
                     continue;
                 }
             };
+
             let result = match native.kind {
                 Kind::Plain(_) | Kind::Next(_) | Kind::NextIndex(_) | Kind::Host(_) => {
                     return self.call_native(host, native, at, count, then);
@@ -265,9 +273,9 @@ impl Machine {
                 Kind::Resume => return self.resume(host, at, count, then, false),
                 Kind::Wrapped => return self.resume(host, at, count, then, true),
                 Kind::Yield => return self.suspend(host, at, count, then),
-                Kind::Pcall => Ok(Some(self.protect(at, count, then))),
-                Kind::Xpcall => self.protect_with(at, count, then),
-                Kind::ToString => self.show(host, at, count, then)?,
+                Kind::Pcall => Ok(Some(self.prepare_pcall(at, count, then))),
+                Kind::Xpcall => self.prepare_xpcall(at, count, then),
+                Kind::ToString => self.prepare_tostring(host, at, count, then)?,
             };
             match result {
                 Ok(Some(next)) => (at, count, then) = next,
@@ -275,6 +283,7 @@ impl Machine {
                 Err((then, error)) => return self.fail(host, then, error),
             }
         }
+
         let error = Error::new(self.maker().text(b"C stack overflow"));
         self.fail(host, then, error)
     }
@@ -285,7 +294,7 @@ impl Machine {
         native: &'static Native,
         at: usize,
         count: usize,
-        then: Then,
+        then: Continuation,
     ) -> Result<(), Error> {
         let mut call = self.begin_native(native.name, at, count, &then);
         let result = native.run(host, &mut call);
@@ -303,7 +312,8 @@ impl Machine {
         let outcome = call
             .poll(&mut paused.task)
             .map(|has_ended| has_ended.then_some(call.results));
-        self.hides_place = false;
+        self.hides_location = false;
+
         let Some(outcome) = outcome.transpose() else {
             return self.wait(host, paused);
         };
@@ -314,22 +324,21 @@ impl Machine {
         )
     }
 
-    /// Begins the call that a task has asked for. Without one, the meter is tired, and the task continues
-    /// after the pause.
+    /// Begins the call that a paused task has requested. If there is none, the task ran out of fuel, and is stored
+    /// to continue later.
     fn wait(&mut self, host: &mut dyn Host, paused: Box<Paused>) -> Result<(), Error> {
-        let (at, mut mailbox) = (
-            paused.at + 1 + paused.count,
-            self.shared.meter.mailbox.borrow_mut(),
-        );
+        let at = paused.at + 1 + paused.count;
+        let mut mailbox = self.shared.meter.mailbox.borrow_mut();
         let Some(count) = mailbox.len().checked_sub(1) else {
             self.paused = Some(paused);
             return Ok(());
         };
+
         while let Some(value) = mailbox.pop() {
             self.thread.write(at + mailbox.len(), value);
         }
         drop(mailbox);
-        self.call(host, at, count, Then::Task(paused))
+        self.call(host, at, count, Continuation::Task(paused))
     }
 
     #[inline]
@@ -338,9 +347,9 @@ impl Machine {
         name: &'static str,
         at: usize,
         count: usize,
-        then: &Then,
+        then: &Continuation,
     ) -> Call<'_> {
-        self.hides_place = matches!(then, Then::Protected(_));
+        self.hides_location = matches!(then, Continuation::Protected(_));
         Call {
             machine: self,
             name,
@@ -351,7 +360,7 @@ impl Machine {
         }
     }
 
-    /// Uses the outcome of a function of Rust: the number of its results, or the task that will give them.
+    /// Uses the outcome of a native function: the number of its results, or the task that will give them.
     #[inline]
     fn end_native(
         &mut self,
@@ -359,7 +368,7 @@ impl Machine {
         (at, count, then): Prepared,
         outcome: Result<(usize, Option<Task>), Error>,
     ) -> Result<(), Error> {
-        self.hides_place = false;
+        self.hides_location = false;
         self.shared.meter.count(NATIVE_STEPS + count);
         match outcome {
             Ok((results, None)) => {
@@ -387,15 +396,17 @@ impl Machine {
         first: Value,
         second: Value,
         third: Option<Value>,
-        then: Then,
+        then: Continuation,
     ) -> Result<(), Error> {
-        let (at, count) = (self.thread.frame().end(), 2 + usize::from(third.is_some()));
+        let at = self.thread.frame().end();
+        let count = 2 + usize::from(third.is_some());
         self.thread.write(at, function);
         self.thread.write(at + 1, first);
         self.thread.write(at + 2, second);
         if let Some(third) = third {
             self.thread.write(at + 3, third);
         }
+
         if let Some(closure) = self.thread.take_callee(at, count as u8) {
             self.thread.push(closure, at + 1, 0, then);
             return Ok(());
@@ -404,7 +415,7 @@ impl Machine {
     }
 
     #[inline(always)]
-    pub(super) fn give_back(
+    pub(super) fn return_from_call(
         &mut self,
         host: &mut dyn Host,
         at: u8,
@@ -419,35 +430,37 @@ impl Machine {
         } else {
             count.into()
         };
-        if wanted != OTHER_USE {
+
+        if wanted != NOT_STORED {
             self.thread.pop();
             self.store(from, count, to, wanted as u8);
             return Ok(());
         }
-        self.thread
-            .leave()
-            .map_or(Ok(()), |then| self.finish(host, from, count, then))
+        match self.thread.leave() {
+            Some(then) => self.finish(host, from, count, then),
+            None => Ok(()),
+        }
     }
 
-    /// Uses the results of a call.
+    /// Passes the results of a call to its continuation.
     pub(super) fn finish(
         &mut self,
         host: &mut dyn Host,
         mut from: usize,
         mut count: usize,
-        mut then: Then,
+        mut then: Continuation,
     ) -> Result<(), Error> {
         loop {
             match then {
-                Then::Store { to, count: wanted } => {
+                Continuation::Store { to, count: wanted } => {
                     self.store(from, count, to, wanted);
                     return Ok(());
                 }
-                Then::Compare { is } => {
+                Continuation::Compare { is } => {
                     self.decide(count > 0 && self.thread.stack[from].is_true(), is);
                     return Ok(());
                 }
-                Then::Concat {
+                Continuation::Concat {
                     to,
                     from: first,
                     count: parts,
@@ -456,8 +469,8 @@ impl Machine {
                     self.store(from, count, at, 1);
                     return self.concat(host, to, first, parts);
                 }
-                Then::Ignore => return Ok(()),
-                Then::Task(paused) => {
+                Continuation::Ignore => return Ok(()),
+                Continuation::Task(paused) => {
                     let result = if count > 0 {
                         self.thread.stack[from].take()
                     } else {
@@ -467,13 +480,13 @@ impl Machine {
                     self.paused = Some(paused);
                     return Ok(());
                 }
-                Then::Protected(protection) => {
+                Continuation::Protected(protection) => {
                     from -= 1;
                     count += 1;
                     self.thread.write(from, Value::True);
                     then = protection.then;
                 }
-                Then::Handled(protection) => {
+                Continuation::Handled(protection) => {
                     let at = protection.at;
                     let value = if count > 0 {
                         self.thread.stack[from].take()
@@ -484,12 +497,12 @@ impl Machine {
                     self.thread.write(at + 1, value);
                     (from, count, then) = (at, 2, protection.then);
                 }
-                Then::End => return self.end(host, from, count),
+                Continuation::End => return self.end(host, from, count),
             }
         }
     }
 
-    /// Moves results down to their place.
+    /// Moves results down to their destination.
     #[inline(always)]
     fn store(&mut self, from: usize, count: usize, to: usize, wanted: u8) {
         if count == 1 && (wanted == 1 || wanted == ALL) {
@@ -508,6 +521,7 @@ impl Machine {
         } else {
             wanted.into()
         };
+
         for index in 0..wanted {
             let value = if index < count {
                 self.thread.stack[from + index].take()
@@ -529,14 +543,15 @@ impl Machine {
                     .take(count)
                     .map(Value::take),
             );
-            self.is_over = true;
+            self.is_finished = true;
             return Ok(());
         };
+
         parent.child.status.set(Status::Dead);
         self.deliver(host, parent, from, count)
     }
 
-    /// Marks the coroutine that runs again.
+    /// Marks the innermost coroutine as running again.
     pub(super) fn wake(&self) {
         if let Some(parent) = self.parents.last() {
             parent.child.status.set(Status::Running);
@@ -558,6 +573,7 @@ impl Machine {
             then,
             is_wrapped,
         } = parent;
+
         self.shared.meter.count(count);
         thread.write(at, Value::True);
         self.thread.send(from, count, &mut thread, at + 1);
@@ -565,6 +581,7 @@ impl Machine {
         if child.status.get() == Status::Suspended {
             *child.thread.borrow_mut() = Some(thread);
         }
+
         self.wake();
         let skipped = usize::from(is_wrapped);
         self.finish(host, at + skipped, count + 1 - skipped, then)
@@ -581,21 +598,21 @@ impl Machine {
         host: &mut dyn Host,
         at: usize,
         count: usize,
-        then: Then,
+        then: Continuation,
         is_wrapped: bool,
     ) -> Result<(), Error> {
         let child = match self.thread.stack.get(at + 1) {
             Some(Value::Thread(child)) if count > 0 => Rc::clone(child),
             _ => {
-                let error = self.fault_at(b"bad argument #1 to 'resume' (coroutine expected)", 0);
+                let error =
+                    self.runtime_error_at(b"bad argument #1 to 'resume' (coroutine expected)", 0);
                 return self.fail(host, then, error);
             }
         };
-        let thread = child
-            .thread
-            .take()
-            .filter(|_| self.parents.len() < COROUTINES);
-        let Some(mut thread) = thread else {
+
+        let thread = child.thread.take();
+        let is_too_deep = self.parents.len() >= MAX_COROUTINE_DEPTH;
+        let (Some(mut thread), false) = (thread, is_too_deep) else {
             let state = if child.status.get() == Status::Dead {
                 "dead"
             } else {
@@ -611,12 +628,14 @@ impl Machine {
             self.thread.write(at + 1, text);
             return self.finish(host, at, 2, then);
         };
+
         if let Some(parent) = self.parents.last() {
             parent.child.status.set(Status::Normal);
         }
         child.status.set(Status::Running);
         self.shared.meter.count(count);
-        let (waiting_at, waiting) = thread.waiting.take().unwrap_or((0, Then::End));
+
+        let (waiting_at, waiting) = thread.waiting.take().unwrap_or((0, Continuation::End));
         self.thread
             .send(at + 2, count - 1, &mut thread, waiting_at + 1);
         self.switch(&mut thread);
@@ -627,7 +646,9 @@ impl Machine {
             then,
             is_wrapped,
         });
-        if matches!(waiting, Then::End) {
+
+        // A coroutine that has never yielded starts with a call of its function.
+        if matches!(waiting, Continuation::End) {
             return self.call(host, waiting_at, count - 1, waiting);
         }
         self.finish(host, waiting_at + 1, count - 1, waiting)
@@ -638,7 +659,7 @@ impl Machine {
         host: &mut dyn Host,
         at: usize,
         count: usize,
-        then: Then,
+        then: Continuation,
     ) -> Result<(), Error> {
         let Some(parent) = self.parents.pop() else {
             let error = Error::new(
@@ -652,11 +673,12 @@ impl Machine {
         self.deliver(host, parent, at + 1, count)
     }
 
-    /// Creates a coroutine that will call a function of Lua.
+    /// Creates a coroutine that will call a Lua function.
     pub(crate) fn new_coroutine(&self, function: Value) -> Value {
         let mut thread = Thread::new(&self.idle, &self.shared.meter);
         thread.stack.push(function);
         thread.measure();
+
         let coroutine = Rc::new(Coroutine {
             thread: RefCell::new(Some(Box::new(thread))),
             status: Cell::new(Status::Suspended),
@@ -675,11 +697,12 @@ impl Machine {
         self.parents.last().map(|parent| &parent.child)
     }
 
-    fn protect(&mut self, at: usize, count: usize, then: Then) -> Prepared {
+    /// Prepares the inner call of `pcall`.
+    fn prepare_pcall(&mut self, at: usize, count: usize, then: Continuation) -> Prepared {
         if count == 0 {
             self.thread.write(at + 1, Value::Nil);
         }
-        let then = Then::Protected(Box::new(Protection {
+        let then = Continuation::Protected(Box::new(Protection {
             at,
             handler: Value::Nil,
             then,
@@ -687,47 +710,50 @@ impl Machine {
         (at + 1, count.saturating_sub(1), then)
     }
 
-    fn protect_with(
+    /// Prepares the inner call of `xpcall`.
+    fn prepare_xpcall(
         &self,
         at: usize,
         count: usize,
-        then: Then,
-    ) -> Result<Option<Prepared>, (Then, Error)> {
+        then: Continuation,
+    ) -> Result<Option<Prepared>, (Continuation, Error)> {
         if count < 2 {
             return Err((
                 then,
-                self.fault_at(b"bad argument #2 to 'xpcall' (value expected)", 0),
+                self.runtime_error_at(b"bad argument #2 to 'xpcall' (value expected)", 0),
             ));
         }
+
         let handler = self.thread.stack[at + 2].clone();
         Ok(Some((
             at + 1,
             0,
-            Then::Protected(Box::new(Protection { at, handler, then })),
+            Continuation::Protected(Box::new(Protection { at, handler, then })),
         )))
     }
 
     /// Prepares `tostring`, which can call a metamethod.
-    fn show(
+    fn prepare_tostring(
         &mut self,
         host: &mut dyn Host,
         at: usize,
         count: usize,
-        then: Then,
-    ) -> Result<Result<Option<Prepared>, (Then, Error)>, Error> {
+        then: Continuation,
+    ) -> Result<Result<Option<Prepared>, (Continuation, Error)>, Error> {
         if count == 0 {
             return Ok(Err((
                 then,
-                self.fault_at(b"bad argument #1 to 'tostring' (value expected)", 0),
+                self.runtime_error_at(b"bad argument #1 to 'tostring' (value expected)", 0),
             )));
         }
+
         let value = self.thread.stack[at + 1].clone();
         let function = self.event(&value, Event::ToString);
         if function.is_nil() {
             let text = match value {
                 Value::Text(_) => value,
                 Value::Number(_) => {
-                    self.shared.meter.count(steps_to_show(&value));
+                    self.shared.meter.count(formatting_steps(&value));
                     let mut digits = self.shared.meter.buffer();
                     value.write_to(&mut digits);
                     Value::Text(Text::from_vec(digits, &self.shared.meter))
@@ -737,6 +763,7 @@ impl Machine {
             self.thread.write(at, text);
             return self.finish(host, at, 1, then).map(|()| Ok(None));
         }
+
         self.thread.write(at, function);
         Ok(Ok(Some((at, 1, then))))
     }

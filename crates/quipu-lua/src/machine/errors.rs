@@ -1,11 +1,11 @@
-//! Errors, and the return to `pcall`.
+//! Runtime errors, and unwinding to `pcall`.
 
 use std::fmt;
 use std::rc::Rc;
 
 use super::{Host, Machine};
 use crate::text::Text;
-use crate::thread::{Protection, Then};
+use crate::thread::{Continuation, Protection};
 use crate::value::{Status, Value};
 
 /// The steps for the text of an error.
@@ -17,7 +17,7 @@ pub struct Error(Box<Content>);
 struct Content {
     value: Value,
     /// The source and line that raised it.
-    place: Option<(Rc<str>, u32)>,
+    location: Option<(Rc<str>, u32)>,
     /// The reason, if the program cannot catch the error.
     end: Option<&'static str>,
 }
@@ -27,7 +27,7 @@ impl Error {
     pub fn new(value: Value) -> Self {
         Self(Box::new(Content {
             value,
-            place: None,
+            location: None,
             end: None,
         }))
     }
@@ -36,7 +36,7 @@ impl Error {
     pub fn end(reason: &'static str) -> Self {
         Self(Box::new(Content {
             value: Value::Nil,
-            place: None,
+            location: None,
             end: Some(reason),
         }))
     }
@@ -54,7 +54,7 @@ impl Error {
     /// Returns the name of the program and the line that raised the error.
     pub fn place(&self) -> Option<(&str, u32)> {
         self.0
-            .place
+            .location
             .as_ref()
             .map(|(source, line)| (&**source, *line))
     }
@@ -83,8 +83,8 @@ impl fmt::Debug for Error {
 impl std::error::Error for Error {}
 
 impl Value {
-    /// Returns what `pcall` shows of an error. Tables with a text `err` become the text, as in Redis.
-    fn shown_by_pcall(self) -> Self {
+    /// Converts an error value for `pcall`. Tables with a string `err` become the text, as in Redis.
+    fn into_pcall_result(self) -> Self {
         match self.table().map(|table| table.get_text(b"err")) {
             Some(text @ Self::Text(_)) => text,
             _ => self,
@@ -93,37 +93,36 @@ impl Value {
 }
 
 impl Machine {
-    /// Returns the error of an instruction, with its position. Functions of this crate have none.
-    pub(crate) fn fault(&self, text: &str) -> Error {
+    /// Returns the error of an instruction, with its position. Prelude functions have none.
+    pub(crate) fn runtime_error(&self, text: &str) -> Error {
         if self.thread.frame().closure.proto.source.is_empty() {
             return Error::new(self.maker().text(text.as_bytes()));
         }
-        self.fault_at(text.as_bytes(), 0)
+        self.runtime_error_at(text.as_bytes(), 0)
     }
 
     /// Returns true if the latest instruction calls a method.
     pub(crate) fn is_method(&self) -> bool {
         let frame = self.thread.frame();
-        frame
+        let name = frame
             .closure
             .proto
-            .name(frame.pc.saturating_sub(1), 0)
-            .starts_with("method")
+            .operand_name(frame.pc.saturating_sub(1), 0);
+        name.is_some_and(|name| name.is_method)
     }
 
     /// Returns an error with the position of a function of the program: the innermost one, or one of its callers.
-    pub(crate) fn fault_at(&self, text: &[u8], level: usize) -> Error {
+    pub(crate) fn runtime_error_at(&self, text: &[u8], level: usize) -> Error {
         self.shared
             .meter
             .count(ERROR_STEPS + self.thread.frames.len() / 4);
-        let place = self.thread.place(level).filter(|_| !self.hides_place);
-        let place = place
-            .map(|(source, line)| format!("{source}:{line}: "))
-            .unwrap_or_default();
-        Error::new(Value::Text(Text::new(
-            &[place.as_bytes(), text].concat(),
-            &self.shared.meter,
-        )))
+
+        let prefix = match self.thread.location(level) {
+            Some((source, line)) if !self.hides_location => format!("{source}:{line}: "),
+            _ => String::new(),
+        };
+        let message = [prefix.as_bytes(), text].concat();
+        Error::new(Value::Text(Text::new(&message, &self.shared.meter)))
     }
 
     /// Returns the error about an operand of the latest instruction.
@@ -132,24 +131,26 @@ impl Machine {
         let name = frame
             .closure
             .proto
-            .name(frame.pc.saturating_sub(1), operand);
+            .operand_name(frame.pc.saturating_sub(1), operand);
         let kind = value.type_name();
-        if name.is_empty() {
-            return self.fault(&format!("attempt to {action} a {kind} value"));
-        }
-        self.fault(&format!("attempt to {action} {name}(a {kind} value)"))
+        let message = match name {
+            Some(name) => format!("attempt to {action} {} (a {kind} value)", name.description),
+            None => format!("attempt to {action} a {kind} value"),
+        };
+        self.runtime_error(&message)
     }
 
-    /// Ends calls up to the innermost `pcall`. Fails if there is none.
+    /// Unwinds the stack to the innermost `pcall`. Fails if there is none.
     pub(super) fn recover(&mut self, host: &mut dyn Host, mut error: Error) -> Result<(), Error> {
-        if error.0.place.is_none() {
+        if error.0.location.is_none() {
             self.shared.meter.count(self.thread.frames.len() / 4);
-            error.0.place = self
+            error.0.location = self
                 .thread
-                .place(0)
+                .location(0)
                 .map(|(source, line)| (Rc::clone(source), line));
         }
-        while error.0.end.is_none() && !self.is_over {
+
+        while error.0.end.is_none() && !self.is_finished {
             let Some(then) = self.thread.leave() else {
                 break;
             };
@@ -158,7 +159,8 @@ impl Machine {
                 Err(same) => error = same,
             }
         }
-        self.is_over = true;
+
+        self.is_finished = true;
         Err(error)
     }
 
@@ -166,37 +168,39 @@ impl Machine {
     pub(super) fn fail(
         &mut self,
         host: &mut dyn Host,
-        then: Then,
+        then: Continuation,
         mut error: Error,
     ) -> Result<(), Error> {
         if error.0.end.is_some() {
             return Err(error);
         }
+
         match then {
-            Then::Protected(mut protection) if !protection.handler.is_nil() => {
+            Continuation::Protected(mut protection) if !protection.handler.is_nil() => {
                 let at = protection.at;
                 self.thread.write(at + 1, protection.handler.take());
                 self.thread.write(at + 2, error.0.value);
-                self.call(host, at + 1, 1, Then::Handled(protection))
+                self.call(host, at + 1, 1, Continuation::Handled(protection))
             }
-            Then::Protected(protection) | Then::Handled(protection) => {
+            Continuation::Protected(protection) | Continuation::Handled(protection) => {
                 let Protection { at, then, .. } = *protection;
                 self.thread.write(at, Value::False);
-                self.thread.write(at + 1, error.0.value.shown_by_pcall());
+                self.thread.write(at + 1, error.0.value.into_pcall_result());
                 self.finish(host, at, 2, then)
             }
-            Then::End => {
+            Continuation::End => {
                 let Some(parent) = self.parents.pop() else {
-                    self.is_over = true;
+                    self.is_finished = true;
                     return Err(error);
                 };
                 parent.child.status.set(Status::Dead);
                 self.thread = *parent.thread;
                 self.wake();
+
                 if parent.is_wrapped {
                     // The text gets the position of the caller too.
                     if let Value::Text(text) = error.value() {
-                        error.0.value = self.fault_at(text.bytes(), 0).0.value;
+                        error.0.value = self.runtime_error_at(text.bytes(), 0).0.value;
                     }
                     return self.fail(host, parent.then, error);
                 }
@@ -204,11 +208,11 @@ impl Machine {
                 self.thread.write(parent.at + 1, error.0.value);
                 self.finish(host, parent.at, 2, parent.then)
             }
-            Then::Store { .. }
-            | Then::Compare { .. }
-            | Then::Concat { .. }
-            | Then::Ignore
-            | Then::Task(_) => Err(error),
+            Continuation::Store { .. }
+            | Continuation::Compare { .. }
+            | Continuation::Concat { .. }
+            | Continuation::Ignore
+            | Continuation::Task(_) => Err(error),
         }
     }
 }

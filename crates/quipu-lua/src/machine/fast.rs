@@ -1,18 +1,18 @@
 //! The inner loop: the frequent instructions, for their usual operands.
 //!
-//! The loop borrows the registers, constants and code of the call once, so that they stay in the processor's
-//! registers. It cannot call a function of Rust or raise an error. For those, it leaves the instruction
-//! undone and returns it to the machine, which implements all cases.
+//! The loop borrows the registers, constants and code of the call once, so that they stay in the CPU's
+//! registers. It cannot call a native function or raise an error. In those cases it skips the instruction
+//! and returns it to the machine, which implements all cases.
 
 use super::operators::{modulo, power};
 use super::{Event, Shared};
-use crate::code::{CONSTANTS, Op, Proto};
+use crate::code::{FIRST_CONSTANT, Op, Proto};
 use crate::native::Kind;
-use crate::thread::{Frame, Then, Thread};
+use crate::thread::{Continuation, Frame, Thread};
 use crate::value::{Closure, Value};
 
 /// `None` if an instruction is left to the machine. It has then changed nothing.
-type Done = Option<()>;
+type Handled = Option<()>;
 
 /// The innermost call, while its instructions run.
 struct Activation<'a> {
@@ -31,8 +31,10 @@ struct Activation<'a> {
 pub(super) fn run(thread: &mut Thread, shared: &Shared, fuel: &mut i64) -> Option<Op> {
     loop {
         let (frame, stack) = thread.frame_and_stack();
-        let (closure, proto) = (&*frame.closure, &*frame.closure.proto);
+        let closure = &*frame.closure;
+        let proto = &*closure.proto;
         let registers = &mut stack[frame.base..frame.base + usize::from(proto.registers)];
+
         let mut call = Activation {
             registers,
             closure,
@@ -43,10 +45,12 @@ pub(super) fn run(thread: &mut Thread, shared: &Shared, fuel: &mut i64) -> Optio
             shared,
         };
         call.run();
-        (frame.pc, *fuel) = (call.pc, call.fuel);
+        frame.pc = call.pc;
+        *fuel = call.fuel;
         if call.fuel < 0 {
             return None;
         }
+
         // The most frequent calls and returns need none of the machine's checks.
         let Frame {
             base, to, wanted, ..
@@ -65,7 +69,12 @@ pub(super) fn run(thread: &mut Thread, shared: &Shared, fuel: &mut i64) -> Optio
                         results,
                     });
                 };
-                thread.push(closure, to + 1, 0, Then::Store { to, count: results });
+                thread.push(
+                    closure,
+                    to + 1,
+                    0,
+                    Continuation::Store { to, count: results },
+                );
             }
             Op::Return { at, count: 1 } if wanted == 1 => {
                 thread.shift(base + usize::from(at), to);
@@ -79,7 +88,7 @@ pub(super) fn run(thread: &mut Thread, shared: &Shared, fuel: &mut i64) -> Optio
 
 impl Activation<'_> {
     #[inline(always)]
-    fn run(&mut self) -> Done {
+    fn run(&mut self) -> Handled {
         loop {
             self.fuel -= 1;
             if self.fuel < 0 {
@@ -150,14 +159,14 @@ impl Activation<'_> {
         &self.closure.captures[usize::from(index)]
     }
 
-    /// Returns a register or a constant. The bounds check of the registers also tells the two apart.
+    /// Returns a register or a constant. The bounds check of the registers also distinguishes the two.
     #[inline(always)]
     fn operand(&self, x: u16) -> &Value {
         let x = usize::from(x);
         if x < self.registers.len() {
             &self.registers[x]
         } else {
-            &self.proto.constants[x.wrapping_sub(CONSTANTS.into())]
+            &self.proto.constants[x.wrapping_sub(FIRST_CONSTANT.into())]
         }
     }
 
@@ -182,11 +191,11 @@ impl Activation<'_> {
         }
     }
 
-    /// Ends the loop after this instruction if it has worked long, as it can with a long text or a large
+    /// Ends the loop after this instruction if the meter is out of fuel, as it can be after a long string or a large
     /// table.
     #[inline(always)]
     fn check_time(&mut self) {
-        if self.shared.meter.is_tired() {
+        if self.shared.meter.is_out_of_fuel() {
             self.fuel = 0;
         }
     }
@@ -212,13 +221,13 @@ impl Activation<'_> {
     }
 
     #[inline(always)]
-    fn arithmetic(&mut self, to: u8, x: u16, y: u16, compute: impl Fn(f64, f64) -> f64) -> Done {
+    fn arithmetic(&mut self, to: u8, x: u16, y: u16, compute: impl Fn(f64, f64) -> f64) -> Handled {
         self.put(to, compute(self.number(x)?, self.number(y)?).into());
         Some(())
     }
 
     #[inline(always)]
-    fn length(&mut self, to: u8, x: u16) -> Done {
+    fn length(&mut self, to: u8, x: u16) -> Handled {
         let length = match self.operand(x) {
             Value::Table(table) => table.len(),
             Value::Text(text) => text.bytes().len(),
@@ -229,7 +238,7 @@ impl Activation<'_> {
     }
 
     #[inline(always)]
-    fn equal(&mut self, x: u16, y: u16, is: bool) -> Done {
+    fn equal(&mut self, x: u16, y: u16, is: bool) -> Handled {
         let is_same = match (self.operand(x), self.operand(y)) {
             (Value::Number(x), Value::Number(y)) => x.get() == y.get(),
             (Value::Table(x), Value::Table(y)) if x.has_meta() && y.has_meta() => return None,
@@ -244,7 +253,7 @@ impl Activation<'_> {
     }
 
     #[inline(always)]
-    fn get_global(&mut self, to: u8, index: u32) -> Done {
+    fn get_global(&mut self, to: u8, index: u32) -> Handled {
         let value = self.shared.globals.get_directly(self.constant(index));
         if value.is_nil() {
             return None;
@@ -255,7 +264,8 @@ impl Activation<'_> {
 
     #[inline(always)]
     fn get(&mut self, x: u16, y: u16) -> Option<Value> {
-        let (object, key) = (self.operand(x), self.operand(y));
+        let object = self.operand(x);
+        let key = self.operand(y);
         let mut value = if let Value::Table(table) = object {
             table.get_directly(key)
         } else {
@@ -269,14 +279,14 @@ impl Activation<'_> {
     }
 
     #[inline(always)]
-    fn index(&mut self, to: u8, x: u16, y: u16) -> Done {
+    fn index(&mut self, to: u8, x: u16, y: u16) -> Handled {
         let value = self.get(x, y)?;
         self.put(to, value);
         Some(())
     }
 
     #[inline(always)]
-    fn method(&mut self, to: u8, x: u16, y: u16) -> Done {
+    fn method(&mut self, to: u8, x: u16, y: u16) -> Handled {
         let method = self.get(x, y)?;
         self.put(to + 1, self.operand(x).clone());
         self.put(to, method);
@@ -284,12 +294,14 @@ impl Activation<'_> {
     }
 
     #[inline(always)]
-    fn set(&mut self, x: u16, y: u16, z: u16) -> Done {
+    fn set(&mut self, x: u16, y: u16, z: u16) -> Handled {
         let table = self.operand(x).table()?;
         if table.is_fixed() {
             return None;
         }
-        let (key, value) = (self.operand(y), self.operand(z));
+
+        let key = self.operand(y);
+        let value = self.operand(z);
         if !table.replace_directly(key, value) {
             if table.has_meta()
                 && !table
@@ -329,7 +341,7 @@ impl Activation<'_> {
 
     /// Steps the iterators of `ipairs` and `pairs` without a call.
     #[inline(always)]
-    fn for_call(&mut self, at: u8, results: u8) -> Done {
+    fn for_call(&mut self, at: u8, results: u8) -> Handled {
         let [
             Value::Native(iterator),
             Value::Table(table),
@@ -340,6 +352,7 @@ impl Activation<'_> {
         else {
             return None;
         };
+
         let entry = match iterator.kind {
             Kind::NextIndex(_) if results <= 2 => {
                 control.number().map(|index| table.next_index(index))
@@ -348,6 +361,7 @@ impl Activation<'_> {
             _ => None,
         };
         let (next_key, next_value) = entry?;
+
         key.set(next_key);
         value.set(next_value);
         self.check_time();

@@ -1,4 +1,4 @@
-//! The texts that the machine keeps for good: names of metamethods, of types and of library functions.
+//! The permanently interned strings: names of metamethods, of types and of library functions.
 
 use std::rc::Rc;
 
@@ -34,14 +34,14 @@ const EVENTS: [&str; 16] = [
     "__eq", "__lt", "__le", "__tostring", "__metatable",
 ];
 
-/// The texts that a machine keeps. The compiler uses the same objects for equal constants.
+/// A machine's interned strings. The compiler uses the same objects for equal constants.
 pub(crate) struct Names {
-    /// Each text, as its own key.
+    /// Each string, as its own key.
     all: Table,
     events: Box<[Text]>,
     types: Box<[Text]>,
-    /// The texts of one byte. Programs that read a text byte by byte need no allocations.
-    letters: Box<[Text]>,
+    /// The strings of one byte. Programs that read a string byte by byte need no allocations.
+    single_bytes: Box<[Text]>,
 }
 
 impl Names {
@@ -53,18 +53,18 @@ impl Names {
                 .map(|name| all.intern(name.as_bytes()))
                 .collect()
         };
-        let letters = (0..=u8::MAX).map(|byte| all.intern(&[byte])).collect();
+        let single_bytes = (0..=u8::MAX).map(|byte| all.intern(&[byte])).collect();
         Self {
             events: intern(&EVENTS),
             types: intern(&Value::TYPES),
-            letters,
+            single_bytes,
             all,
         }
     }
 
     /// Returns the text that has only this byte.
-    pub(crate) fn letter(&self, byte: u8) -> Value {
-        self.letters[usize::from(byte)].clone().into()
+    pub(crate) fn single_byte(&self, byte: u8) -> Value {
+        self.single_bytes[usize::from(byte)].clone().into()
     }
 
     pub(crate) const fn all(&self) -> &Table {

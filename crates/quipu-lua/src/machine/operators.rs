@@ -3,9 +3,9 @@
 use std::cmp::Ordering;
 
 use super::{Error, Event, Host, Machine};
-use crate::number::{floor, steps_to_show};
+use crate::number::{floor, formatting_steps};
 use crate::text::Text;
-use crate::thread::Then;
+use crate::thread::Continuation;
 use crate::value::Value;
 
 /// The remainder, with the sign of the divisor.
@@ -30,7 +30,7 @@ impl Machine {
         self.shared.event(value, event)
     }
 
-    /// Computes with texts that are numbers, or with a metamethod.
+    /// The slow path of arithmetic: converts strings to numbers, or calls a metamethod.
     pub(super) fn arithmetic(
         &mut self,
         host: &mut dyn Host,
@@ -39,11 +39,13 @@ impl Machine {
         compute: fn(f64, f64) -> f64,
         event: Event,
     ) -> Result<(), Error> {
-        let (left, right) = (self.operand(x).clone(), self.operand(y).clone());
+        let left = self.operand(x).clone();
+        let right = self.operand(y).clone();
         if let (Some(left), Some(right)) = (left.to_number(), right.to_number()) {
             self.put(to, Value::from(compute(left, right)));
             return Ok(());
         }
+
         let function = self.binary_event(&left, &right, event);
         if function.is_nil() {
             let (operand, wrong) = if left.to_number().is_none() {
@@ -53,6 +55,7 @@ impl Machine {
             };
             return Err(self.wrong_operand("perform arithmetic on", operand, wrong));
         }
+
         let to = self.thread.frame().base + usize::from(to);
         self.call_event(
             host,
@@ -60,7 +63,7 @@ impl Machine {
             left,
             right,
             None,
-            Then::Store { to, count: 1 },
+            Continuation::Store { to, count: 1 },
         )
     }
 
@@ -73,7 +76,7 @@ impl Machine {
         }
     }
 
-    /// Joins the values of several registers, beginning with the last two.
+    /// Concatenates the values of several registers, beginning with the last two.
     pub(super) fn concat(
         &mut self,
         host: &mut dyn Host,
@@ -92,7 +95,9 @@ impl Machine {
             if joined < 2 {
                 return self.concat_others(host, to, from, count);
             }
+
             let parts = &parts[parts.len() - joined..];
+            // 24 bytes are enough for any number.
             let length = |part: &Value| {
                 if let Value::Text(text) = part {
                     text.bytes().len()
@@ -104,24 +109,27 @@ impl Machine {
             if !self.shared.meter.has_room(size) {
                 return Err(Error::out_of_memory());
             }
+
             self.shared
                 .meter
-                .count(parts.iter().map(steps_to_show).sum());
+                .count(parts.iter().map(formatting_steps).sum());
             let mut text = self.shared.meter.buffer();
             text.reserve_exact(size);
             for part in parts {
                 part.write_to(&mut text);
             }
+
             count -= (joined - 1) as u8;
             let text = Text::from_copy(text, &self.shared.meter);
             self.put(from + count - 1, Value::Text(text));
         }
+
         let result = self.take(from);
         self.put(to, result);
         Ok(())
     }
 
-    /// Joins the last two values with a metamethod.
+    /// Concatenates the last two values with a metamethod.
     fn concat_others(
         &mut self,
         host: &mut dyn Host,
@@ -130,7 +138,8 @@ impl Machine {
         count: u8,
     ) -> Result<(), Error> {
         let last = from + count - 1;
-        let (left, right) = (self.register(last - 1).clone(), self.register(last).clone());
+        let left = self.register(last - 1).clone();
+        let right = self.register(last).clone();
         let function = self.binary_event(&left, &right, Event::Concat);
         if function.is_nil() {
             let is_left = !matches!(left, Value::Text(_) | Value::Number(_));
@@ -141,13 +150,14 @@ impl Machine {
             };
             return Err(self.wrong_operand("concatenate", operand, wrong));
         }
+
         self.call_event(
             host,
             function,
             left,
             right,
             None,
-            Then::Concat {
+            Continuation::Concat {
                 to,
                 from,
                 count: count - 1,
@@ -169,18 +179,27 @@ impl Machine {
         y: u16,
         is: bool,
     ) -> Result<(), Error> {
-        let (left, right) = (self.operand(x), self.operand(y));
+        let left = self.operand(x);
+        let right = self.operand(y);
         let is_same = left.is_same(right);
         let function = self.event(left, Event::Eq);
         if !is_same && !function.is_nil() && function.is_same(&self.event(right, Event::Eq)) {
-            let (left, right) = (left.clone(), right.clone());
-            return self.call_event(host, function, left, right, None, Then::Compare { is });
+            let left = left.clone();
+            let right = right.clone();
+            return self.call_event(
+                host,
+                function,
+                left,
+                right,
+                None,
+                Continuation::Compare { is },
+            );
         }
         self.decide(is_same, is);
         Ok(())
     }
 
-    /// Computes `<` or `<=` for texts, or with a metamethod.
+    /// Computes `<` or `<=` for strings, or with a metamethod.
     pub(super) fn compare(
         &mut self,
         host: &mut dyn Host,
@@ -198,25 +217,45 @@ impl Machine {
             self.decide(holds(left.compare(right)), is);
             return Ok(());
         }
-        let (left, right) = (self.operand(x).clone(), self.operand(y).clone());
+
+        let left = self.operand(x).clone();
+        let right = self.operand(y).clone();
+        // Both operands must have the same metamethod.
         let common = |event| {
             let function = self.event(&left, event);
             (!function.is_nil() && function.is_same(&self.event(&right, event))).then_some(function)
         };
         if let Some(function) = common(event) {
-            return self.call_event(host, function, left, right, None, Then::Compare { is });
+            return self.call_event(
+                host,
+                function,
+                left,
+                right,
+                None,
+                Continuation::Compare { is },
+            );
         }
         if event == Event::Le
             && let Some(function) = common(Event::Lt)
         {
             // x <= y is not y < x.
-            return self.call_event(host, function, right, left, None, Then::Compare { is: !is });
+            return self.call_event(
+                host,
+                function,
+                right,
+                left,
+                None,
+                Continuation::Compare { is: !is },
+            );
         }
-        let (one, other) = (left.type_name(), right.type_name());
-        Err(self.fault(&if one == other {
-            format!("attempt to compare two {one} values")
+
+        let left_type = left.type_name();
+        let right_type = right.type_name();
+        let message = if left_type == right_type {
+            format!("attempt to compare two {left_type} values")
         } else {
-            format!("attempt to compare {one} with {other}")
-        }))
+            format!("attempt to compare {left_type} with {right_type}")
+        };
+        Err(self.runtime_error(&message))
     }
 }

@@ -6,14 +6,14 @@ use super::{Error, Event, Host, Machine, Shared};
 use crate::code::{ALL, Capture};
 use crate::memory::Variable;
 use crate::table::{BadKey, Table};
-use crate::thread::{Frame, Then};
+use crate::thread::{Continuation, Frame};
 use crate::value::{Closure, Value};
 
-/// Most metatables that are followed for one access.
-const CHAIN: usize = 100;
+/// Maximum number of metatables that are followed for one access.
+const MAX_META_DEPTH: usize = 100;
 
-/// Most metatables that the inner loop follows.
-const SHORT_CHAIN: usize = 4;
+/// Maximum number of metatables that the inner loop follows.
+const MAX_FAST_META_DEPTH: usize = 4;
 
 impl Shared {
     /// Returns a metamethod of a value, or `nil`.
@@ -32,9 +32,12 @@ impl Shared {
     pub(super) fn inherited(&self, object: &Value, key: &Value) -> Option<Value> {
         let index = self.names.event(Event::Index);
         match (object, key) {
-            (Value::Table(table), Value::Text(key)) => table.inherited(key, index, SHORT_CHAIN),
+            (Value::Table(table), Value::Text(key)) => {
+                table.inherited(key, index, MAX_FAST_META_DEPTH)
+            }
             (Value::Text(_), Value::Text(key)) => {
-                self.strings.inherited_through(key, index, SHORT_CHAIN)
+                self.strings
+                    .inherited_through(key, index, MAX_FAST_META_DEPTH)
             }
             (Value::Table(table), _) => {
                 Some(table.get(key)).filter(|value| !value.is_nil() || !table.has_meta())
@@ -56,10 +59,8 @@ impl Machine {
         to: u8,
         index: u32,
     ) -> Result<(), Error> {
-        let (table, key) = (
-            Value::Table(self.shared.globals.clone()),
-            self.constant(index).clone(),
-        );
+        let table = Value::Table(self.shared.globals.clone());
+        let key = self.constant(index).clone();
         self.get_from(host, to, table, key)
     }
 
@@ -69,12 +70,14 @@ impl Machine {
         x: u16,
         index: u32,
     ) -> Result<(), Error> {
-        let (key, value) = (self.constant(index).clone(), self.operand(x).clone());
+        let key = self.constant(index).clone();
+        let value = self.operand(x).clone();
         self.set_in(host, Value::Table(self.shared.globals.clone()), key, value)
     }
 
     pub(super) fn get(&mut self, host: &mut dyn Host, to: u8, x: u16, y: u16) -> Result<(), Error> {
-        let (table, key) = (self.operand(x).clone(), self.operand(y).clone());
+        let table = self.operand(x).clone();
+        let key = self.operand(y).clone();
         self.get_from(host, to, table, key)
     }
 
@@ -85,7 +88,8 @@ impl Machine {
         x: u16,
         y: u16,
     ) -> Result<(), Error> {
-        let (object, key) = (self.operand(x).clone(), self.operand(y).clone());
+        let object = self.operand(x).clone();
+        let key = self.operand(y).clone();
         self.put(to + 1, object.clone());
         self.get_from(host, to, object, key)
     }
@@ -98,7 +102,7 @@ impl Machine {
         mut object: Value,
         key: Value,
     ) -> Result<(), Error> {
-        for _ in 0..CHAIN {
+        for _ in 0..MAX_META_DEPTH {
             let event = match &object {
                 Value::Table(table) => {
                     let value = table.get(&key);
@@ -115,6 +119,7 @@ impl Machine {
                 }
                 other => self.event(other, Event::Index),
             };
+
             match event {
                 Value::Nil => return Err(self.wrong_operand("index", 0, &object)),
                 Value::Function(_) | Value::Native(_) => {
@@ -125,22 +130,20 @@ impl Machine {
                         object,
                         key,
                         None,
-                        Then::Store { to, count: 1 },
+                        Continuation::Store { to, count: 1 },
                     );
                 }
                 other => object = other,
             }
             self.shared.meter.count(1);
         }
-        Err(self.fault("loop in gettable"))
+        Err(self.runtime_error("loop in gettable"))
     }
 
     pub(super) fn set(&mut self, host: &mut dyn Host, x: u16, y: u16, z: u16) -> Result<(), Error> {
-        let (table, key, value) = (
-            self.operand(x).clone(),
-            self.operand(y).clone(),
-            self.operand(z).clone(),
-        );
+        let table = self.operand(x).clone();
+        let key = self.operand(y).clone();
+        let value = self.operand(z).clone();
         self.set_in(host, table, key, value)
     }
 
@@ -152,7 +155,7 @@ impl Machine {
         key: Value,
         value: Value,
     ) -> Result<(), Error> {
-        for _ in 0..CHAIN {
+        for _ in 0..MAX_META_DEPTH {
             let event = match &object {
                 Value::Table(table) => {
                     let event = self.event(&object, Event::NewIndex);
@@ -163,25 +166,33 @@ impl Machine {
                 }
                 other => self.event(other, Event::NewIndex),
             };
+
             match event {
                 Value::Nil => return Err(self.wrong_operand("index", 0, &object)),
                 Value::Function(_) | Value::Native(_) => {
-                    return self.call_event(host, event, object, key, Some(value), Then::Ignore);
+                    return self.call_event(
+                        host,
+                        event,
+                        object,
+                        key,
+                        Some(value),
+                        Continuation::Ignore,
+                    );
                 }
                 other => object = other,
             }
             self.shared.meter.count(1);
         }
-        Err(self.fault("loop in settable"))
+        Err(self.runtime_error("loop in settable"))
     }
 
     /// Writes an element of a table that programs may change.
     pub(crate) fn set_raw(&self, table: &Table, key: &Value, value: Value) -> Result<(), Error> {
         if table.is_fixed() {
-            return Err(self.fault("Attempt to modify a readonly table"));
+            return Err(self.runtime_error("Attempt to modify a readonly table"));
         }
-        table.try_set(key, value).map_err(|problem| {
-            self.fault(match problem {
+        table.try_set(key, value).map_err(|error| {
+            self.runtime_error(match error {
                 BadKey::NotANumber => "table index is NaN",
                 BadKey::Nil | BadKey::Unknown => "table index is nil",
             })
@@ -221,13 +232,20 @@ impl Machine {
     pub(super) fn varargs(&mut self, to: u8, count: u8) {
         let to = self.thread.frame().base + usize::from(to);
         let Frame {
-            base, rest: have, ..
+            base,
+            rest: available,
+            ..
         } = *self.thread.frame();
-        let wanted = if count == ALL { have } else { count.into() };
+        let wanted = if count == ALL {
+            available
+        } else {
+            count.into()
+        };
         self.shared.meter.count(wanted / 2);
+
         for index in 0..wanted {
-            let value = if index < have {
-                self.thread.stack[base - have + index].clone()
+            let value = if index < available {
+                self.thread.stack[base - available + index].clone()
             } else {
                 Value::Nil
             };
@@ -238,7 +256,7 @@ impl Machine {
         }
     }
 
-    /// Creates the table `arg`, with the additional arguments and their number.
+    /// Creates the table `arg`, with the extra arguments and their number.
     #[inline(never)]
     pub(super) fn rest(&mut self, to: u8) {
         let Frame {
@@ -255,13 +273,13 @@ impl Machine {
         let bound = |offset, name| {
             self.register(at + offset)
                 .to_number()
-                .ok_or_else(|| self.fault(&format!("'for' {name} must be a number")))
+                .ok_or_else(|| self.runtime_error(&format!("'for' {name} must be a number")))
         };
-        let (first, limit, step) = (
-            bound(0, "initial value")?,
-            bound(1, "limit")?,
-            bound(2, "step")?,
-        );
+        let first = bound(0, "initial value")?;
+        let limit = bound(1, "limit")?;
+        let step = bound(2, "step")?;
+
+        // `ForNext` adds the step before the first iteration too.
         self.put(at, Value::from(first - step));
         self.put(at + 1, limit.into());
         self.put(at + 2, step.into());

@@ -4,24 +4,25 @@ use std::rc::Rc;
 
 use super::{Parser, Scope};
 use crate::ast::{Binary, Call, Expr, Field, Function, Local, Unary};
-use crate::lexer::{Problem, Token};
+use crate::lexer::Token;
+use crate::syntax_error::{Reason, SyntaxError};
 
-/// Longest chain of operators or suffixes, such as `a + b + c` or `a.b.c`.
-const LONGEST: usize = 500;
+/// Maximum length of a sequence of operators or suffixes, such as `a + b + c` or `a.b.c`.
+const MAX_SEQUENCE: usize = 500;
 
-/// The priority of operators with one operand.
-const UNARY: u8 = 8;
+/// The precedence of unary operators.
+const UNARY_PRECEDENCE: u8 = 8;
 
 /// An operator with two operands.
 enum Operator {
-    Both(Binary),
+    Binary(Binary),
     And,
     Or,
 }
 
-/// Returns an operator, and its priority towards its left and right.
-fn operator(sign: &str) -> Option<(Operator, u8, u8)> {
-    let (binary, left, right) = match sign {
+/// Returns an operator, with its left and right binding power.
+fn operator(symbol: &str) -> Option<(Operator, u8, u8)> {
+    let (binary, left, right) = match symbol {
         "or" => return Some((Operator::Or, 1, 1)),
         "and" => return Some((Operator::And, 2, 2)),
         "<" => (Binary::Less, 3, 3),
@@ -39,11 +40,11 @@ fn operator(sign: &str) -> Option<(Operator, u8, u8)> {
         "^" => (Binary::Power, 10, 9),
         _ => return None,
     };
-    Some((Operator::Both(binary), left, right))
+    Some((Operator::Binary(binary), left, right))
 }
 
 impl Parser<'_> {
-    pub(super) fn expressions(&mut self) -> Result<Vec<Expr>, Problem> {
+    pub(super) fn expressions(&mut self) -> Result<Vec<Expr>, SyntaxError> {
         let mut list = vec![self.expression()?];
         while self.accept(",")? {
             list.push(self.expression()?);
@@ -51,21 +52,25 @@ impl Parser<'_> {
         Ok(list)
     }
 
-    pub(super) fn expression(&mut self) -> Result<Expr, Problem> {
+    pub(super) fn expression(&mut self) -> Result<Expr, SyntaxError> {
         self.binary(0)
     }
 
     /// Parses operators that bind more tightly than `limit`.
-    fn binary(&mut self, limit: u8) -> Result<Expr, Problem> {
+    fn binary(&mut self, limit: u8) -> Result<Expr, SyntaxError> {
         self.enter()?;
         let mut left = self.unary()?;
+
         for length in 0.. {
-            let Token::Sign(sign) = self.token else { break };
+            let Token::Symbol(symbol) = self.token else {
+                break;
+            };
             let Some((operator, _, after)) =
-                operator(sign).filter(|(_, before, _)| *before > limit)
+                operator(symbol).filter(|(_, before, _)| *before > limit)
             else {
                 break;
             };
+
             self.check_length(length)?;
             self.advance()?;
             let line = self.line;
@@ -73,96 +78,98 @@ impl Parser<'_> {
             left = match operator {
                 Operator::And => Expr::And(pair),
                 Operator::Or => Expr::Or(pair),
-                Operator::Both(binary) => Expr::Binary(binary, pair, line),
+                Operator::Binary(binary) => Expr::Binary(binary, pair, line),
             };
         }
+
         self.depth -= 1;
         Ok(left)
     }
 
-    fn check_length(&self, length: usize) -> Result<(), Problem> {
-        if length < LONGEST {
+    fn check_length(&self, length: usize) -> Result<(), SyntaxError> {
+        if length < MAX_SEQUENCE {
             Ok(())
         } else {
-            Err(self.lexer.problem("chunk has too many syntax levels"))
+            Err(self.lexer.error(Reason::TooDeep))
         }
     }
 
-    fn unary(&mut self) -> Result<Expr, Problem> {
+    fn unary(&mut self) -> Result<Expr, SyntaxError> {
         let operator = match self.token {
-            Token::Sign("not") => Unary::Not,
-            Token::Sign("-") => Unary::Negate,
-            Token::Sign("#") => Unary::Length,
+            Token::Symbol("not") => Unary::Not,
+            Token::Symbol("-") => Unary::Negate,
+            Token::Symbol("#") => Unary::Length,
             _ => return self.simple(),
         };
+
         self.advance()?;
         let line = self.line;
-        Ok(match (operator, self.binary(UNARY)?) {
+        Ok(match (operator, self.binary(UNARY_PRECEDENCE)?) {
             (Unary::Negate, Expr::Number(number)) => Expr::Number(-number),
             (operator, operand) => Expr::Unary(operator, Box::new(operand), line),
         })
     }
 
-    fn simple(&mut self) -> Result<Expr, Problem> {
+    fn simple(&mut self) -> Result<Expr, SyntaxError> {
         let value = match &mut self.token {
             Token::Number(number) => Expr::Number(*number),
             Token::Text(text) => Expr::Text(std::mem::take(text).into()),
-            Token::Sign("nil") => Expr::Nil,
-            Token::Sign("true") => Expr::Bool(true),
-            Token::Sign("false") => Expr::Bool(false),
-            Token::Sign("...") => {
+            Token::Symbol("nil") => Expr::Nil,
+            Token::Symbol("true") => Expr::Bool(true),
+            Token::Symbol("false") => Expr::Bool(false),
+            Token::Symbol("...") => {
                 if !self.scope().has_varargs {
-                    return Err(self
-                        .lexer
-                        .problem("cannot use '...' outside a vararg function"));
+                    return Err(self.lexer.error(Reason::VarargsOutsideFunction));
                 }
                 self.scope().uses_varargs = true;
                 Expr::Varargs
             }
-            Token::Sign("{") => return self.table(),
-            Token::Sign("function") => {
+            Token::Symbol("{") => return self.table(),
+            Token::Symbol("function") => {
                 let line = self.lexer.line;
                 self.advance()?;
                 return Ok(Expr::Function(Box::new(self.function(false, line)?)));
             }
             _ => return self.suffixed(),
         };
+
         self.advance()?;
         Ok(value)
     }
 
     /// Parses a name or an expression in parentheses, with indexes and calls after it.
-    pub(super) fn suffixed(&mut self) -> Result<Expr, Problem> {
+    pub(super) fn suffixed(&mut self) -> Result<Expr, SyntaxError> {
         let mut value = match &self.token {
             Token::Name(name) => {
                 let name = Rc::clone(name);
                 self.advance()?;
                 self.resolve(&name)?
             }
-            Token::Sign("(") => {
+            Token::Symbol("(") => {
                 let line = self.lexer.line;
                 self.advance()?;
                 let inner = self.expression()?;
                 self.close(")", "(", line)?;
                 Expr::Single(Box::new(inner))
             }
-            _ => return Err(self.lexer.problem("unexpected symbol")),
+            _ => return Err(self.lexer.error(Reason::UnexpectedSymbol)),
         };
+
         for length in 0.. {
             let line = self.lexer.line;
             value = match &self.token {
-                Token::Sign(".") => {
+                Token::Symbol(".") => {
                     self.advance()?;
                     let key = Expr::Text(self.name()?.as_bytes().into());
                     Expr::Index(Box::new((value, key)), line)
                 }
-                Token::Sign("[") => {
+                Token::Symbol("[") => {
                     self.advance()?;
                     let key = self.expression()?;
                     self.expect("]")?;
                     Expr::Index(Box::new((value, key)), line)
                 }
-                Token::Sign(":") => {
+                Token::Symbol(":") => {
                     self.advance()?;
                     let method = Some(self.name()?);
                     let arguments = self.arguments()?;
@@ -173,7 +180,7 @@ impl Parser<'_> {
                         line,
                     }))
                 }
-                Token::Sign("(" | "{") | Token::Text(_) => {
+                Token::Symbol("(" | "{") | Token::Text(_) => {
                     let arguments = self.arguments()?;
                     Expr::Call(Box::new(Call {
                         function: value,
@@ -189,20 +196,19 @@ impl Parser<'_> {
         Ok(value)
     }
 
-    fn arguments(&mut self) -> Result<Vec<Expr>, Problem> {
+    fn arguments(&mut self) -> Result<Vec<Expr>, SyntaxError> {
         match &mut self.token {
             Token::Text(text) => {
                 let text = Expr::Text(std::mem::take(text).into());
                 self.advance()?;
                 Ok(vec![text])
             }
-            Token::Sign("{") => Ok(vec![self.table()?]),
-            Token::Sign("(") => {
+            Token::Symbol("{") => Ok(vec![self.table()?]),
+            Token::Symbol("(") => {
                 if self.line != self.lexer.line {
-                    return Err(self
-                        .lexer
-                        .problem("ambiguous syntax (function call x new statement)"));
+                    return Err(self.lexer.error(Reason::AmbiguousCall));
                 }
+
                 let line = self.lexer.line;
                 self.advance()?;
                 if self.accept(")")? {
@@ -212,12 +218,13 @@ impl Parser<'_> {
                 self.close(")", "(", line)?;
                 Ok(arguments)
             }
-            _ => Err(self.lexer.problem("function arguments expected")),
+            _ => Err(self.lexer.error(Reason::ExpectedArguments)),
         }
     }
 
-    fn table(&mut self) -> Result<Expr, Problem> {
-        let (line, mut fields) = (self.lexer.line, Vec::new());
+    fn table(&mut self) -> Result<Expr, SyntaxError> {
+        let line = self.lexer.line;
+        let mut fields = Vec::new();
         self.expect("{")?;
         while !self.is("}") {
             fields.push(self.field()?);
@@ -229,25 +236,28 @@ impl Parser<'_> {
         Ok(Expr::Table(fields, line))
     }
 
-    fn field(&mut self) -> Result<Field, Problem> {
+    fn field(&mut self) -> Result<Field, SyntaxError> {
         if self.accept("[")? {
             let key = self.expression()?;
             self.expect("]")?;
             self.expect("=")?;
             return Ok(Field::Entry(key, self.expression()?));
         }
-        if matches!(self.token, Token::Name(_)) && *self.peek()? == Token::Sign("=") {
+
+        if matches!(self.token, Token::Name(_)) && *self.peek()? == Token::Symbol("=") {
             let key = Expr::Text(self.name()?.as_bytes().into());
             self.advance()?;
             return Ok(Field::Entry(key, self.expression()?));
         }
+
         Ok(Field::Item(self.expression()?))
     }
 
     /// Parses a function from its parameters on.
-    pub(super) fn function(&mut self, has_self: bool, line: u32) -> Result<Function, Problem> {
+    pub(super) fn function(&mut self, has_self: bool, line: u32) -> Result<Function, SyntaxError> {
         self.expect("(")?;
         self.scopes.push(Scope::default());
+
         let mut parameters = Vec::new();
         if has_self {
             parameters.push(Local::new(&"self".into()));
@@ -262,10 +272,11 @@ impl Parser<'_> {
                 break;
             }
             if self.is(")") {
-                return Err(self.lexer.problem("<name> expected"));
+                return Err(self.lexer.error(Reason::ExpectedName));
             }
         }
         self.expect(")")?;
+
         parameters
             .iter()
             .try_for_each(|local| self.declare(local))?;
@@ -273,9 +284,11 @@ impl Parser<'_> {
         if let Some(rest) = &rest {
             self.declare(rest)?;
         }
+
         let body = self.block()?;
         let last_line = self.lexer.line;
         self.close("end", "function", line)?;
+
         let Scope {
             captures,
             has_varargs,

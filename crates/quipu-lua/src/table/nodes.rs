@@ -66,12 +66,13 @@ impl Nodes {
                 self.link(at as u32, free as u32);
                 at = free;
             } else {
-                // The key of another chain makes way.
+                // The key of another chain moves to the free node.
                 self.all.swap(at, free);
                 self.link(self.all[free].previous, free as u32);
                 self.link(free as u32, self.all[free].next);
             }
         }
+
         self.all[at].key = key;
         self.all[at].value.set(value);
         takes_unused
@@ -125,7 +126,7 @@ impl Nodes {
     /// Returns the node at which the search for a key begins.
     #[inline]
     fn main_position(&self, key: f64) -> usize {
-        // Zero has two forms that are equal.
+        // Adding 0.0 turns -0 into 0, so that both have the same hash.
         let bits = (key + 0.0).to_bits();
         ((bits as u32).wrapping_add((bits >> 32) as u32) % self.divisor) as usize
     }

@@ -12,8 +12,8 @@ use crate::number::ROUNDER;
 use crate::text::Text;
 use crate::value::Value;
 
-/// Most entries that are searched one after the other.
-const FEW: usize = 8;
+/// Maximum number of entries that are searched linearly, without an index.
+const MAX_LINEAR_ENTRIES: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Parts {
@@ -31,7 +31,7 @@ pub(super) struct Parts {
     removed: u32,
     /// The positions of entries by their keys, once there are more than a few.
     index: Option<Box<HashTable<u32>>>,
-    /// A Bloom filter with the [`filter_bit`] of each key that is a text. Most searches for a missing one end here.
+    /// A Bloom filter with the [`filter_bit`] of each key that is a string. Most searches for a missing one end here.
     filter: u32,
     /// The number of keys that nodes and entries can take together before the next rehash.
     pub(super) room: u32,
@@ -138,6 +138,7 @@ impl Parts {
                 Value::Nil
             };
         }
+
         self.has_holes |= value.is_nil();
         if at >= self.list.len() {
             meter.count((at - self.list.len()) / 4);
@@ -176,6 +177,7 @@ impl Parts {
                 return Value::Nil;
             }
         }
+
         if self.room == 0 {
             self.rehash(Some(key), meter);
         }
@@ -231,12 +233,13 @@ impl Parts {
             self.index = None;
             self.measure(meter);
         }
+
         if let Value::Text(text) = key {
             text.set_hint(self.entries.len());
             self.filter |= filter_bit(text);
         }
         self.entries.push((key.clone(), value));
-        if self.entries.len() > FEW {
+        if self.entries.len() > MAX_LINEAR_ENTRIES {
             self.extend_index(meter);
         }
     }
@@ -247,6 +250,7 @@ impl Parts {
             self.index = Some(Box::new(HashTable::with_capacity(self.entries.capacity())));
             self.measure(meter);
         }
+
         let Self {
             index: Some(index),
             entries,
@@ -382,7 +386,8 @@ impl Parts {
     /// Returns the first key with a value from a slot on, and moves the slot behind it. Both are `nil` at the end.
     #[inline(always)]
     pub(super) fn next_from(&self, slot: &mut usize, meter: &Meter) -> (Value, Value) {
-        let (mut at, mut end) = (*slot, self.list.len());
+        let mut at = *slot;
+        let mut end = self.list.len();
         let found = 'search: {
             while let Some(value) = self.list.get(at) {
                 at += 1;
@@ -390,6 +395,7 @@ impl Parts {
                     break 'search (Value::from_index(at), value.clone());
                 }
             }
+
             if let Some(nodes) = &self.nodes {
                 while let Some(Node { key, value, .. }) = nodes.all().get(at - end) {
                     at += 1;
@@ -399,6 +405,7 @@ impl Parts {
                 }
                 end += nodes.all().len();
             }
+
             while let Some((key, value)) = self.entries.get(at - end) {
                 at += 1;
                 if !value.is_nil() {
@@ -411,6 +418,7 @@ impl Parts {
             }
             (Value::Nil, Value::Nil)
         };
+
         meter.count(1 + (at - *slot) / 4);
         *slot = at;
         found
@@ -449,7 +457,7 @@ fn hash(key: &Value, meter: &Meter) -> u64 {
     meter.hasher.hash_one(number)
 }
 
-/// Widens the hash of a text. The index uses the highest bits and the lowest.
+/// Widens the hash of a string. The index uses the highest bits and the lowest.
 #[inline]
 fn spread(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)

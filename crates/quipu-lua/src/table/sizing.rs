@@ -13,9 +13,9 @@ const MAX_BITS: usize = 26;
 
 /// The number of keys that an array could hold, by the exponent of the smallest such array.
 #[derive(Default)]
-struct Census([usize; MAX_BITS + 1]);
+struct KeyCounts([usize; MAX_BITS + 1]);
 
-impl Census {
+impl KeyCounts {
     /// Counts the key that belongs at a position from 0.
     #[inline]
     fn add(&mut self, at: usize) {
@@ -33,7 +33,8 @@ impl Census {
 
     /// Returns the largest array size that is more than half used, and the number of its keys.
     fn best_array(&self) -> (usize, usize) {
-        let (mut best, mut total) = ((0, 0), 0);
+        let mut best = (0, 0);
+        let mut total = 0;
         for (bits, count) in self.0.iter().enumerate() {
             total += count;
             if 2 * total > 1 << bits {
@@ -73,6 +74,7 @@ impl Parts {
         if self.has_holes || self.nodes.is_some() || number.is_some() && !appends {
             return self.rehash_scattered(number, meter);
         }
+
         // All numbers are in the list, and stay there.
         let others = self.live_entries();
         self.array_size = size_for(self.list.len() + usize::from(appends)) as u32;
@@ -81,7 +83,8 @@ impl Parts {
 
     #[inline(never)]
     fn rehash_scattered(&mut self, number: Option<f64>, meter: &Meter) {
-        let (mut census, mut keys) = (Census::default(), 0);
+        let mut counts = KeyCounts::default();
+        let mut keys = 0;
         if self.has_holes {
             meter.count(self.list.len() / 2);
             for (at, _) in self
@@ -90,25 +93,23 @@ impl Parts {
                 .enumerate()
                 .filter(|(_, value)| !value.is_nil())
             {
-                census.add(at);
+                counts.add(at);
                 keys += 1;
             }
         } else {
-            census.add_up_to(self.list.len());
+            counts.add_up_to(self.list.len());
             keys += self.list.len();
         }
         for node in self.nodes().iter().filter(|node| !node.value.is_nil()) {
-            census.add(position(node.key));
+            counts.add(position(node.key));
             keys += 1;
         }
-        census.add(number.map_or(usize::MAX, position));
+        counts.add(number.map_or(usize::MAX, position));
 
-        let ((array_size, in_array), others) = (census.best_array(), self.live_entries());
-        self.resize(
-            array_size,
-            size_for(others + keys + 1 - in_array) - others,
-            meter,
-        );
+        let (array_size, in_array) = counts.best_array();
+        let others = self.live_entries();
+        let room = size_for(others + keys + 1 - in_array) - others;
+        self.resize(array_size, room, meter);
     }
 
     /// Lengthens the array for a constructor. The hash part keeps its size.
@@ -133,7 +134,8 @@ impl Parts {
         if array_size < self.array_size as usize {
             self.list.shrink_to(array_size);
         }
-        (self.array_size, self.room) = (array_size as u32, room as u32);
+        self.array_size = array_size as u32;
+        self.room = room as u32;
 
         // The order of insertion decides the order of the nodes.
         for (index, value) in (array_size + 1..)
@@ -160,10 +162,12 @@ impl Parts {
     /// Returns an index with a value after which there is none, or 0.
     #[inline(never)]
     pub(super) fn border(&self, meter: &Meter) -> usize {
-        let (size, length) = (self.array_size as usize, self.list.len());
+        let size = self.array_size as usize;
+        let length = self.list.len();
         if length < size && !self.has_holes {
             return length;
         }
+
         let has_element = |index: usize| {
             self.list
                 .get(index - 1)
@@ -174,11 +178,13 @@ impl Parts {
         }
 
         let has_value = |index: usize| !self.number(index as f64, meter).is_nil();
-        let (mut low, mut high) = (size, size + 1);
+        let mut low = size;
+        let mut high = size + 1;
         while has_value(high) {
-            (low, high) = (high, 2 * high);
+            low = high;
+            high *= 2;
             if high > i32::MAX as usize {
-                // Only keys that were chosen for it get here.
+                // Only adversarial keys get here. Like Lua, fall back to a linear search.
                 let length = (1..high).take_while(|index| has_value(*index)).count();
                 meter.count(length);
                 return length;

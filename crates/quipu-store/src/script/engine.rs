@@ -271,7 +271,9 @@ impl Interpreter {
         let program = if text.len() > MEMORY {
             Err("chunk is too large".to_owned())
         } else {
-            self.machine.compile(text, name)
+            self.machine
+                .compile(text, name)
+                .map_err(|error| error.to_string())
         };
         Ok(program.map_err(|error| format!("ERR Error compiling {kind}: {error}"))?)
     }
