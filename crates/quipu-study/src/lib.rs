@@ -15,7 +15,7 @@
 //!     setup: Setup::default(),
 //!     load: Load { clients: 8, keys: 1, operations: 500, pace: Pace::Open(every), ..Load::default() },
 //!     seed: 1,
-//!     weigh: false,
+//!     count_bytes: false,
 //! };
 //! // Eight users change one counter. Reading and then writing loses updates; a leader loses none.
 //! assert!(plan(Mechanism::Blind).run().counted.lost > 0);
@@ -30,7 +30,7 @@
 //! - `report/`, `plot.rs`, `table.rs`: the report as HTML, Markdown, CSV and SVG. `advise/`: advice for given numbers.
 //!
 //! # Limits
-//! Nodes compute in no time, so the figures show waiting for messages, disks and other users. The leader never changes.
+//! Nodes compute in no time, so the results show waiting for messages, disks and other users. The leader never changes.
 //! `quipu-engines` measures real engines.
 
 pub mod advise;
@@ -43,10 +43,12 @@ mod run;
 mod setup;
 pub mod sweep;
 pub mod table;
+mod unknown_name;
 mod watch;
 
 pub use load::{Load, Pace};
 pub use mechanism::Mechanism;
 pub use run::{History, Plan, Speed};
 pub use setup::Setup;
+pub use unknown_name::UnknownName;
 pub use watch::Tally;

@@ -10,6 +10,7 @@ use quipu_node::nodes::{
 };
 
 use crate::setup::Setup;
+use crate::unknown_name::UnknownName;
 
 /// The mechanism that keeps the counters of many nodes consistent. It is the only variable of the study.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +36,7 @@ pub enum Mechanism {
 }
 
 impl Mechanism {
-    /// All of them, the control last.
+    /// All mechanisms, the control last.
     pub const ALL: [Self; 9] = [
         Self::CrdtFull,
         Self::CrdtDelta,
@@ -124,15 +125,16 @@ impl fmt::Display for Mechanism {
 }
 
 impl FromStr for Mechanism {
-    type Err = String;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, String> {
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
         Self::ALL
             .into_iter()
             .find(|mechanism| mechanism.name() == name)
-            .ok_or_else(|| {
-                let names = Self::ALL.map(Self::name).join(", ");
-                format!("there is no mechanism `{name}`; there are: {names}")
+            .ok_or_else(|| UnknownName {
+                kind: "mechanism",
+                name: name.to_owned(),
+                known: Self::ALL.map(Self::name).to_vec(),
             })
     }
 }

@@ -1,4 +1,4 @@
-//! Line charts, and a map over two axes, as SVG. A picture is the same on every machine, has the colours of the course,
+//! Line charts, and a heat map, as SVG. A picture is the same on every machine, has the colours of the course,
 //! and follows the reader's colour scheme.
 
 mod curves;
@@ -13,7 +13,7 @@ use scale::Scale;
 /// A picture with its caption.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Picture {
-    /// The file's name without its ending.
+    /// The file's name without its extension.
     pub name: &'static str,
     /// The description.
     pub caption: String,
@@ -96,17 +96,19 @@ pub fn lines(
     let y = Scale::over(&ys, axes.log_y, (BOTTOM, TOP)).with_margin();
     let mut svg = Svg::default();
     svg.frame(axes, &x, &y);
-    let place = |&(at, value): &(f64, f64)| (x.pixel(at), y.pixel(value));
+
+    let to_pixels = |&(at, value): &(f64, f64)| (x.pixel(at), y.pixel(value));
     let measured = lines
         .iter()
         .filter(|line| !line.predicted)
         .map(|line| Curve {
             name: line.name.clone(),
             colour: line.colour % COLOURS,
-            points: line.points.iter().map(place).collect(),
+            points: line.points.iter().map(to_pixels).collect(),
         });
     let mut curves = curves::merged(measured.collect());
     let is_moved = curves::separate(&mut curves);
+
     let mut row = BOTTOM + 46.0;
     for curve in &curves {
         row += LEGEND_ROW;
@@ -114,7 +116,7 @@ pub fn lines(
         let predictions = lines
             .iter()
             .filter(|line| line.predicted && line.colour % COLOURS == curve.colour);
-        for (x, y) in predictions.flat_map(|line| &line.points).map(place) {
+        for (x, y) in predictions.flat_map(|line| &line.points).map(to_pixels) {
             svg.put(format_args!(
                 "<circle class='ring c{}' cx='{x:.1}' cy='{y:.1}' r='5.5'/>",
                 curve.colour
@@ -129,6 +131,7 @@ pub fn lines(
             "Curves that would overlap are drawn side by side.",
         );
     }
+
     Picture {
         name,
         caption: caption.into(),
@@ -147,8 +150,10 @@ pub fn map(
     let text_width = |text: &String| 7.0 * text.chars().count() as f64;
     let left = 26.0 + rows.iter().map(text_width).fold(0.0, f64::max);
     let texts = cells.iter().flatten().map(|(text, _)| text).chain(columns);
-    let (wide, high) = (12.0 + texts.map(text_width).fold(0.0, f64::max), 40.0);
-    let middle = |column: usize| left + wide * (column as f64 + 0.5);
+    let cell_width = 12.0 + texts.map(text_width).fold(0.0, f64::max);
+    let cell_height = 40.0;
+    let middle = |column: usize| left + cell_width * (column as f64 + 0.5);
+
     let mut svg = Svg::default();
     svg.text("soft", (14.0, TOP - 12.0), y);
     let mut top = TOP;
@@ -158,19 +163,21 @@ pub fn map(
             svg.put(format_args!(
                 "<rect class='cell c{}' x='{:.1}' y='{top}' width='{}' height='{}' rx='4'/>",
                 colour % COLOURS,
-                middle(column) - wide / 2.0 + 1.0,
-                wide - 2.0,
-                high - 2.0
+                middle(column) - cell_width / 2.0 + 1.0,
+                cell_width - 2.0,
+                cell_height - 2.0
             ));
             svg.text("middle", (middle(column), top + 24.0), text);
         }
-        top += high;
+        top += cell_height;
     }
+
     for (column, text) in columns.iter().enumerate() {
         svg.text("soft middle", (middle(column), top + 16.0), text);
     }
-    let right = left + wide * columns.len() as f64;
+    let right = left + cell_width * columns.len() as f64;
     svg.text("soft middle", (f64::midpoint(left, right), top + 38.0), x);
+
     Picture {
         name,
         caption: caption.into(),
@@ -197,17 +204,21 @@ impl Svg {
     /// Draws the marked range, the grid, and the labels of both axes.
     fn frame(&mut self, axes: &Axes, x: &Scale, y: &Scale) {
         if let Some((from, to, label)) = axes.marked {
-            let (from, to, height) = (x.pixel(from), x.pixel(to), BOTTOM - TOP);
+            let from = x.pixel(from);
+            let to = x.pixel(to);
+            let height = BOTTOM - TOP;
             let width = to - from;
             self.put(format_args!(
                 "<rect class='marked' x='{from:.1}' y='{TOP}' width='{width:.1}' height='{height}'/>"
             ));
             self.text("soft middle", (f64::midpoint(from, to), TOP - 5.0), label);
         }
+
         for (at, label) in x.ticks() {
             self.put(format_args!(
                 "<path class='grid' d='M{at:.1} {TOP}V{BOTTOM}'/>"
             ));
+
             self.text("soft middle", (at, BOTTOM + 20.0), &label);
         }
         for (at, label) in y.ticks() {
@@ -253,7 +264,8 @@ impl Svg {
     }
 
     fn finish(self, title: &str, width: f64, height: f64) -> String {
-        let (title, elements) = (escaped(title), self.0);
+        let title = escaped(title);
+        let elements = self.0;
         format!(
             "<svg xmlns='http://www.w3.org/2000/svg' class='plot' role='img' aria-label=\"{title}\" \
              viewBox='0 0 {width} {height}' width='{width}' height='{height}'>\n<style>\n{STYLE}</style>\n\

@@ -18,7 +18,7 @@ use quipu_node::{Rng, Time};
 use crate::load::{Load, Pace};
 use crate::mechanism::Mechanism;
 use crate::setup::Setup;
-use crate::watch::{Shared, Tally, Wanted, Watched};
+use crate::watch::{Extras, Shared, Tally, Watched};
 
 /// The complete input of a run.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,7 +32,7 @@ pub struct Plan {
     /// The seed.
     pub seed: u64,
     /// True if bytes are counted, which costs time.
-    pub weigh: bool,
+    pub count_bytes: bool,
 }
 
 /// The result of a run.
@@ -55,7 +55,7 @@ pub struct History {
 }
 
 impl Plan {
-    /// Carries the run out.
+    /// Executes the run.
     pub fn run(&self) -> History {
         let Self {
             mechanism,
@@ -66,13 +66,22 @@ impl Plan {
         } = self;
         let shared = Shared::default();
         let users = Users::new(setup, load);
-        let mut world =
-            VirtualWorld::with_config(setup.world(), world_seed(*seed), &self.make(&shared));
-        let (mut span, mut messages, mut bytes) = (Duration::ZERO, 0, 0);
+        let mut world = VirtualWorld::with_config(
+            setup.world(),
+            world_seed(*seed),
+            &self.node_factory(&shared),
+        );
+
+        // The counts are those at the end of the load phase, without the quiet time and the final reads.
+        let mut span = Duration::ZERO;
+        let mut messages = 0;
+        let mut bytes = 0;
         let mut watch = |progress: Progress<'_>| {
             if progress.phase == Phase::Load {
                 let tally = shared.tally();
-                (span, messages, bytes) = (progress.elapsed, tally.messages, tally.bytes);
+                span = progress.elapsed;
+                messages = tally.messages;
+                bytes = tally.bytes;
             }
             let is_over =
                 load.quiet.is_zero() && matches!(progress.phase, Phase::Quiet | Phase::FinalReads);
@@ -90,12 +99,15 @@ impl Plan {
         );
         let run =
             run.unwrap_or_else(|error| panic!("{mechanism} needs no set-up request: {error}"));
-        let began = run.began + users.filling();
+
+        let began = run.began + users.stocking_time();
         let mut operations = run.history;
         operations.retain(|op| op.invoked >= began && !op.is_interrupted());
         let counted = Counted::of(&operations, load.stock, |op| users.user_of(op.worker));
         operations.retain(|op| !op.is_final);
-        let (stopped, tally) = (run.began + span, shared.tally().clone());
+
+        let stopped = run.began + span;
+        let tally = shared.tally().clone();
         History {
             operations,
             began,
@@ -107,14 +119,16 @@ impl Plan {
         }
     }
 
-    fn make(&self, shared: &Shared) -> MakeNode {
-        let (mechanism, setup, shared) = (self.mechanism, self.setup.clone(), shared.clone());
+    fn node_factory(&self, shared: &Shared) -> MakeNode {
+        let mechanism = self.mechanism;
+        let setup = self.setup.clone();
+        let shared = shared.clone();
         let spreads = matches!(mechanism, Mechanism::CrdtFull | Mechanism::CrdtDelta);
-        let wanted = Wanted {
-            bytes: self.weigh,
-            sightings: spreads && self.load.keys == 1,
+        let extras = Extras {
+            bytes: self.count_bytes,
+            observations: spreads && self.load.keys == 1,
         };
-        Arc::new(move || Box::new(Watched::new(mechanism.node(&setup), shared.clone(), wanted)))
+        Arc::new(move || Box::new(Watched::new(mechanism.node(&setup), shared.clone(), extras)))
     }
 }
 
@@ -128,20 +142,20 @@ struct Users<'a> {
     /// The number of nodes with users.
     nodes: u32,
     /// The number of workers of each user at each node.
-    each: u32,
+    workers_per_user: u32,
 }
 
-/// The time between two parts of the stock, in which all nodes learn of the first.
-const FILLING: Duration = Duration::from_secs(3);
+/// The time between the additions of two parts of the stock, enough for the first to reach all nodes.
+const STOCKING_INTERVAL: Duration = Duration::from_secs(3);
 
 impl<'a> Users<'a> {
     fn new(setup: &Setup, load: &'a Load) -> Self {
-        let each = match load.pace {
+        let workers_per_user = match load.pace {
             Pace::Closed => 1,
-            // A worker is free again after the time-out of its client at the latest.
+            // A worker is free again after the timeout of its client at the latest.
             Pace::Open(every) => {
                 let longest = CLIENT_TIMEOUT
-                    .min(setup.patience + setup.round_trip + Duration::from_millis(100));
+                    .min(setup.timeout + setup.round_trip + Duration::from_millis(100));
                 u32::try_from(longest.as_nanos() / every.as_nanos().max(1)).unwrap_or(u32::MAX) + 2
             }
         };
@@ -150,7 +164,7 @@ impl<'a> Users<'a> {
             load,
             replicas: setup.replicas,
             nodes: u32::try_from(nodes).unwrap_or(1),
-            each,
+            workers_per_user,
         }
     }
 
@@ -158,7 +172,7 @@ impl<'a> Users<'a> {
         if self.load.pace == Pace::Closed {
             worker
         } else {
-            worker / self.nodes / self.each
+            worker / self.nodes / self.workers_per_user
         }
     }
 
@@ -182,7 +196,7 @@ impl<'a> Users<'a> {
             concurrency: if is_closed {
                 *clients
             } else {
-                clients * self.each * self.nodes
+                clients * self.workers_per_user * self.nodes
             },
             // Every free worker gets the next operation at once.
             rate: 1e6,
@@ -205,21 +219,23 @@ impl<'a> Users<'a> {
     }
 
     /// The time until the stock is in place.
-    fn filling(&self) -> Duration {
+    fn stocking_time(&self) -> Duration {
         if self.load.stock == 0 {
             Duration::ZERO
         } else {
-            FILLING * (self.nodes + 1)
+            STOCKING_INTERVAL * (self.nodes + 1)
         }
     }
 
     /// The operations of users who do not wait for answers.
     fn script(&self, every: Duration, rng: &mut Rng) -> Script {
         let load = self.load;
-        let begin = self.filling();
+        let begin = self.stocking_time();
         let mut operations = Vec::new();
+
         let share = load.stock / i64::from(self.nodes);
-        for worker in (0..self.nodes).filter(|_| load.stock > 0) {
+        let stocked_nodes = if load.stock > 0 { self.nodes } else { 0 };
+        for worker in 0..stocked_nodes {
             let rest = if worker == 0 {
                 load.stock % i64::from(self.nodes)
             } else {
@@ -230,17 +246,19 @@ impl<'a> Users<'a> {
                 delta: share + rest,
             };
             operations.push(ScriptedOperation {
-                at: FILLING * worker,
+                at: STOCKING_INTERVAL * worker,
                 worker,
                 action,
             });
         }
+
         let zipf = Zipf::new(load.keys, load.zipf);
         let offsets: Vec<_> = (0..load.clients).map(|_| rng.uniform(every / 2)).collect();
         let mut order: Vec<u32> = (0..load.clients).collect();
         order.sort_by_key(|user| offsets[*user as usize]);
         let rounds = (0_u32..).take_while(|round| every * *round < load.duration);
         let all = rounds.flat_map(|round| order.iter().map(move |user| (round, *user)));
+
         for (round, user) in all.take(load.operations) {
             let node = if load.roaming {
                 rng.below(self.nodes.into())
@@ -253,7 +271,9 @@ impl<'a> Users<'a> {
             } else {
                 load.change
             };
-            let worker = (user * self.each + round % self.each) * self.nodes
+
+            let worker = (user * self.workers_per_user + round % self.workers_per_user)
+                * self.nodes
                 + u32::try_from(node).unwrap_or(0);
             let at = begin + offsets[user as usize] + every * round;
             operations.push(ScriptedOperation {
@@ -262,6 +282,7 @@ impl<'a> Users<'a> {
                 action: Action::Count { key, delta },
             });
         }
+
         let later = |timed: &TimedFault| TimedFault {
             at: begin + timed.at,
             fault: timed.fault.clone(),
@@ -294,6 +315,7 @@ impl Speed {
         let done = history.operations.iter().filter(counted);
         let mut latencies: Vec<Duration> = done.map(|op| op.completed.since(op.invoked)).collect();
         latencies.sort_unstable();
+
         let seconds = history.stopped.since(from).as_secs_f64();
         let goodput = if seconds > 0.0 {
             latencies.len() as f64 / seconds

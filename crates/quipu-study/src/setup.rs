@@ -24,12 +24,12 @@ pub struct Setup {
     pub fsync: Duration,
     /// The longest time for which a lock may be held.
     pub lease: Duration,
-    /// Optimistic: the first span that back-off draws from; it doubles with every refusal.
+    /// Optimistic: the first span that back-off draws from; it doubles with every failed attempt.
     pub backoff: Duration,
     /// Optimistic: the longest span that back-off draws from.
-    pub backoff_at_most: Duration,
-    /// The time after which an operation is given up.
-    pub patience: Duration,
+    pub max_backoff: Duration,
+    /// The time after which an operation is abandoned.
+    pub timeout: Duration,
     /// Mean time between two rounds of gossip of one node.
     pub gossip_interval: Duration,
     /// The number of peers in a round of gossip.
@@ -49,8 +49,8 @@ impl Default for Setup {
             fsync: Duration::ZERO,
             lease: Duration::from_secs(1),
             backoff: Duration::from_millis(10),
-            backoff_at_most: Duration::from_millis(160),
-            patience: Duration::from_secs(4),
+            max_backoff: Duration::from_millis(160),
+            timeout: Duration::from_secs(4),
             gossip_interval: Duration::from_millis(100),
             fanout: 1,
             loss: 0.0,
@@ -63,7 +63,7 @@ impl Setup {
     pub fn apart(mut self, round_trip: Duration) -> Self {
         self.round_trip = round_trip;
         self.backoff = (round_trip / 2).max(Duration::from_millis(1));
-        self.backoff_at_most = self.backoff * 16;
+        self.max_backoff = self.backoff * 16;
         self
     }
 
@@ -92,7 +92,7 @@ impl Setup {
     pub(crate) fn settings(&self) -> Settings {
         Settings {
             gossip: self.gossip(),
-            answer_within: self.patience,
+            answer_within: self.timeout,
             lease: self.lease,
             ..Settings::default()
         }
@@ -104,7 +104,7 @@ impl Setup {
         settings.fencing = fencing;
         settings.compute = self.compute;
         settings.backoff = self.backoff;
-        settings.backoff_at_most = self.backoff_at_most;
+        settings.backoff_at_most = self.max_backoff;
         settings
     }
 

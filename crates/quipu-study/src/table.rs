@@ -1,4 +1,4 @@
-//! Figures in rows: as CSV, and as a table in Markdown or HTML.
+//! Tables of results: as CSV, and as a table in Markdown or HTML.
 
 use std::fmt::Write as _;
 
@@ -16,7 +16,7 @@ pub enum Cell {
 }
 
 impl Cell {
-    /// The cell's text, the same everywhere.
+    /// The cell's text, in all output formats.
     pub fn text(&self) -> String {
         match self {
             Self::Text(text) => text.clone(),
@@ -70,13 +70,13 @@ pub(crate) const fn three(number: f64) -> Cell {
 /// A named table; the name is that of its CSV file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
-    /// The file's name without its ending.
+    /// The file's name without its extension.
     pub name: &'static str,
     /// A description in one sentence.
     pub caption: String,
-    /// The heads of the columns, with units.
+    /// The column headers, with units.
     pub columns: Vec<&'static str>,
-    /// The rows, as long as the heads.
+    /// The rows, with one cell for each column.
     pub rows: Vec<Vec<Cell>>,
     /// True if the report shows the table. Otherwise it only names its file.
     pub shown: bool,
@@ -115,8 +115,10 @@ impl Table {
                 text.to_owned()
             }
         };
-        let heads: Vec<String> = self.columns.iter().map(|column| quote(column)).collect();
-        let _ = writeln!(csv, "{}", heads.join(","));
+
+        let headers: Vec<String> = self.columns.iter().map(|column| quote(column)).collect();
+        let _ = writeln!(csv, "{}", headers.join(","));
+
         for row in &self.rows {
             let cells: Vec<String> = row.iter().map(|cell| quote(&cell.text())).collect();
             let _ = writeln!(csv, "{}", cells.join(","));
@@ -135,6 +137,7 @@ impl Table {
             if right { "---:" } else { "---" }
         });
         let _ = writeln!(text, "| {} |", rule.collect::<Vec<_>>().join(" | "));
+
         for row in &self.rows {
             let cells: Vec<String> = row.iter().map(Cell::text).collect();
             let _ = writeln!(text, "| {} |", cells.join(" | "));
@@ -146,11 +149,11 @@ impl Table {
     pub fn to_html(&self) -> String {
         let class = |cell: &Cell| if cell.is_number() { " class=\"n\"" } else { "" };
         let mut html = String::from("<div class=\"wide\" tabindex=\"0\"><table><thead><tr>");
-        for (place, column) in self.columns.iter().enumerate() {
+        for (index, column) in self.columns.iter().enumerate() {
             let number = self
                 .rows
                 .iter()
-                .filter_map(|row| row.get(place))
+                .filter_map(|row| row.get(index))
                 .find(|cell| cell.is_number());
             let _ = write!(
                 html,
@@ -160,6 +163,7 @@ impl Table {
             );
         }
         html.push_str("</tr></thead><tbody>\n");
+
         for row in &self.rows {
             html.push_str("<tr>");
             for cell in row {

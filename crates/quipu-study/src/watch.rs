@@ -1,4 +1,4 @@
-//! Counts of a mechanism's messages: attempts, refusals, waits for locks, bytes.
+//! Counts of a mechanism's messages: attempts, rejections, waits for locks, bytes.
 //!
 //! Each node runs inside a [`Watched`] one, which sees everything that the node receives and sends. The nodes themselves
 //! are those of `quipu-node`, without additions.
@@ -22,9 +22,9 @@ pub struct Tally {
     /// Attempts to change a value: swaps sent, locks requested, changes sent to the leader.
     pub attempts: u64,
     /// Attempts that were refused because another client came first, or because of an old token.
-    pub refusals: u64,
-    /// The largest number of refusals of one operation.
-    pub refusals_at_most: u64,
+    pub rejections: u64,
+    /// The largest number of rejections of one operation.
+    pub max_rejections: u64,
     /// The waiting time of each granted lock, at the home.
     pub waits: Vec<Duration>,
     /// Leases that ended before the holder wrote.
@@ -35,9 +35,9 @@ pub struct Tally {
     pub overwrites: u64,
     /// Requests of one node to another for rights.
     pub rights_wanted: u64,
-    /// The times at which a peer's message changed the first counter at a node, with the new value. Noted only on
+    /// The times at which a peer's message changed the first counter at a node, with the new value. Recorded only on
     /// request.
-    pub sightings: Vec<(Time, NodeId, i64)>,
+    pub observations: Vec<(Time, NodeId, i64)>,
 }
 
 /// The tally, shared by the nodes of one run and the caller.
@@ -53,9 +53,9 @@ impl Shared {
 
 /// The costly parts of a tally.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct Extras {
     pub(crate) bytes: bool,
-    pub(crate) sightings: bool,
+    pub(crate) observations: bool,
 }
 
 /// A node with a tally of its messages.
@@ -64,28 +64,27 @@ pub(crate) struct Watched {
     node: Option<Box<dyn Node>>,
     seat: Option<Seat>,
     shared: Shared,
-    wanted: Wanted,
-    /// The refusals of each operation of this node.
-    refusals: BTreeMap<u64, u64>,
+    extras: Extras,
+    /// The rejections of each operation of this node.
+    rejections: BTreeMap<u64, u64>,
     /// At the home: the time of each request for a lock.
-    asked: BTreeMap<(NodeId, u64), Time>,
+    lock_requests: BTreeMap<(NodeId, u64), Time>,
     /// At the home: the tokens that may still write, with the holder.
-    valid: BTreeMap<u64, (NodeId, u64)>,
+    valid_tokens: BTreeMap<u64, (NodeId, u64)>,
     /// The last known value of the first counter.
     seen: i64,
 }
 
 impl Watched {
-    pub(crate) fn new(node: Box<dyn Node>, shared: Shared, wanted: Wanted) -> Self {
-        let (refusals, asked, valid) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    pub(crate) fn new(node: Box<dyn Node>, shared: Shared, extras: Extras) -> Self {
         Self {
             node: Some(node),
             seat: None,
             shared,
-            wanted,
-            refusals,
-            asked,
-            valid,
+            extras,
+            rejections: BTreeMap::new(),
+            lock_requests: BTreeMap::new(),
+            valid_tokens: BTreeMap::new(),
             seen: 0,
         }
     }
@@ -100,6 +99,7 @@ impl Watched {
             };
             self.seat = Some(Seat::new(node, identity, Rng::new(cx.rng().next_u64())));
         }
+
         let mut effects = Vec::new();
         if let Some(seat) = &mut self.seat {
             seat.step(cx.now(), event, &mut effects);
@@ -108,34 +108,35 @@ impl Watched {
     }
 
     /// Counts an event. Returns true if it is a write by a holder whose lease has ended.
-    fn note_event(&mut self, now: Time, event: &Event) -> bool {
+    fn record_event(&mut self, now: Time, event: &Event) -> bool {
         let mut tally = self.shared.tally();
         match event {
             Event::Timer(Timer::Round(token)) => {
-                tally.expiries += u64::from(self.valid.remove(token).is_some());
+                tally.expiries += u64::from(self.valid_tokens.remove(token).is_some());
             }
             Event::Peer { from, message } => {
-                if self.wanted.bytes
+                if self.extras.bytes
                     && let Ok(bytes) = postcard::to_allocvec(message)
                 {
                     tally.bytes += bytes.len() as u64;
                 }
+
                 match Message::of_message(message) {
                     Some(Message::Refused { op }) => {
-                        let refusals = self.refusals.entry(op).or_default();
-                        *refusals += 1;
-                        tally.refusals += 1;
-                        tally.refusals_at_most = tally.refusals_at_most.max(*refusals);
+                        let rejections = self.rejections.entry(op).or_default();
+                        *rejections += 1;
+                        tally.rejections += 1;
+                        tally.max_rejections = tally.max_rejections.max(*rejections);
                     }
                     Some(Message::Lock { op, .. }) => {
-                        self.asked.insert((from.clone(), op), now);
+                        self.lock_requests.insert((from.clone(), op), now);
                     }
                     Some(Message::Leave { op, .. }) => {
-                        self.valid
+                        self.valid_tokens
                             .retain(|_, (holder, held)| (&*holder, *held) != (from, op));
                     }
                     Some(Message::Commit { token, .. }) => {
-                        return self.valid.remove(&token).is_none();
+                        return self.valid_tokens.remove(&token).is_none();
                     }
                     _ => {}
                 }
@@ -145,35 +146,39 @@ impl Watched {
         false
     }
 
-    fn note_sent(&mut self, now: Time, to: &NodeId, message: &PeerMessage) {
+    fn record_sent(&mut self, now: Time, to: &NodeId, message: &PeerMessage) {
         let mut tally = self.shared.tally();
         tally.messages += 1;
         if matches!(message, PeerMessage::RightsWanted { .. }) {
             tally.rights_wanted += 1;
         }
+
         match Message::of_message(message) {
             Some(Message::Swap { .. } | Message::Lock { .. } | Message::Apply { .. }) => {
                 tally.attempts += 1;
             }
             Some(Message::Granted { op, token, .. }) => {
                 let holder = (to.clone(), op);
-                tally
-                    .waits
-                    .extend(self.asked.remove(&holder).map(|since| now.since(since)));
-                self.valid.insert(token, holder);
+                tally.waits.extend(
+                    self.lock_requests
+                        .remove(&holder)
+                        .map(|since| now.since(since)),
+                );
+                self.valid_tokens.insert(token, holder);
             }
             _ => {}
         }
     }
 
-    /// Reads the first counter of the node, without the network, and notes a change.
-    fn look(&mut self, cx: &mut Cx<'_>) {
+    /// Reads the first counter of the node, without the network, and records a change.
+    fn sample_counter(&mut self, cx: &mut Cx<'_>) {
         let from = ReplyTo {
             client: "watch".into(),
             msg_id: 0,
             deadline: cx.now() + Duration::from_secs(1),
         };
         let request = Count { key: 0, delta: 0 }.to_request();
+
         for effect in self.run(cx, Event::Request { from, request }) {
             match effect {
                 Effect::Reply {
@@ -185,24 +190,24 @@ impl Watched {
                         self.seen = value;
                         self.shared
                             .tally()
-                            .sightings
+                            .observations
                             .push((cx.now(), cx.me().clone(), value));
                     }
                 }
-                other => self.carry_out(cx, other),
+                other => self.forward_effect(cx, other),
             }
         }
     }
 
-    fn carry_out(&mut self, cx: &mut Cx<'_>, effect: Effect) {
+    fn forward_effect(&mut self, cx: &mut Cx<'_>, effect: Effect) {
         match effect {
             Effect::Persist(record) => cx.persist(record),
             Effect::Send { to, message } => {
-                self.note_sent(cx.now(), &to, &message);
+                self.record_sent(cx.now(), &to, &message);
                 cx.send(&to, message);
             }
             Effect::Reply { to, reply } => cx.reply(to, reply),
-            // Both contexts count questions from the start, so the numbers agree.
+            // Both contexts number RPCs from the start, so the numbers agree.
             Effect::Ask {
                 service,
                 request,
@@ -218,9 +223,10 @@ impl Watched {
 
 impl Node for Watched {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        let is_late = self.note_event(cx.now(), &event);
-        let looks = self.wanted.sightings && matches!(event, Event::Peer { .. });
+        let is_late = self.record_event(cx.now(), &event);
+        let should_sample = self.extras.observations && matches!(event, Event::Peer { .. });
         let effects = self.run(cx, event);
+
         if is_late {
             let refuses = |effect: &Effect| match effect {
                 Effect::Send { message, .. } => {
@@ -235,11 +241,12 @@ impl Node for Watched {
                 tally.overwrites += 1;
             }
         }
+
         for effect in effects {
-            self.carry_out(cx, effect);
+            self.forward_effect(cx, effect);
         }
-        if looks {
-            self.look(cx);
+        if should_sample {
+            self.sample_counter(cx);
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Advice: selects a mechanism for an application's numbers and invariant, and predicts its cost. If the cheapest
-//! mechanism breaks the invariant, a search finds the shortest story that shows it.
+//! mechanism breaks the invariant, a search finds the shortest counterexample.
 
 mod search;
 
@@ -15,6 +15,7 @@ use crate::law::{Prediction, predict};
 use crate::load::Load;
 use crate::mechanism::Mechanism;
 use crate::setup::Setup;
+use crate::unknown_name::UnknownName;
 
 /// The invariant that the application needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +33,7 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// All of them.
+    /// All invariants.
     pub const ALL: [Self; 5] = [
         Self::None,
         Self::ReadYourWrites,
@@ -73,15 +74,16 @@ impl fmt::Display for Invariant {
 }
 
 impl FromStr for Invariant {
-    type Err = String;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, String> {
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
         Self::ALL
             .into_iter()
             .find(|invariant| invariant.name() == name)
-            .ok_or_else(|| {
-                let names = Self::ALL.map(Self::name).join(", ");
-                format!("there is no invariant `{name}`; there are: {names}")
+            .ok_or_else(|| UnknownName {
+                kind: "invariant",
+                name: name.to_owned(),
+                known: Self::ALL.map(Self::name).to_vec(),
             })
     }
 }
@@ -146,12 +148,13 @@ impl Application {
             .into_iter()
             .map(|mechanism| self.candidate(mechanism))
             .collect();
+
         let best = |fits: &dyn Fn(&Candidate) -> bool| {
-            let able = candidates
+            let safe = candidates
                 .iter()
                 .filter(|candidate| candidate.keeps_invariant && fits(candidate));
-            // Takes the last of equal candidates: deltas instead of full states.
-            able.filter(|candidate| candidate.mechanism != Mechanism::CrdtFull)
+            // Full states cost the same as deltas in this model, but send more, so they are never recommended.
+            safe.filter(|candidate| candidate.mechanism != Mechanism::CrdtFull)
                 .max_by(|a, b| {
                     a.operations
                         .total_cmp(&b.operations)
@@ -165,17 +168,24 @@ impl Application {
         } else {
             None
         };
-        let taken = choice.or(next_best).map(|candidate| candidate.mechanism);
+
+        let recommended = choice.or(next_best).map(|candidate| candidate.mechanism);
         let cheap_is_forbidden = !self.invariant.is_kept_by(Mechanism::CrdtDelta)
             || self.invariant == Invariant::ReadYourWrites;
+        let mut refutation = None;
+        let mut confirmation = None;
+        if cheap_is_forbidden {
+            refutation = Some(look_for(self.invariant, None));
+            confirmation =
+                recommended.map(|recommended| look_for(self.invariant, Some(recommended)));
+        }
+
         Advice {
+            candidates,
             choice,
             next_best,
-            refutation: cheap_is_forbidden.then(|| look_for(self.invariant, None)),
-            confirmation: taken
-                .filter(|_| cheap_is_forbidden)
-                .map(|taken| look_for(self.invariant, Some(taken))),
-            candidates,
+            refutation,
+            confirmation,
         }
     }
 
@@ -193,6 +203,7 @@ impl Application {
             clients: self.clients,
             ..Load::default()
         };
+
         let hops = 2e3 * setup.hop.as_secs_f64();
         let remote = !mechanism.is_local() && self.replicas > 1;
         let read_ms = hops
@@ -201,19 +212,20 @@ impl Application {
             } else {
                 0.0
             };
+
         // Readers do not delay writers. The number of writers depends on the duration of both operations.
         let writes = 1.0 - self.reads;
         let mut changes = predict(mechanism, &setup, &load);
         for _ in 0..20 {
             let changing = writes * changes.latency_ms;
             let share = changing / (changing + self.reads * read_ms).max(1e-9);
-            let clients_there = (f64::from(self.clients) * share).round().max(1.0);
+            let writer_count = (f64::from(self.clients) * share).round().max(1.0);
             #[expect(
                 clippy::cast_possible_truncation,
                 clippy::cast_sign_loss,
                 reason = "at most `self.clients`"
             )]
-            let clients = clients_there as u32;
+            let clients = writer_count as u32;
             changes = predict(
                 mechanism,
                 &setup,
@@ -223,6 +235,7 @@ impl Application {
                 },
             );
         }
+
         let cycle = writes * changes.latency_ms + self.reads * read_ms;
         Candidate {
             mechanism,

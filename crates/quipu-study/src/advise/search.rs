@@ -1,22 +1,22 @@
 //! A search over all schedules of two nodes, shortest first, for one that breaks an invariant.
 //!
 //! Nodes hold the data types of `quipu-crdt`. In each step, a user sends a request to a node, or a node sends
-//! everything it knows to the other. The first result is therefore the shortest.
+//! its state to the other. The first result is therefore the shortest.
 
 use quipu_crdt::{BoundedCounter, GSet, Lattice, NodeName, PnCounter, ReplicaId};
 
 use super::Invariant;
 use crate::mechanism::Mechanism;
 
-/// The largest number of steps in a schedule.
-const STEPS: usize = 6;
+/// The maximum number of steps in a schedule.
+const MAX_STEPS: usize = 6;
 
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
     /// The mechanism that was searched.
     pub subject: &'static str,
-    /// The steps that break the invariant, then the broken statement. Empty if no schedule breaks it.
+    /// The steps that break the invariant, then a description of the violation. Empty if no schedule breaks it.
     pub story: Vec<String>,
     /// The number of schedules tried.
     pub schedules: u64,
@@ -30,17 +30,18 @@ enum Step {
     /// The user at this node acts.
     Act(usize),
     /// This node sends its state to the other.
-    Tell(usize),
+    Sync(usize),
 }
 
-const ALL: [Step; 4] = [Step::Act(0), Step::Act(1), Step::Tell(0), Step::Tell(1)];
+const ALL: [Step; 4] = [Step::Act(0), Step::Act(1), Step::Sync(0), Step::Sync(1)];
 
-/// Nodes in some state.
+/// A model of the nodes, in one state of the search.
 trait Nodes: Clone {
     /// Takes a step and describes it. None if there was nothing to do.
     fn step(&mut self, step: Step) -> Option<String>;
-    /// The broken invariant, if any.
-    fn broken(&self) -> Option<String>;
+
+    /// Describes the violation of the invariant in this state, if there is one.
+    fn violation(&self) -> Option<String>;
 }
 
 /// Looks for a schedule that breaks an invariant, with replicated types that check before they act, or with the given
@@ -76,22 +77,24 @@ fn search<N: Nodes>(subject: &'static str, start: N) -> Search {
         subject,
         story: Vec::new(),
         schedules: 0,
-        steps: STEPS,
+        steps: MAX_STEPS,
     };
+
     let mut level = vec![(start, Vec::<String>::new())];
-    for _ in 0..STEPS {
+    for _ in 0..MAX_STEPS {
         let mut next = Vec::new();
         for (nodes, story) in &level {
             for step in ALL {
                 let mut nodes = nodes.clone();
-                let Some(words) = nodes.step(step) else {
+                let Some(description) = nodes.step(step) else {
                     continue;
                 };
                 found.schedules += 1;
+
                 let mut story = story.clone();
-                story.push(words);
-                if let Some(broken) = nodes.broken() {
-                    story.push(broken);
+                story.push(description);
+                if let Some(violation) = nodes.violation() {
+                    story.push(violation);
                     found.story = story;
                     return found;
                 }
@@ -107,7 +110,7 @@ fn id(node: usize) -> ReplicaId {
     ReplicaId::new(NodeName::new(if node == 0 { "n0" } else { "n1" }), 1)
 }
 
-/// A stock of one piece, replicated at each node.
+/// A stock of one unit, replicated at each node.
 #[derive(Clone)]
 struct Stock(Vec<PnCounter>);
 
@@ -134,32 +137,38 @@ impl Nodes for Stock {
                     "a user asks n{node} for a unit; it sees {left} left and sells it"
                 ))
             }
-            Step::Tell(node) if last > 0 => {
+            Step::Sync(node) if last > 0 => {
                 let state = self.0[node].clone();
                 self.0[1 - node].join(&state);
                 Some(format!("n{node} sends its state to n{}", 1 - node))
             }
-            Step::Tell(_) => None,
+            Step::Sync(_) => None,
         }
     }
 
-    fn broken(&self) -> Option<String> {
+    fn violation(&self) -> Option<String> {
         let mut all = PnCounter::default();
         self.0.iter().for_each(|state| all.join(state));
         (all.value() < 0).then(|| format!("after merging, the stock is {}", all.value()))
     }
 }
 
-/// The same piece with the right to sell it, which n0 holds.
+/// A stock of one unit with escrow. At first, n0 holds the right to sell it.
 #[derive(Clone)]
-struct Rights([BoundedCounter; 2], [u32; 2]);
+struct Rights {
+    states: [BoundedCounter; 2],
+    sold: [u32; 2],
+}
 
 impl Rights {
     fn new() -> Self {
         let mut stock = BoundedCounter::default();
-        // One is far from the limit of a number.
+        // An increment of 1 cannot overflow.
         let _ = stock.increment(id(0), 1);
-        Self([stock.clone(), stock], [0; 2])
+        Self {
+            states: [stock.clone(), stock],
+            sold: [0; 2],
+        }
     }
 }
 
@@ -167,33 +176,35 @@ impl Nodes for Rights {
     fn step(&mut self, step: Step) -> Option<String> {
         match step {
             Step::Act(node) => {
-                if self.0[node].decrement(id(node), 1).is_err() {
+                if self.states[node].decrement(id(node), 1).is_err() {
                     // The holder of the right transfers it to the node that asked.
-                    let given = self.0[1 - node].transfer(id(1 - node), id(node), 1).is_ok();
-                    let word = if given {
+                    let given = self.states[1 - node]
+                        .transfer(id(1 - node), id(node), 1)
+                        .is_ok();
+                    let outcome = if given {
                         "asks the other for its right"
                     } else {
                         "refuses"
                     };
                     return Some(format!(
-                        "a user asks n{node} for a unit; it has no right and {word}"
+                        "a user asks n{node} for a unit; it has no right and {outcome}"
                     ));
                 }
-                self.1[node] += 1;
+                self.sold[node] += 1;
                 Some(format!(
                     "a user asks n{node} for a unit; it has the right and sells it"
                 ))
             }
-            Step::Tell(node) => {
-                let state = self.0[node].clone();
-                self.0[1 - node].join(&state);
+            Step::Sync(node) => {
+                let state = self.states[node].clone();
+                self.states[1 - node].join(&state);
                 Some(format!("n{node} sends its state to n{}", 1 - node))
             }
         }
     }
 
-    fn broken(&self) -> Option<String> {
-        let sold: u32 = self.1.iter().sum();
+    fn violation(&self) -> Option<String> {
+        let sold: u32 = self.sold.iter().sum();
         (sold > 1).then(|| format!("{sold} units sold of 1"))
     }
 }
@@ -213,7 +224,7 @@ impl Claims {
         }
     }
 
-    const fn thing(&self) -> &'static str {
+    const fn item(&self) -> &'static str {
         match self.invariant {
             Invariant::Uniqueness => "the name `ada`",
             _ => "the prize",
@@ -224,37 +235,37 @@ impl Claims {
 impl Nodes for Claims {
     fn step(&mut self, step: Step) -> Option<String> {
         let last = self.states.len() - 1;
-        let thing = self.thing();
+        let item = self.item();
         match step {
             Step::Act(user) => {
                 let node = user.min(last);
                 if self.states[node].iter().next().is_some() {
                     return Some(format!(
-                        "user {user} asks n{node} for {thing}; it is taken there, refused"
+                        "user {user} asks n{node} for {item}; it is taken there, refused"
                     ));
                 }
                 self.states[node].insert(user);
                 Some(format!(
-                    "user {user} asks n{node} for {thing}; it is free there, granted"
+                    "user {user} asks n{node} for {item}; it is free there, granted"
                 ))
             }
-            Step::Tell(node) if last > 0 => {
+            Step::Sync(node) if last > 0 => {
                 let state = self.states[node].clone();
                 self.states[1 - node].join(&state);
                 Some(format!("n{node} sends its state to n{}", 1 - node))
             }
-            Step::Tell(_) => None,
+            Step::Sync(_) => None,
         }
     }
 
-    fn broken(&self) -> Option<String> {
+    fn violation(&self) -> Option<String> {
         let mut all = GSet::default();
         self.states.iter().for_each(|state| all.join(state));
         let owners = all.iter().count();
         (owners > 1).then(|| {
             format!(
                 "after merging, {owners} users have been granted {}",
-                self.thing()
+                self.item()
             )
         })
     }
@@ -294,7 +305,7 @@ impl Nodes for Session {
                 self.missed = (value < self.added).then_some(value);
                 Some(format!("the user reads at n{node}: {value}"))
             }
-            Step::Tell(node) => {
+            Step::Sync(node) => {
                 let state = self.states[node].clone();
                 self.states[1 - node].join(&state);
                 Some(format!("n{node} sends its state to n{}", 1 - node))
@@ -302,7 +313,7 @@ impl Nodes for Session {
         }
     }
 
-    fn broken(&self) -> Option<String> {
+    fn violation(&self) -> Option<String> {
         self.missed
             .map(|value| format!("the user added {} and reads {value}", self.added))
     }

@@ -17,34 +17,40 @@ pub fn spread_ms(setup: &Setup) -> f64 {
     if nodes < 2 {
         return 0.0;
     }
+
     let fanout = setup.fanout.min(nodes - 1);
     // The probability that this many nodes are ever informed at once, and their mean generation then.
-    let (mut likely, mut generation) = (vec![0.0; nodes + 1], vec![0.0; nodes + 1]);
-    likely[1] = 1.0;
-    let (mut waiting, mut last_generation) = (0.0, 0.0);
+    let mut probability = vec![0.0; nodes + 1];
+    let mut generation = vec![0.0; nodes + 1];
+    probability[1] = 1.0;
+    let mut waiting = 0.0;
+    let mut last_generation = 0.0;
+
     for informed in 1..nodes {
-        let here: f64 = likely[informed];
+        let here: f64 = probability[informed];
         if here <= 0.0 {
             continue;
         }
+
         let mean = generation[informed] / here;
-        let news = newly_informed(nodes, informed, fanout, setup.loss);
-        let moving = 1.0 - news[0];
-        waiting += here * ms(setup.gossip_interval) / informed as f64 / moving;
-        for (gain, chance) in news
+        let gains = newly_informed(nodes, informed, fanout, setup.loss);
+        let progress = 1.0 - gains[0];
+        waiting += here * ms(setup.gossip_interval) / informed as f64 / progress;
+        for (gain, chance) in gains
             .iter()
             .enumerate()
             .skip(1)
             .filter(|(gain, _)| informed + gain <= nodes)
         {
-            let next = here * chance / moving;
-            likely[informed + gain] += next;
+            let next = here * chance / progress;
+            probability[informed + gain] += next;
             generation[informed + gain] += next * (mean + gain as f64 / (informed + gain) as f64);
             if informed + gain == nodes {
                 last_generation += next * (mean + 1.0);
             }
         }
     }
+
     waiting + last_generation * (ms(setup.round_trip) / 2.0 + ms(setup.hop))
 }
 
@@ -54,21 +60,20 @@ pub fn spread_ms(setup: &Setup) -> f64 {
     reason = "the number that arrived is what the formula is about"
 )]
 fn newly_informed(nodes: usize, informed: usize, fanout: usize, loss: f64) -> Vec<f64> {
-    let mut chances = vec![1.0];
     // Peers are drawn without replacement. Only the number of uninformed ones matters.
     let mut by_uninformed = vec![1.0];
     for drawn in 0..fanout {
         let mut next = vec![0.0; by_uninformed.len() + 1];
         for (found, chance) in by_uninformed.iter().enumerate() {
-            let ignorant =
+            let uninformed =
                 (nodes - informed).saturating_sub(found) as f64 / (nodes - 1 - drawn) as f64;
-            next[found + 1] += chance * ignorant;
-            next[found] += chance * (1.0 - ignorant);
+            next[found + 1] += chance * uninformed;
+            next[found] += chance * (1.0 - uninformed);
         }
         by_uninformed = next;
     }
-    chances.resize(by_uninformed.len(), 0.0);
-    chances[0] = 0.0;
+
+    let mut chances = vec![0.0; by_uninformed.len()];
     for (found, chance) in by_uninformed.iter().enumerate() {
         for arrived in 0..=found {
             let missed = found - arrived;
@@ -77,6 +82,7 @@ fn newly_informed(nodes: usize, informed: usize, fanout: usize, loss: f64) -> Ve
             chances[arrived] += chance * ways * arrive;
         }
     }
+
     debug_assert!(
         (chances.iter().sum::<f64>() - 1.0).abs() < 1e-9,
         "{chances:?}"
@@ -84,6 +90,7 @@ fn newly_informed(nodes: usize, informed: usize, fanout: usize, loss: f64) -> Ve
     chances
 }
 
+/// The binomial coefficient.
 fn choose(from: usize, count: usize) -> f64 {
     (0..count)
         .map(|step| (from - step) as f64 / (step + 1) as f64)

@@ -55,20 +55,20 @@ pub fn predict(mechanism: Mechanism, setup: &Setup, load: &Load) -> Prediction {
     let times = Times::of(setup, load);
     match mechanism {
         Mechanism::CrdtFull | Mechanism::CrdtDelta | Mechanism::Escrow => {
-            closed(&times, |rate| times.to_node(rate) + times.hop + times.fsync)
+            closed_loop(&times, |rate| times.to_node(rate) + times.hop + times.fsync)
         }
-        Mechanism::Leader => closed(&times, |rate| {
-            times.frame(rate) + times.at_home(rate) + times.fsync
+        Mechanism::Leader => closed_loop(&times, |rate| {
+            times.request_path(rate) + times.at_home(rate) + times.fsync
         }),
-        Mechanism::Quorum => closed(&times, |rate| {
+        Mechanism::Quorum => closed_loop(&times, |rate| {
             let followers = f64::from(setup.replicas) - 1.0;
             let at_leader = times.ordered_hop(rate * (1.0 + followers));
             let to_follower = times.ordered_hop(rate * (1.0 + 2.0 / times.user_nodes));
             let confirmed =
                 2.0 * times.trip + (to_follower + at_leader) * times.remote() + times.fsync;
             // Every message of a node waits for the records before it: the request, the entry, and both answers.
-            let waits = 4.0 * times.gate(rate) * times.remote();
-            times.frame(rate) + at_leader * times.remote() + confirmed + waits
+            let waits = 4.0 * times.sync_wait(rate) * times.remote();
+            times.request_path(rate) + at_leader * times.remote() + confirmed + waits
         }),
         Mechanism::Optimistic => optimistic::predict(&times, setup),
         Mechanism::LockFenced | Mechanism::LockUnfenced => {
@@ -78,7 +78,7 @@ pub fn predict(mechanism: Mechanism, setup: &Setup, load: &Load) -> Prediction {
             let rest = |rate| times.to_node(rate) + times.hop + conversation(rate);
             queue::predict(&times, hold, rest)
         }
-        Mechanism::Blind => closed(&times, |rate| {
+        Mechanism::Blind => closed_loop(&times, |rate| {
             let conversation = 2.0 * times.trip + times.at_home(2.0 * rate) + times.answered(rate);
             times.to_node(rate) + times.hop + 2.0 * conversation + times.compute + times.fsync
         }),
@@ -108,13 +108,14 @@ impl Times {
         f64::from(u8::from(self.trip > 0.0))
     }
 
-    /// The mean time of a delivery to a place where `rate` messages a second arrive.
+    /// The mean time of a delivery to a node at which `rate` messages a second arrive.
     ///
     /// A delivery takes between half a hop and one and a half, uniformly distributed, but none arrives before one that
     /// was sent earlier. So it arrives within x if its own time is below x and no earlier message of the Poisson stream
     /// is late.
     fn ordered_hop(&self, rate: f64) -> f64 {
         const STEPS: u32 = 200;
+
         let per_ms = rate / 1e3;
         let width = self.hop / f64::from(STEPS);
         let within = |step: u32| {
@@ -142,7 +143,7 @@ impl Times {
 
     /// The time for which a node's messages wait until earlier records are durable, if it writes `rate` records a
     /// second. The last record was written a random time ago.
-    fn gate(&self, rate: f64) -> f64 {
+    fn sync_wait(&self, rate: f64) -> f64 {
         let per_ms = rate / 1e3;
         if self.fsync <= 0.0 || per_ms <= 0.0 {
             return 0.0;
@@ -151,14 +152,14 @@ impl Times {
     }
 
     /// The time from the user to the node, to the home, and back to the user, without the delivery at the home.
-    fn frame(&self, rate: f64) -> f64 {
+    fn request_path(&self, rate: f64) -> f64 {
         self.to_node(rate) + 2.0 * self.trip + self.answered(rate) + self.hop
     }
 }
 
 /// The prediction for users who start the next operation as soon as the last one ends.
-fn closed(times: &Times, latency_ms: impl Fn(f64) -> f64) -> Prediction {
-    let goodput = settle(|goodput| 1e3 * times.clients / latency_ms(goodput));
+fn closed_loop(times: &Times, latency_ms: impl Fn(f64) -> f64) -> Prediction {
+    let goodput = fixed_point(|goodput| 1e3 * times.clients / latency_ms(goodput));
     Prediction {
         latency_ms: latency_ms(goodput),
         goodput,
@@ -167,7 +168,7 @@ fn closed(times: &Times, latency_ms: impl Fn(f64) -> f64) -> Prediction {
 }
 
 /// The fixed point of a rate: more traffic means longer hops, and longer hops mean less traffic.
-fn settle(next: impl Fn(f64) -> f64) -> f64 {
+fn fixed_point(next: impl Fn(f64) -> f64) -> f64 {
     let mut rate = next(0.0);
     for _ in 0..30 {
         rate = f64::midpoint(rate, next(rate));

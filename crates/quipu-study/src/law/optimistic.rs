@@ -12,18 +12,22 @@ use crate::setup::Setup;
 
 pub(super) fn predict(times: &Times, setup: &Setup) -> Prediction {
     let backoff = |ms: Duration| 1e3 * ms.as_secs_f64();
-    let first = backoff(setup.backoff);
+    let min_backoff = backoff(setup.backoff);
     // A span of zero stays zero when it doubles.
-    let at_most = if first > 0.0 {
-        backoff(setup.backoff_at_most)
+    let max_backoff = if min_backoff > 0.0 {
+        backoff(setup.max_backoff)
     } else {
         0.0
     };
+
     let busiest = times.shares.iter().copied().fold(0.0, f64::max);
-    let at = |rate: f64| cost(times, rate, (first, at_most));
+    let at = |rate: f64| cost(times, rate, (min_backoff, max_backoff));
     // No counter can change more than once in a window.
     let limit = 1e3 / (window(times, 0.0) * busiest * others(times)).max(1e-9);
-    let (mut low, mut high) = (0.0, limit);
+
+    // Bisects for the rate at which Little's law holds: rate x latency = clients.
+    let mut low = 0.0;
+    let mut high = limit;
     for _ in 0..60 {
         let middle = f64::midpoint(low, high);
         if middle * at(middle).0 > 1e3 * times.clients {
@@ -32,6 +36,7 @@ pub(super) fn predict(times: &Times, setup: &Setup) -> Prediction {
             low = middle;
         }
     }
+
     let goodput = low;
     let (latency_ms, attempts) = at(goodput);
     Prediction {
@@ -52,26 +57,32 @@ fn window(times: &Times, rate: f64) -> f64 {
         + times.answered(rate)
         + times.compute
         + times.at_home(2.0 * rate)
-        + times.gate(rate)
+        + times.sync_wait(rate)
 }
 
 /// Mean time and mean attempts of an operation when `rate` operations are done a second.
-fn cost(times: &Times, rate: f64, (first, at_most): (f64, f64)) -> (f64, f64) {
+fn cost(times: &Times, rate: f64, (min_backoff, max_backoff): (f64, f64)) -> (f64, f64) {
     let window = window(times, rate);
     let conversation = 2.0 * times.trip + times.answered(rate) + times.at_home(2.0 * rate);
-    let attempt = 2.0 * conversation + times.compute + times.gate(rate);
-    let (mut latency, mut attempts) = (times.to_node(rate) + times.hop + times.fsync, 0.0);
+    let attempt = 2.0 * conversation + times.compute + times.sync_wait(rate);
+
+    let mut latency = times.to_node(rate) + times.hop + times.fsync;
+    let mut attempts = 0.0;
     for share in &times.shares {
-        let refused = (rate / 1e3 * share * others(times) * window).min(1.0 - 1e-6);
-        let tries = 1.0 / (1.0 - refused);
-        let (mut pauses, mut chance, mut span) = (0.0, refused, first);
-        while span < at_most {
+        let rejected = (rate / 1e3 * share * others(times) * window).min(1.0 - 1e-6);
+        let tries = 1.0 / (1.0 - rejected);
+
+        let mut pauses = 0.0;
+        let mut chance = rejected;
+        let mut span = min_backoff;
+        while span < max_backoff {
             pauses += chance * span / 2.0;
-            chance *= refused;
+            chance *= rejected;
             span *= 2.0;
         }
         // All remaining terms of the sum have the longest span.
-        pauses += chance / (1.0 - refused) * at_most / 2.0;
+        pauses += chance / (1.0 - rejected) * max_backoff / 2.0;
+
         latency += share * (tries * attempt + pauses);
         attempts += share * tries;
     }

@@ -13,7 +13,7 @@ pub(super) fn predict(
     hold: impl Fn(f64) -> f64,
     rest: impl Fn(f64) -> f64,
 ) -> Prediction {
-    let goodput = super::settle(|rate| 1e3 * throughput(times, hold(rate), rest(rate)));
+    let goodput = super::fixed_point(|rate| 1e3 * throughput(times, hold(rate), rest(rate)));
     let latency_ms = 1e3 * times.clients / goodput;
     Prediction {
         latency_ms,
@@ -29,9 +29,10 @@ fn throughput(times: &Times, hold: f64, rest: f64) -> f64 {
     let mut lengths = vec![0.0; shares.len()];
     let mut busy = vec![0.0; shares.len()];
     let mut throughput = 0.0;
+
     let mut users = 1.0;
     while users <= times.clients {
-        let stays: Vec<f64> = lengths
+        let residence_times: Vec<f64> = lengths
             .iter()
             .zip(&busy)
             .map(|(length, busy)| hold * (1.0 + length - busy / 2.0))
@@ -39,20 +40,22 @@ fn throughput(times: &Times, hold: f64, rest: f64) -> f64 {
         let cycle: f64 = rest
             + shares
                 .iter()
-                .zip(&stays)
-                .map(|(share, stay)| share * stay)
+                .zip(&residence_times)
+                .map(|(share, residence)| share * residence)
                 .sum::<f64>();
         throughput = users / cycle;
+
         for (key, share) in shares.iter().enumerate() {
-            lengths[key] = throughput * share * stays[key];
+            lengths[key] = throughput * share * residence_times[key];
             busy[key] = (throughput * share * hold).min(1.0);
         }
         users += 1.0;
     }
+
     // The correction may predict slightly more than the busiest queue can serve.
-    let most = shares.iter().copied().fold(0.0, f64::max) * hold;
-    if most > 0.0 {
-        throughput.min(1.0 / most)
+    let bottleneck = shares.iter().copied().fold(0.0, f64::max) * hold;
+    if bottleneck > 0.0 {
+        throughput.min(1.0 / bottleneck)
     } else {
         throughput
     }

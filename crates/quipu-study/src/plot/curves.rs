@@ -43,7 +43,7 @@ pub(super) fn merged(curves: Vec<Curve>) -> Vec<Curve> {
     distinct
 }
 
-/// Moves each point that is too near to a point of an earlier curve down. Returns true if any has moved.
+/// Moves each point that is too close to a point of an earlier curve downwards. Returns true if any has moved.
 pub(super) fn separate(curves: &mut [Curve]) -> bool {
     let mut taken: Vec<(f64, f64)> = Vec::new();
     let mut is_moved = false;

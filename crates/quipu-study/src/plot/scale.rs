@@ -12,18 +12,20 @@ pub(super) struct Scale {
 impl Scale {
     /// An axis from the smallest to the largest of `values`. A logarithmic one ignores values that are not positive.
     pub(super) fn over(values: &[f64], is_logarithmic: bool, pixels: (f64, f64)) -> Self {
-        let (mut low, mut high) = (f64::INFINITY, f64::NEG_INFINITY);
-        for value in values.iter().map(|value| {
-            if is_logarithmic {
-                libm::log10(*value)
+        let mut low = f64::INFINITY;
+        let mut high = f64::NEG_INFINITY;
+        for &value in values {
+            let value = if is_logarithmic {
+                libm::log10(value)
             } else {
-                *value
-            }
-        }) {
+                value
+            };
             if value.is_finite() {
-                (low, high) = (low.min(value), high.max(value));
+                low = low.min(value);
+                high = high.max(value);
             }
         }
+
         let range = if low.is_finite() {
             (low, high.max(low + 1e-3))
         } else {
@@ -71,6 +73,7 @@ impl Scale {
         } else {
             round.unwrap_or(10.0 * power)
         };
+
         let multiples = (0..10).map(|index| ((low / step).ceil() + f64::from(index)) * step);
         let tick = |at: f64| {
             let value = if self.is_logarithmic {

@@ -22,6 +22,7 @@ pub(super) fn page(report: &Report) -> String {
         title = escaped(super::TITLE),
         style = include_str!("page.css")
     );
+
     for (index, section) in report.conclusions.iter().enumerate() {
         let is_answer = index == 0;
         let _ = writeln!(html, "<section id=\"{}\">", section.id);
@@ -37,6 +38,7 @@ pub(super) fn page(report: &Report) -> String {
                 caption(table)
             );
         }
+
         if is_answer {
             let pictures = report
                 .measurements
@@ -49,6 +51,7 @@ pub(super) fn page(report: &Report) -> String {
         }
         html.push_str("</section>\n");
     }
+
     let _ = writeln!(html, "<h2>{}</h2>", super::MEASUREMENTS);
     add_paragraphs(&mut html, &report.method);
     for section in &report.measurements {
@@ -60,7 +63,8 @@ pub(super) fn page(report: &Report) -> String {
 
 /// The id is inside the fold, because browsers then open it for a link.
 fn add_folded(html: &mut String, section: &Section) {
-    let (title, id) = (escaped(section.title), section.id);
+    let title = escaped(section.title);
+    let id = section.id;
     let _ = writeln!(
         html,
         "<details class=\"topic\"><summary>{title}</summary><div id=\"{id}\">"
@@ -69,9 +73,12 @@ fn add_folded(html: &mut String, section: &Section) {
     if !section.pictures.is_empty() {
         add_pictures(html, &mut section.pictures.iter());
     }
+
     for table in &section.tables {
         if table.shown {
-            let (summary, rows, link) = (inline(&table.caption), table.to_html(), link(table));
+            let summary = inline(&table.caption);
+            let rows = table.to_html();
+            let link = link(table);
             let _ = writeln!(
                 html,
                 "<details class=\"data\"><summary class=\"caption\">{summary}</summary>{rows}\

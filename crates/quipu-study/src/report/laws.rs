@@ -14,7 +14,7 @@ pub(super) fn section(checks: &[Check]) -> Section {
     )
     .in_file_only();
     let mut by_kind: BTreeMap<(Mechanism, &str), Vec<f64>> = BTreeMap::new();
-    let mut far = Table::new(
+    let mut outliers = Table::new(
         "laws-off",
         "Every prediction with an error above ten percent, and the reason.",
         &[
@@ -26,6 +26,7 @@ pub(super) fn section(checks: &[Check]) -> Section {
             "why",
         ],
     );
+
     for check in checks {
         let row = vec![
             check.section.into(),
@@ -39,11 +40,17 @@ pub(super) fn section(checks: &[Check]) -> Section {
             .push(check.error_percent.abs());
         if check.error_percent.abs() > TOLERANCE {
             let why = why_off(check).unwrap_or("not explained");
-            let patient = check.patient_percent.map_or(Cell::None, one);
-            far.row(row.iter().cloned().chain([patient, why.into()]).collect());
+            let without_timeouts = check.error_without_timeouts.map_or(Cell::None, one);
+            outliers.row(
+                row.iter()
+                    .cloned()
+                    .chain([without_timeouts, why.into()])
+                    .collect(),
+            );
         }
         all.row(row);
     }
+
     let mut summary = Table::new(
         "laws-summary",
         "Predictions by mechanism and section.",
@@ -70,6 +77,7 @@ pub(super) fn section(checks: &[Check]) -> Section {
             one(errors.last().copied().unwrap_or(0.0)),
         ]);
     }
+
     Section {
         id: "laws",
         title: "Cost laws: prediction beside measurement",
@@ -90,14 +98,14 @@ pub(super) fn section(checks: &[Check]) -> Section {
                 .into(),
         ],
         pictures: Vec::new(),
-        tables: vec![summary, far, all],
+        tables: vec![summary, outliers, all],
     }
 }
 
 /// The reason why a law is off by more than the tolerance, if it is known.
 pub(super) fn why_off(check: &Check) -> Option<&'static str> {
     use Mechanism::{CrdtFull, LockFenced, LockUnfenced, Optimistic, Quorum};
-    let users = |count: &str| check.setting.contains(&format!("{count} users"));
+
     Some(match (check.mechanism, check.section) {
         (Optimistic, "contention" | "crossover") if check.error_percent < 0.0 => {
             "Operations are abandoned after 4 s, but the law assumes that users retry until they succeed. Where \
@@ -105,7 +113,7 @@ pub(super) fn why_off(check: &Check) -> Option<&'static str> {
              timeouts, nearly all users wait for the hottest counter, and their reads are no longer random, as the \
              law assumes. It then predicts slightly too much."
         }
-        (Optimistic, "contention") if users("2") || users("4") || users("8") => {
+        (Optimistic, "contention") if matches!(check.clients, Some(2 | 4 | 8)) => {
             "The law assumes random reads. With few users on one counter, reads are synchronized: a refused client \
              reads again at a time that depends on the other client's swap."
         }

@@ -11,12 +11,14 @@ pub(super) fn page(report: &Report, has_files: bool) -> String {
     for section in &report.conclusions {
         add_section(&mut text, section, has_files);
     }
+
     let _ = writeln!(
         text,
         "## {}\n\n{}\n",
         super::MEASUREMENTS,
         report.method.join("\n\n")
     );
+
     for section in &report.measurements {
         let _ = writeln!(text, "- [{}](#{})", section.title, anchor(section.title));
     }
@@ -34,10 +36,13 @@ fn add_section(text: &mut String, section: &Section, has_files: bool) {
         section.title,
         section.text.join("\n\n")
     );
-    for picture in section.pictures.iter().filter(|_| has_files) {
-        let _ = writeln!(text, "![{}](svg/{}.svg)\n", picture.caption, picture.name);
-        let _ = writeln!(text, "*{}*\n", picture.caption);
+    if has_files {
+        for picture in &section.pictures {
+            let _ = writeln!(text, "![{}](svg/{}.svg)\n", picture.caption, picture.name);
+            let _ = writeln!(text, "*{}*\n", picture.caption);
+        }
     }
+
     for table in section
         .tables
         .iter()

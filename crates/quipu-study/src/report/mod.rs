@@ -1,6 +1,6 @@
 //! The report: one HTML page, the same as Markdown, every series as CSV, every picture as SVG.
 //!
-//! The files do not depend on time or place, so the same study gives the same files.
+//! The files do not depend on the time or the machine, so the same study gives the same files.
 
 mod html;
 mod laws;
@@ -9,7 +9,7 @@ mod verdicts;
 
 use crate::sweep::{Section, Study};
 
-/// A file of the report: its path in the report's folder, and its content.
+/// A file of the report: its path in the report's directory, and its content.
 pub type File = (String, String);
 
 const TITLE: &str = "CRDT, compare-and-swap, lock, leader or quorum?";
@@ -42,7 +42,7 @@ pub fn text(study: &Study, quick: bool) -> String {
 
 /// The content of the report, in its order.
 struct Report {
-    /// The answer first. Empty after an interruption, because they need the figures of all sections.
+    /// The answer first. Empty after an interruption, because they need the results of all sections.
     conclusions: Vec<Section>,
     /// Paragraphs on how the measurements were made.
     method: Vec<String>,
@@ -51,7 +51,8 @@ struct Report {
 
 impl Report {
     fn of(study: &Study, quick: bool) -> Self {
-        let (mut conclusions, mut measurements) = (Vec::new(), study.sections.clone());
+        let mut conclusions = Vec::new();
+        let mut measurements = study.sections.clone();
         if !study.interrupted {
             conclusions = vec![
                 verdicts::answer(study),
@@ -76,6 +77,7 @@ fn method(study: &Study, quick: bool) -> Vec<String> {
         (false, true) => "This is the quick subset.",
         (false, false) => "",
     };
+
     vec![
         format!(
             "All mechanisms run the same workload and are judged by the same checker. Users add to counters, read \

@@ -12,20 +12,22 @@ fn number(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> Opti
         .iter()
         .flat_map(|section| &section.tables)
         .find(|other| other.name == table)?;
-    let place = |name: &str| table.columns.iter().position(|other| *other == name);
+
+    let column_index = |name: &str| table.columns.iter().position(|other| *other == name);
     let wanted = of
         .iter()
-        .map(|(name, text)| Some((place(name)?, *text)))
+        .map(|(name, text)| Some((column_index(name)?, *text)))
         .collect::<Option<Vec<_>>>()?;
+
     let fits = |row: &&Vec<Cell>| wanted.iter().all(|(at, text)| row[*at].text() == *text);
-    table.rows.iter().find(fits)?[place(column)?]
+    table.rows.iter().find(fits)?[column_index(column)?]
         .text()
         .parse()
         .ok()
 }
 
 /// Like [`number`], as text for a sentence.
-fn figure(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> String {
+fn number_text(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> String {
     readable(number(study, table, of, column))
 }
 
@@ -47,26 +49,27 @@ fn readable(number: Option<f64>) -> String {
             .trim_end_matches('.')
             .to_owned();
     }
+
     let mut digits = format!("{number:.0}");
-    for place in (1..digits.len()).rev().skip(2).step_by(3) {
-        digits.insert(place, ',');
+    for offset in (1..digits.len()).rev().skip(2).step_by(3) {
+        digits.insert(offset, ',');
     }
     digits
 }
 
-/// The figures that support a decision.
+/// The results that support a decision.
 struct Evidence<'a>(&'a Study);
 
 impl Evidence<'_> {
     /// The median latency of adds at a round trip of 80 ms.
     fn p50(&self, mechanism: &str) -> String {
         let row = [("mechanism", mechanism), ("round trip ms", "80.0")];
-        figure(self.0, "latency-by-round-trip", &row, "p50 ms") + " ms"
+        number_text(self.0, "latency-by-round-trip", &row, "p50 ms") + " ms"
     }
 
     /// The adds per second of 16 users on one counter.
     fn hot_key(&self, mechanism: &str) -> String {
-        figure(
+        number_text(
             self.0,
             "goodput-hot-key",
             &[("mechanism", mechanism), ("users", "16")],
@@ -75,7 +78,7 @@ impl Evidence<'_> {
     }
 
     fn stock(&self, mechanism: &str, column: &str) -> String {
-        figure(
+        number_text(
             self.0,
             "stock",
             &[
@@ -104,7 +107,7 @@ impl Evidence<'_> {
             ("mechanism", mechanism),
             ("cut off from the home", "2 of 5"),
         ];
-        figure(self.0, "partition", &row, "other side %") + "%"
+        number_text(self.0, "partition", &row, "other side %") + "%"
     }
 
     fn counting(&self) -> String {
@@ -175,6 +178,7 @@ pub(super) fn answer(study: &Study) -> Section {
             "oversold",
         ],
     );
+
     for mechanism in Mechanism::DRAWN {
         let name = mechanism.name();
         table.row(vec![
@@ -186,6 +190,7 @@ pub(super) fn answer(study: &Study) -> Section {
             evidence.stock(name, "oversold").into(),
         ]);
     }
+
     let text = "**Use a CRDT if reads may be stale:** it answers locally, even in a partition. **Add escrow** if a \
                 value must not go below zero. **Use a leader or a quorum** for fresh reads or a single winner. \
                 Compare-and-swap and locks are the slowest on a hot key; use them only if the client must compute \
@@ -210,6 +215,7 @@ pub(super) fn decisions(study: &Study) -> Section {
         "Without contention, compare-and-swap costs the same and needs no lease. A lock without a fencing \
                    token loses acknowledged adds if its holder is paused."
             .to_owned();
+
     let rows = [
         ("No add is lost", "CRDT with deltas", evidence.counting()),
         (
@@ -238,6 +244,7 @@ pub(super) fn decisions(study: &Study) -> Section {
             locking,
         ),
     ];
+
     for (invariant, mechanism, evidence) in rows {
         table.row(vec![invariant.into(), mechanism.into(), evidence.into()]);
     }
@@ -251,8 +258,9 @@ pub(super) fn decisions(study: &Study) -> Section {
 }
 
 pub(super) fn where_crdts_lose(study: &Study) -> Section {
-    let of =
-        |name: &str, wanted: &[(&str, &str)], column: &str| figure(study, name, wanted, column);
+    let of = |name: &str, wanted: &[(&str, &str)], column: &str| {
+        number_text(study, name, wanted, column)
+    };
     let bytes = |mechanism: &str, rate: &str| {
         of(
             "bytes",
@@ -275,13 +283,14 @@ pub(super) fn where_crdts_lose(study: &Study) -> Section {
             "refused while some was left",
         )
     };
-    let identities = |lives: &str| {
+    let identities = |incarnations: &str| {
         of(
             "space-counters",
-            &[("replicas", "5"), ("lives of each", lives)],
+            &[("replicas", "5"), ("lives of each", incarnations)],
             "PN-Counter",
         )
     };
+
     Section {
         id: "where-crdts-lose",
         title: "Where CRDTs lose",

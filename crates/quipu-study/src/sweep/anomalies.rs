@@ -25,6 +25,7 @@ pub(super) fn per_million(sweeps: &mut Sweeps<'_>) -> Section {
             "p99 read or add ms",
         ],
     );
+
     for roaming in [false, true] {
         for mechanism in Mechanism::ALL {
             let operations = sweeps.operations(40_000);
@@ -39,22 +40,24 @@ pub(super) fn per_million(sweeps: &mut Sweeps<'_>) -> Section {
                 quiet: Duration::from_secs(20),
                 ..Load::default()
             };
-            let sample = sweeps.look(mechanism, &Setup::default(), &load, false);
-            let verdict = &sample.history.counted;
-            let per_million = |count: u64| one(1e6 * count as f64 / verdict.accepted.max(1) as f64);
+            let sample = sweeps.sample(mechanism, &Setup::default(), &load, false);
+
+            let counts = &sample.history.counted;
+            let per_million = |count: u64| one(1e6 * count as f64 / counts.accepted.max(1) as f64);
             table.row(vec![
                 mechanism.name().into(),
                 if roaming { "roam" } else { "stay" }.into(),
-                verdict.accepted.into(),
-                per_million(verdict.lost),
-                per_million(verdict.stale),
-                per_million(verdict.backwards),
-                per_million(verdict.own_adds_missed),
-                verdict.lost.into(),
+                counts.accepted.into(),
+                per_million(counts.lost),
+                per_million(counts.stale),
+                per_million(counts.backwards),
+                per_million(counts.own_adds_missed),
+                counts.lost.into(),
                 one(sample.speed.latency_ms(0.99)),
             ]);
         }
     }
+
     Section {
         id: "anomalies",
         title: "Anomalies per million operations",

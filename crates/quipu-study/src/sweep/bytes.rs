@@ -27,7 +27,8 @@ fn table() -> Table {
 pub(super) fn on_the_wire(sweeps: &mut Sweeps<'_>) -> Section {
     sweeps.begin("bytes");
     let mut table = table();
-    let mut pictured = Vec::new();
+    let mut chart_lines = Vec::new();
+
     for (every, name) in [(50, "320"), (1000, "16")] {
         for mechanism in super::offered() {
             let mut points = Vec::new();
@@ -43,12 +44,11 @@ pub(super) fn on_the_wire(sweeps: &mut Sweeps<'_>) -> Section {
                     quiet: Duration::ZERO,
                     ..Load::default()
                 };
-                let sample = sweeps.look(mechanism, &setup, &load, true);
+                let sample = sweeps.sample(mechanism, &setup, &load, true);
                 let adds = sample.history.counted.accepted.max(1) as f64;
-                let (messages, bytes) = (
-                    sample.history.messages as f64 / adds,
-                    sample.history.bytes as f64 / adds,
-                );
+                let messages = sample.history.messages as f64 / adds;
+                let bytes = sample.history.bytes as f64 / adds;
+
                 table.row(vec![
                     mechanism.name().into(),
                     name.into(),
@@ -61,10 +61,11 @@ pub(super) fn on_the_wire(sweeps: &mut Sweeps<'_>) -> Section {
             }
             let drawn = Mechanism::DRAWN.contains(&mechanism) || mechanism == Mechanism::CrdtFull;
             if every == 50 && drawn {
-                pictured.push(Line::new(mechanism.title(), colour(mechanism), points));
+                chart_lines.push(Line::new(mechanism.title(), colour(mechanism), points));
             }
         }
     }
+
     let axes = Axes {
         title: "Network bytes per add: 320 adds a second, 64 counters",
         x: "replicas",
@@ -75,6 +76,7 @@ pub(super) fn on_the_wire(sweeps: &mut Sweeps<'_>) -> Section {
     let caption = "Bytes per add against the replicas: full states cost several times as much as deltas, and more with \
                    every replica. The cost of deltas grows by one message per replica. A leader sends nothing to \
                    other replicas.";
+
     Section {
         id: "bytes",
         title: "The network: messages and bytes per add",
@@ -89,7 +91,7 @@ pub(super) fn on_the_wire(sweeps: &mut Sweeps<'_>) -> Section {
              because it sends each add to every replica. Full states suit small states and few replicas."
                 .into(),
         ],
-        pictures: vec![lines("bytes", caption, &axes, &pictured)],
+        pictures: vec![lines("bytes", caption, &axes, &chart_lines)],
         tables: vec![table],
     }
 }

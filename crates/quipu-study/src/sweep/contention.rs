@@ -65,7 +65,7 @@ fn cells(mechanism: Mechanism, zipf: f64, clients: u32, sample: &Sample) -> Vec<
         one(sample.error),
         three(sample.speed.latency_ms(0.99)),
         three(attempts(sample)),
-        sample.history.tally.refusals_at_most.into(),
+        sample.history.tally.max_rejections.into(),
         if waits.is_empty() {
             Cell::None
         } else {
@@ -94,9 +94,12 @@ pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
         "One counter, 10 ms apart, against the users.",
         &COLUMNS,
     );
-    let (mut zipf_lines, mut hot_lines) = (Vec::new(), Vec::new());
+
+    let mut zipf_lines = Vec::new();
+    let mut hot_lines = Vec::new();
     for mechanism in super::offered() {
-        let (mut points, mut law) = (Vec::new(), Vec::new());
+        let mut points = Vec::new();
+        let mut law = Vec::new();
         for zipf in sweeps.grid(&[0.0, 0.2, 0.4, 0.6, 0.8, 1.0, 1.2, 1.4]) {
             let load = load(sweeps, 64, 64, zipf);
             let sample = sweeps.measure(mechanism, &setup, &load, format!("Zipf {zipf}, 64 users"));
@@ -104,14 +107,17 @@ pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
             points.push((zipf, sample.speed.goodput));
             law.push((zipf, sample.law.goodput));
         }
-        picture(&mut zipf_lines, mechanism, points, law);
+        add_lines(&mut zipf_lines, mechanism, points, law);
+
         for clients in sweeps.grid(&[1, 4, 16, 64, 256]) {
             let load = load(sweeps, clients, 64, 1.0);
             let sample =
                 sweeps.measure(mechanism, &setup, &load, format!("Zipf 1, {clients} users"));
             by_users.row(cells(mechanism, 1.0, clients, &sample));
         }
-        let (mut points, mut law) = (Vec::new(), Vec::new());
+
+        let mut points = Vec::new();
+        let mut law = Vec::new();
         for clients in sweeps.grid(&[1, 2, 4, 8, 16, 32, 64, 128, 256]) {
             let load = load(sweeps, clients, 1, 0.0);
             let sample = sweeps.measure(
@@ -124,8 +130,9 @@ pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
             points.push((f64::from(clients), sample.speed.goodput));
             law.push((f64::from(clients), sample.law.goodput));
         }
-        picture(&mut hot_lines, mechanism, points, law);
+        add_lines(&mut hot_lines, mechanism, points, law);
     }
+
     let (policies, policy_text) = retry_policies(sweeps);
     let pictures = goodput_pictures(&zipf_lines, &hot_lines);
     Section {
@@ -160,6 +167,7 @@ fn goodput_pictures(zipf_lines: &[Line], hot_lines: &[Line]) -> Vec<Picture> {
         log_x: true,
         ..axes.clone()
     };
+
     let of_zipf = "Goodput of all mechanisms against the skew of the choice of counter: constant for those that send \
                    the operation, decreasing for those that fetch the value.";
     let of_hot = "Goodput of one counter against the number of users: optimistic and lock are limited to one \
@@ -170,7 +178,8 @@ fn goodput_pictures(zipf_lines: &[Line], hot_lines: &[Line]) -> Vec<Picture> {
     ]
 }
 
-fn picture(
+/// Adds a mechanism's measured and predicted lines to a chart, if it is one of those that are drawn.
+fn add_lines(
     into: &mut Vec<Line>,
     mechanism: Mechanism,
     points: Vec<(f64, f64)>,
@@ -199,7 +208,10 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
             "abandoned",
         ],
     );
-    let mut worst = (0.0, 0.0);
+
+    // Messages per add under the highest contention.
+    let mut with_backoff = 0.0;
+    let mut without_backoff = 0.0;
     for clients in [16, 64] {
         for compute in sweeps.grid(&[0, 5, 20]) {
             for backoff in [true, false] {
@@ -209,18 +221,20 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
                     setup.backoff = Duration::ZERO;
                 }
                 let load = load(sweeps, clients, 1, 0.0);
-                let sample = sweeps.look(Mechanism::Optimistic, &setup, &load, false);
+                let sample = sweeps.sample(Mechanism::Optimistic, &setup, &load, false);
+
                 let tally = &sample.history.tally;
-                let refused = 100.0 * tally.refusals as f64 / tally.attempts.max(1) as f64;
+                let refused = 100.0 * tally.rejections as f64 / tally.attempts.max(1) as f64;
                 let messages =
                     sample.history.messages as f64 / sample.history.counted.accepted.max(1) as f64;
                 if clients == 64 && compute == 0 {
                     if backoff {
-                        worst.0 = messages;
+                        with_backoff = messages;
                     } else {
-                        worst.1 = messages;
+                        without_backoff = messages;
                     }
                 }
+
                 table.row(vec![
                     u64::from(clients).into(),
                     compute.into(),
@@ -229,17 +243,17 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
                     three(attempts(&sample)),
                     one(refused),
                     one(messages),
-                    tally.refusals_at_most.into(),
+                    tally.max_rejections.into(),
                     (sample.history.counted.failed + sample.history.counted.unknown).into(),
                 ]);
             }
         }
     }
+
     let text = format!(
-        "Back-off avoids wasted work: with 64 users and no computing, an add costs {:.0} messages with back-off and \
-         {:.0} without. There is no livelock either way, because one of the competing clients always succeeds. \
+        "Back-off avoids wasted work: with 64 users and no computing, an add costs {with_backoff:.0} messages with back-off and \
+         {without_backoff:.0} without. There is no livelock either way, because one of the competing clients always succeeds. \
          Starvation is possible: see the worst add, and the adds abandoned after 4 s.",
-        worst.0, worst.1
     );
     (table, text)
 }
@@ -247,12 +261,12 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
 /// The better mechanism, its factor, and its colour.
 fn winner(optimistic: f64, lock: f64) -> (String, usize) {
     let ratio = optimistic.max(lock) / optimistic.min(lock).max(1e-9);
-    let (word, winner) = if optimistic >= lock {
+    let (label, winner) = if optimistic >= lock {
         ("CAS", Mechanism::Optimistic)
     } else {
         ("lock", Mechanism::LockFenced)
     };
-    (format!("{word} ×{ratio:.2}"), colour(winner))
+    (format!("{label} ×{ratio:.2}"), colour(winner))
 }
 
 pub(super) fn crossover(sweeps: &mut Sweeps<'_>) -> Section {
@@ -276,10 +290,9 @@ pub(super) fn crossover(sweeps: &mut Sweeps<'_>) -> Section {
         Mechanism::Leader,
         Mechanism::Escrow,
     ];
-    let (skews, trips) = (
-        sweeps.grid(&[0.0, 0.4, 0.8, 1.1, 1.4]),
-        sweeps.grid(&[1, 5, 20, 80, 200]),
-    );
+    let skews = sweeps.grid(&[0.0, 0.4, 0.8, 1.1, 1.4]);
+    let trips = sweeps.grid(&[1, 5, 20, 80, 200]);
+
     let mut cells = Vec::new();
     for zipf in &skews {
         let mut row = Vec::new();
@@ -304,6 +317,7 @@ pub(super) fn crossover(sweeps: &mut Sweeps<'_>) -> Section {
         }
         cells.push(row);
     }
+
     let hottest = |zipf: f64| 100.0 * Zipf::new(64, zipf).probabilities()[0];
     let row_names: Vec<String> = skews.iter().map(|zipf| format!("{zipf}")).collect();
     let column_names: Vec<String> = trips.iter().map(|ms| format!("{ms} ms")).collect();
@@ -318,6 +332,7 @@ pub(super) fn crossover(sweeps: &mut Sweeps<'_>) -> Section {
         (&column_names, &row_names),
         &cells,
     );
+
     Section {
         id: "crossover",
         title: "Crossover: which mechanism, at which skew and distance",

@@ -21,7 +21,7 @@ const COLUMNS: [&str; 8] = [
 ];
 
 /// Few users on many counters.
-fn calm(sweeps: &Sweeps<'_>) -> Load {
+fn uncontended_load(sweeps: &Sweeps<'_>) -> Load {
     Load {
         clients: 8,
         keys: 1024,
@@ -44,7 +44,8 @@ pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
         &COLUMNS,
     )
     .in_file_only();
-    let mut pictured: Vec<Line> = Vec::new();
+
+    let mut chart_lines: Vec<Line> = Vec::new();
     for mechanism in super::offered() {
         let mut points = Vec::new();
         for ms in sweeps.grid(&[1, 20, 80, 200]) {
@@ -53,8 +54,9 @@ pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
             points.push((ms as f64, p99));
         }
         if Mechanism::DRAWN.contains(&mechanism) {
-            pictured.push(Line::new(mechanism.title(), colour(mechanism), points));
+            chart_lines.push(Line::new(mechanism.title(), colour(mechanism), points));
         }
+
         for replicas in sweeps.grid(&[1, 2, 3, 5, 7, 9]) {
             let setup = Setup {
                 replicas,
@@ -64,6 +66,7 @@ pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
             add_row(sweeps, &mut by_replicas, mechanism, &setup);
         }
     }
+
     let axes = Axes {
         title: "Tail latency of an add, five replicas, no contention",
         x: "round trip between nodes (ms)",
@@ -74,6 +77,7 @@ pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
     };
     let caption = "p99 latency against the round trip: replicated counters do not depend on it, a leader pays it once, \
                    optimistic, lock and quorum twice.";
+
     Section {
         id: "latency",
         title: "Latency: round trips on the critical path",
@@ -86,17 +90,20 @@ pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
              parallel and all links have the same latency."
                 .into(),
         ],
-        pictures: vec![lines("latency", caption, &axes, &pictured)],
+        pictures: vec![lines("latency", caption, &axes, &chart_lines)],
         tables: vec![by_trip, by_replicas],
     }
 }
 
+/// Measures one setup and adds its row. Returns the p99 latency in milliseconds.
 fn add_row(sweeps: &mut Sweeps<'_>, table: &mut Table, mechanism: Mechanism, setup: &Setup) -> f64 {
-    let load = calm(sweeps);
+    let load = uncontended_load(sweeps);
     let trip = 1e3 * setup.round_trip.as_secs_f64();
     let setting = format!("{trip} ms, {} replicas", setup.replicas);
     let sample = sweeps.measure(mechanism, setup, &load, setting);
-    let (speed, law) = (&sample.speed, sample.law);
+
+    let speed = &sample.speed;
+    let law = sample.law;
     table.row(vec![
         mechanism.name().into(),
         one(trip),
@@ -125,7 +132,8 @@ pub(super) fn durability(sweeps: &mut Sweeps<'_>) -> Section {
             "law off by %",
         ],
     );
-    let mut pictured = Vec::new();
+
+    let mut chart_lines = Vec::new();
     for mechanism in super::offered() {
         let mut points = Vec::new();
         for ms in sweeps.grid(&[0, 1, 5, 20]) {
@@ -144,6 +152,7 @@ pub(super) fn durability(sweeps: &mut Sweeps<'_>) -> Section {
                 ..Load::default()
             };
             let sample = sweeps.measure(mechanism, &setup, &load, format!("fsync {ms} ms"));
+
             table.row(vec![
                 mechanism.name().into(),
                 ms.into(),
@@ -156,9 +165,10 @@ pub(super) fn durability(sweeps: &mut Sweeps<'_>) -> Section {
             points.push((ms as f64, sample.speed.goodput));
         }
         if Mechanism::DRAWN.contains(&mechanism) {
-            pictured.push(Line::new(mechanism.title(), colour(mechanism), points));
+            chart_lines.push(Line::new(mechanism.title(), colour(mechanism), points));
         }
     }
+
     let axes = Axes {
         title: "Goodput against the time of an fsync",
         x: "fsync (ms)",
@@ -168,6 +178,7 @@ pub(super) fn durability(sweeps: &mut Sweeps<'_>) -> Section {
     };
     let caption = "The cost of durable acknowledgements: the disk takes a large part of a local operation, and a small \
                    part of a remote one.";
+
     Section {
         id: "durability",
         title: "Durability: one fsync before the acknowledgement",
@@ -178,7 +189,7 @@ pub(super) fn durability(sweeps: &mut Sweeps<'_>) -> Section {
              which is held during the sync."
                 .into(),
         ],
-        pictures: vec![lines("durability", caption, &axes, &pictured)],
+        pictures: vec![lines("durability", caption, &axes, &chart_lines)],
         tables: vec![table],
     }
 }

@@ -25,6 +25,7 @@ fn pausing(pause: Duration, seconds: u64) -> Load {
             fault: Fault::Resume(vec![1]),
         });
     }
+
     let duration = Duration::from_secs(seconds);
     Load {
         clients: 8,
@@ -54,6 +55,7 @@ pub(super) fn expiry(sweeps: &mut Sweeps<'_>) -> Section {
             "wait p99 ms",
         ],
     );
+
     let seconds = if sweeps.quick { 20 } else { 120 };
     let mut lost = [0, 0];
     for (number, mechanism) in [Mechanism::LockFenced, Mechanism::LockUnfenced]
@@ -69,7 +71,8 @@ pub(super) fn expiry(sweeps: &mut Sweeps<'_>) -> Section {
                     ..Setup::default()
                 };
                 let load = pausing(Duration::from_millis(pause), seconds);
-                let sample = sweeps.look(mechanism, &setup, &load, false);
+                let sample = sweeps.sample(mechanism, &setup, &load, false);
+
                 let tally = &sample.history.tally;
                 let mut waits = tally.waits.clone();
                 waits.sort_unstable();
@@ -89,6 +92,7 @@ pub(super) fn expiry(sweeps: &mut Sweeps<'_>) -> Section {
             }
         }
     }
+
     Section {
         id: "locks",
         title: "Leases: expiry, and corruption without a fence",

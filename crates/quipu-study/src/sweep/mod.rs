@@ -46,7 +46,7 @@ pub struct Section {
 pub(crate) struct Sweeps<'a> {
     quick: bool,
     /// Receives each measurement, and may stop the study.
-    tell: &'a (dyn Fn(&str) -> ControlFlow<()> + Sync),
+    on_run: &'a (dyn Fn(&str) -> ControlFlow<()> + Sync),
     /// After an interruption, this sample replaces further runs, so that the section ends at once. The section is
     /// then discarded.
     placeholder: Option<Sample>,
@@ -62,12 +62,14 @@ pub struct Check {
     pub section: &'static str,
     /// The mechanism.
     pub mechanism: Mechanism,
-    /// The parameters, in words.
+    /// A description of the parameters.
     pub setting: String,
+    /// The number of users, for predictions of the cost of an add.
+    pub clients: Option<u32>,
     /// The error of the law, in percent of the measurement.
     pub error_percent: f64,
     /// The error without timeouts, if timeouts may be the reason for the error.
-    pub patient_percent: Option<f64>,
+    pub error_without_timeouts: Option<f64>,
 }
 
 /// One run with its speed, and the prediction for it.
@@ -115,11 +117,12 @@ pub fn run_all(
     progress: &mut (dyn FnMut(u64, &str) -> ControlFlow<()> + Send),
 ) -> Study {
     let progress = Mutex::new((0, progress));
-    let tell = |what: &str| {
+    let on_run = |label: &str| {
         let (runs, progress) = &mut *progress.lock().unwrap_or_else(PoisonError::into_inner);
         *runs += 1;
-        progress(*runs, what)
+        progress(*runs, label)
     };
+
     let next = AtomicUsize::new(0);
     let finished = Mutex::new(Vec::new());
     let work = || {
@@ -128,7 +131,7 @@ pub fn run_all(
         {
             let mut sweeps = Sweeps {
                 quick,
-                tell: &tell,
+                on_run: &on_run,
                 placeholder: None,
                 section: "",
                 checks: Vec::new(),
@@ -142,7 +145,9 @@ pub fn run_all(
             finished.push((number, (section, sweeps.checks)));
         }
     };
+
     thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
+
     let mut finished = finished
         .into_inner()
         .unwrap_or_else(PoisonError::into_inner);
@@ -179,26 +184,28 @@ impl Sweeps<'_> {
     }
 
     /// Runs one plan without comparing it with a law.
-    pub(crate) fn look(
+    pub(crate) fn sample(
         &mut self,
         mechanism: Mechanism,
         setup: &Setup,
         load: &Load,
-        weigh: bool,
+        count_bytes: bool,
     ) -> Sample {
         if let Some(placeholder) = &self.placeholder {
             return placeholder.clone();
         }
-        let flow = (self.tell)(&format!("{}: {}", self.section, mechanism.title()));
+
+        let flow = (self.on_run)(&format!("{}: {}", self.section, mechanism.title()));
         // The seed is the same everywhere, so all mechanisms meet the same users in the same order.
         let plan = Plan {
             mechanism,
             setup: setup.clone(),
             load: load.clone(),
             seed: 1,
-            weigh,
+            count_bytes,
         };
         let history = plan.run();
+
         let speed = Speed::of(&history);
         let law = predict(mechanism, setup, load);
         let error = error_percent(law.goodput, speed.goodput);
@@ -208,6 +215,7 @@ impl Sweeps<'_> {
             law,
             error,
         };
+
         if flow.is_break() {
             self.placeholder = Some(sample.clone());
         }
@@ -226,28 +234,30 @@ impl Sweeps<'_> {
             load.operations >= 10 * load.clients as usize,
             "too short for a steady state: {setting}"
         );
-        let sample = self.look(mechanism, setup, load, false);
+        let sample = self.sample(mechanism, setup, load, false);
+
         // The law has no timeouts. If it predicts less than was measured, the run is repeated without them, for long
         // enough that the hottest counter has its queue.
-        let may_be_patience = mechanism == Mechanism::Optimistic && sample.error < -TOLERANCE;
-        let patient_percent = may_be_patience.then(|| {
+        let may_be_timeouts = mechanism == Mechanism::Optimistic && sample.error < -TOLERANCE;
+        let error_without_timeouts = may_be_timeouts.then(|| {
             let setup = Setup {
-                patience: Duration::from_hours(1),
+                timeout: Duration::from_hours(1),
                 ..setup.clone()
             };
             let load = Load {
                 duration: 10 * load.duration,
                 ..load.clone()
             };
-            self.look(mechanism, &setup, &load, false).error
+            self.sample(mechanism, &setup, &load, false).error
         });
-        let (section, error_percent) = (self.section, sample.error);
+
         self.checks.push(Check {
-            section,
+            section: self.section,
             mechanism,
             setting,
-            error_percent,
-            patient_percent,
+            clients: Some(load.clients),
+            error_percent: sample.error,
+            error_without_timeouts,
         });
         sample
     }
@@ -265,19 +275,19 @@ impl Sweeps<'_> {
         measured: f64,
     ) -> f64 {
         let error_percent = error_percent(predicted, measured);
-        let (section, patient_percent) = (self.section, None);
         self.checks.push(Check {
-            section,
+            section: self.section,
             mechanism,
             setting,
+            clients: None,
             error_percent,
-            patient_percent,
+            error_without_timeouts: None,
         });
         error_percent
     }
 }
 
-/// The colour of a mechanism, by its place among all.
+/// The colour of a mechanism, by its index in [`Mechanism::ALL`].
 pub(crate) fn colour(mechanism: Mechanism) -> usize {
     Mechanism::ALL
         .iter()

@@ -12,6 +12,7 @@ use crate::plot::{Axes, Line, Picture, lines};
 use crate::setup::Setup;
 use crate::table::{Table, one};
 
+/// The seconds at which the partition begins, at which it heals, and at which the load ends.
 const CUT: u64 = 10;
 const HEALED: u64 = 20;
 const END: u64 = 30;
@@ -45,7 +46,8 @@ fn share(
     (from, to): (f64, f64),
     at: impl Fn(u16) -> bool,
 ) -> f64 {
-    let (mut started, mut accepted) = (0, 0);
+    let mut started = 0;
+    let mut accepted = 0;
     for operation in done.iter().filter(|done| at(done.node)) {
         let second = operation.invoked.since(began).as_secs_f64();
         if second >= from && second < to {
@@ -59,7 +61,7 @@ fn share(
 pub(super) fn accepted(sweeps: &mut Sweeps<'_>) -> Section {
     sweeps.begin("partition");
     let setup = Setup {
-        patience: Duration::from_secs(1),
+        timeout: Duration::from_secs(1),
         ..Setup::default()
     };
     let mut table = Table::new(
@@ -88,56 +90,63 @@ pub(super) fn accepted(sweeps: &mut Sweeps<'_>) -> Section {
         ],
     )
     .in_file_only();
-    let mut pictured = Vec::new();
+
+    let mut chart_lines = Vec::new();
     for (cut_off, name) in [(&[3_u16, 4][..], "2 of 5"), (&[2, 3, 4][..], "3 of 5")] {
-        let away = |node: u16| cut_off.contains(&node);
+        let is_cut_off = |node: u16| cut_off.contains(&node);
         for mechanism in super::offered() {
-            let sample = sweeps.look(mechanism, &setup, &load(cut_off), false);
-            let (done, began) = (&sample.history.operations, sample.history.began);
+            let sample = sweeps.sample(mechanism, &setup, &load(cut_off), false);
+            let done = &sample.history.operations;
+            let began = sample.history.began;
             let during = (CUT as f64, HEALED as f64 - 1.0);
+
             let mut points = Vec::new();
             for half in 0..2 * END {
                 let span = (half as f64 / 2.0, half as f64 / 2.0 + 0.5);
-                points.push((span.0, share(done, began, span, away)));
+                points.push((span.0, share(done, began, span, is_cut_off)));
                 series.row(vec![
                     mechanism.name().into(),
                     name.into(),
                     one(span.0),
-                    one(share(done, began, span, |node| !away(node))),
-                    one(share(done, began, span, away)),
+                    one(share(done, began, span, |node| !is_cut_off(node))),
+                    one(share(done, began, span, is_cut_off)),
                 ]);
             }
-            let (cut, end) = (CUT as f64, END as f64);
-            let refused = points
+
+            let cut = CUT as f64;
+            let end = END as f64;
+            let last_degraded = points
                 .iter()
                 .rposition(|(second, share)| *second >= cut && *second < end && *share < 99.0);
-            let healed = refused.map_or(0.0, |at| (points[at].0 + 0.5 - HEALED as f64).max(0.0));
+            let healed =
+                last_degraded.map_or(0.0, |at| (points[at].0 + 0.5 - HEALED as f64).max(0.0));
             table.row(vec![
                 mechanism.name().into(),
                 name.into(),
-                one(share(done, began, during, |node| !away(node))),
-                one(share(done, began, during, away)),
+                one(share(done, began, during, |node| !is_cut_off(node))),
+                one(share(done, began, during, is_cut_off)),
                 one(share(done, began, during, |_| true)),
                 sample.history.counted.unknown.into(),
                 sample.history.counted.lost.into(),
                 one(healed),
             ]);
             if Mechanism::DRAWN.contains(&mechanism) && cut_off.len() == 3 {
-                pictured.push((mechanism, done.clone(), began));
+                chart_lines.push((mechanism, done.clone(), began));
             }
         }
     }
+
     Section {
         id: "partition",
         title: "Partition: availability and lost adds",
         text: text(),
-        pictures: vec![picture(&pictured)],
+        pictures: vec![picture(&chart_lines)],
         tables: vec![table, series],
     }
 }
 
-fn picture(pictured: &[(Mechanism, Vec<Operation>, quipu_node::Time)]) -> Picture {
-    let all = pictured.iter().map(|(mechanism, done, began)| {
+fn picture(chart_lines: &[(Mechanism, Vec<Operation>, quipu_node::Time)]) -> Picture {
+    let all = chart_lines.iter().map(|(mechanism, done, began)| {
         let points = (0..2 * END).map(|half| {
             let second = half as f64 / 2.0;
             (
@@ -147,6 +156,7 @@ fn picture(pictured: &[(Mechanism, Vec<Operation>, quipu_node::Time)]) -> Pictur
         });
         Line::new(mechanism.title(), colour(*mechanism), points.collect())
     });
+
     let axes = Axes {
         title: "Availability with three of five nodes cut off from the home",
         x: "time at which the add began (s)",

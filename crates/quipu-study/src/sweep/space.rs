@@ -17,30 +17,33 @@ use crate::table::{Table, one};
 /// The number of adds of each replica in the measured states.
 const ADDS: u64 = 1000;
 
-fn replica(number: u64, life: u64) -> ReplicaId {
+fn replica(number: u64, incarnation: u64) -> ReplicaId {
     // In a real node, incarnations are random numbers of 63 bits, which take as much space.
-    let random = (number * 1_000_003 + life + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 1;
+    let random = (number * 1_000_003 + incarnation + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 1;
     ReplicaId::new(NodeName::new(&format!("n{number}")), random)
 }
 
-/// The sizes of the three counters, each changed by `replicas` replicas in `lives` lives.
-fn counters(replicas: u64, lives: u64) -> [u64; 3] {
-    let (mut grow, mut both, mut bounded) = (
-        GCounter::default(),
-        PnCounter::default(),
-        BoundedCounter::default(),
-    );
+/// The sizes of the three counters, each changed by `replicas` replicas in `incarnations` incarnations each.
+fn counters(replicas: u64, incarnations: u64) -> [u64; 3] {
+    let mut grow = GCounter::default();
+    let mut both = PnCounter::default();
+    let mut bounded = BoundedCounter::default();
     for number in 0..replicas {
-        for life in 0..lives {
-            let id = replica(number, life);
+        for incarnation in 0..incarnations {
+            let id = replica(number, incarnation);
             // These sums are far below 2^64, so none of these calls fails.
             let _ = grow.increment(id, ADDS);
             let _ = both.increment(id, ADDS);
             let _ = both.decrement(id, ADDS / 2);
             let _ = bounded.increment(id, ADDS);
-            let _ = bounded.transfer(id, replica((number + 1) % replicas.max(2), life), ADDS / 4);
+            let _ = bounded.transfer(
+                id,
+                replica((number + 1) % replicas.max(2), incarnation),
+                ADDS / 4,
+            );
         }
     }
+
     [
         wire::encode(&grow).len(),
         wire::encode(&both).len(),
@@ -49,7 +52,7 @@ fn counters(replicas: u64, lives: u64) -> [u64; 3] {
     .map(|len| len as u64)
 }
 
-/// The size of a set from which all but ten elements were removed, and of a naive set that keeps a mark for each.
+/// The size of a set from which all but ten elements were removed, and of a naive set that keeps a tombstone for each.
 fn sets(changes: u64) -> [u64; 2] {
     let mut set: Causal<OrSet<u64>> = Causal::default();
     for element in 0..changes {
@@ -60,9 +63,10 @@ fn sets(changes: u64) -> [u64; 2] {
             set.remove(id, &(element - 10));
         }
     }
+
     // Two-phase: all elements ever added and all ever removed.
-    let marks: Vec<u64> = (0..changes).chain(0..changes.saturating_sub(10)).collect();
-    let naive = postcard::to_allocvec(&marks).map_or(0, |bytes| bytes.len());
+    let elements: Vec<u64> = (0..changes).chain(0..changes.saturating_sub(10)).collect();
+    let naive = postcard::to_allocvec(&elements).map_or(0, |bytes| bytes.len());
     [wire::encode(&set).len() as u64, naive as u64]
 }
 
@@ -80,8 +84,9 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
             "a number",
         ],
     );
+
     let mut churn: Vec<Vec<(f64, f64)>> = vec![Vec::new(); 3];
-    for (replicas, lives) in [
+    for (replicas, incarnations) in [
         (1, 1),
         (3, 1),
         (5, 1),
@@ -92,17 +97,18 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
         (5, 50),
         (5, 200),
     ] {
-        let bytes = counters(replicas, lives);
-        let mut row = vec![replicas.into(), lives.into()];
+        let bytes = counters(replicas, incarnations);
+        let mut row = vec![replicas.into(), incarnations.into()];
         row.extend(bytes.map(Into::into));
         row.push(8.into());
         table.row(row);
         if replicas == 5 {
             for (line, bytes) in churn.iter_mut().zip(bytes) {
-                line.push(((replicas * lives) as f64, bytes as f64));
+                line.push(((replicas * incarnations) as f64, bytes as f64));
             }
         }
     }
+
     let mut set_table = Table::new(
         "space-sets",
         "Bytes of a set of ten elements, against the number of elements ever added.",
@@ -116,6 +122,7 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
         let [causal, naive] = sets(changes);
         set_table.row(vec![changes.into(), causal.into(), naive.into()]);
     }
+
     let names = ["G-Counter", "PN-Counter", "bounded counter"];
     let drawn = names.iter().zip([1, 3, 6]).zip(churn);
     let drawn: Vec<Line> = drawn
@@ -129,6 +136,7 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
         log_y: true,
         ..Axes::default()
     };
+
     Section {
         id: "space",
         title: "Space, and two counters compared with a register",
@@ -165,6 +173,7 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
             "register, compare-and-swap",
         ],
     );
+
     let setup = Setup::default();
     let operations = sweeps.operations(4000);
     let contended = Load {
@@ -179,11 +188,12 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
         Mechanism::Blind,
         Mechanism::Optimistic,
     ] {
-        measured.push(sweeps.look(mechanism, &setup, &contended, true));
+        measured.push(sweeps.sample(mechanism, &setup, &contended, true));
     }
     let [replicated, blind, swapped] = &measured[..] else {
         return table;
     };
+
     let samples = [replicated, replicated, blind, swapped];
     let mut add = |name: &str, of: &dyn Fn(&super::Sample) -> f64| {
         let mut row = vec![name.into()];
@@ -207,6 +217,7 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
     add("messages per add", &|sample| {
         sample.history.messages as f64 / sample.history.counted.accepted.max(1) as f64
     });
+
     let [grow, both, _] = counters(5, 1);
     table.row(vec![
         "bytes of the state".into(),
@@ -215,14 +226,15 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
         8.into(),
         8.into(),
     ]);
-    let (grow_apart, both_apart) = taking();
+    let (grow_decreases, both_decreases) = can_decrease();
     table.row(vec![
         "can be decreased".into(),
-        grow_apart.into(),
-        both_apart.into(),
+        grow_decreases.into(),
+        both_decreases.into(),
         "yes".into(),
         "yes".into(),
     ]);
+
     let served = served_in_partition(sweeps, &setup);
     let mut row = vec![
         "adds served at a node cut off from the home, %".into(),
@@ -234,16 +246,20 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
 }
 
 /// Tests whether each counter can be decreased.
-fn taking() -> (&'static str, &'static str) {
+fn can_decrease() -> (&'static str, &'static str) {
     let id = replica(0, 0);
     let mut both = PnCounter::default();
     let shrunk =
         both.increment(id, 2).is_ok() && both.decrement(id, 1).is_ok() && both.value() == 1;
-    let (mut grow, mut other) = (GCounter::default(), GCounter::default());
-    let _ = (grow.increment(id, 2), other.increment(id, 1));
+
+    let mut grow = GCounter::default();
+    let mut other = GCounter::default();
+    let _ = grow.increment(id, 2);
+    let _ = other.increment(id, 1);
     // The next join undoes a smaller number in the slot.
     other.join(&grow);
     let undone = other.value() == grow.value();
+
     (
         if undone {
             "no: a join undoes it"
@@ -257,6 +273,7 @@ fn taking() -> (&'static str, &'static str) {
 fn served_in_partition(sweeps: &mut Sweeps<'_>, setup: &Setup) -> [f64; 3] {
     use quipu_harness::history::TimedFault;
     use quipu_sim::{Fault, Partition};
+
     let load = Load {
         keys: 1,
         pace: crate::Pace::Open(Duration::from_millis(500)),
@@ -268,14 +285,16 @@ fn served_in_partition(sweeps: &mut Sweeps<'_>, setup: &Setup) -> [f64; 3] {
         }],
         ..Load::default()
     };
+
     [
         Mechanism::CrdtDelta,
         Mechanism::Blind,
         Mechanism::Optimistic,
     ]
     .map(|mechanism| {
-        let sample = sweeps.look(mechanism, setup, &load, false);
-        let (mut begun, mut served) = (0.0, 0.0);
+        let sample = sweeps.sample(mechanism, setup, &load, false);
+        let mut begun = 0.0;
+        let mut served = 0.0;
         for done in sample
             .history
             .operations

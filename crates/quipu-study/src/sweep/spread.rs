@@ -35,6 +35,7 @@ pub(super) fn convergence(sweeps: &mut Sweeps<'_>) -> Section {
         "Time from the acknowledgement of an add until the last node has it; 20 ms apart.",
         &columns,
     );
+
     let interval = |ms| Setup {
         gossip_interval: Duration::from_millis(ms),
         ..Setup::default()
@@ -63,11 +64,13 @@ pub(super) fn convergence(sweeps: &mut Sweeps<'_>) -> Section {
                 ..Setup::default()
             }),
     );
+
     for mechanism in SPREADING {
         for setup in &setups {
             table.row(row(sweeps, mechanism, setup));
         }
     }
+
     let (staleness, picture_lines) = staleness(sweeps);
     let axes = Axes {
         title: "Age of reads: 5 replicas, 20 ms apart, 64 counters",
@@ -75,6 +78,7 @@ pub(super) fn convergence(sweeps: &mut Sweeps<'_>) -> Section {
         y: "reads that are not older (%)",
         ..Axes::default()
     };
+
     Section {
         id: "convergence",
         title: "Convergence and staleness",
@@ -111,9 +115,11 @@ fn row(sweeps: &mut Sweeps<'_>, mechanism: Mechanism, setup: &Setup) -> Vec<Cell
         quiet: Duration::ZERO,
         ..Load::default()
     };
-    let sample = sweeps.look(mechanism, setup, &load, false);
+    let sample = sweeps.sample(mechanism, setup, &load, false);
+
     let spans = spread(&sample, usize::from(setup.replicas));
     let mean = 1e3 * spans.iter().sum::<Duration>().as_secs_f64() / spans.len().max(1) as f64;
+
     let law = match mechanism {
         Mechanism::CrdtFull => Some(spread_ms(setup)),
         _ if setup.loss <= 0.0 => {
@@ -123,6 +129,7 @@ fn row(sweeps: &mut Sweeps<'_>, mechanism: Mechanism, setup: &Setup) -> Vec<Cell
         }
         _ => None,
     };
+
     let interval = 1e3 * setup.gossip_interval.as_secs_f64();
     let setting = format!(
         "{} replicas, interval {interval} ms, fanout {}, loss {}",
@@ -131,6 +138,7 @@ fn row(sweeps: &mut Sweeps<'_>, mechanism: Mechanism, setup: &Setup) -> Vec<Cell
     // The law starts when the node has the add, half a local operation before the acknowledgement.
     let law = law.map(|law| law - 1e3 * setup.hop.as_secs_f64());
     let error = law.map(|law| sweeps.check(mechanism, setting, law, mean));
+
     vec![
         mechanism.name().into(),
         u64::from(setup.replicas).into(),
@@ -158,12 +166,13 @@ fn spread(sample: &Sample, replicas: usize) -> Vec<Duration> {
     let others = sample
         .history
         .tally
-        .sightings
+        .observations
         .iter()
         .filter(|(_, node, _)| node.as_str() != adder);
     for (at, node, value) in others {
         by_node.entry(node).or_default().push((*value, *at));
     }
+
     let mut spans = Vec::new();
     for done in &sample.history.operations {
         let Some(value) = done.counter() else {
@@ -197,7 +206,8 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
             "oldest ms",
         ],
     );
-    let mut pictured = Vec::new();
+
+    let mut chart_lines = Vec::new();
     let cases = [
         (Mechanism::CrdtDelta, 100, 1),
         (Mechanism::CrdtFull, 50, 0),
@@ -219,7 +229,8 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
             quiet: Duration::ZERO,
             ..Load::default()
         };
-        let sample = sweeps.look(mechanism, &setup, &load, false);
+        let sample = sweeps.sample(mechanism, &setup, &load, false);
+
         let ages = &sample.history.counted.staleness;
         let ms = |share: f64| quantile_ms(ages, share);
         let fresh = 100.0
@@ -230,6 +241,7 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
         let mut row = vec![mechanism.name().into(), interval.into()];
         row.extend(cells);
         table.row(row);
+
         let points = (0..=50).map(|step| {
             let age = Duration::from_millis(20 * step);
             let share =
@@ -240,7 +252,7 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
             Mechanism::CrdtFull => format!("full, every {interval} ms"),
             other => other.title().to_owned(),
         };
-        pictured.push(Line::new(name, colour, points.collect()));
+        chart_lines.push(Line::new(name, colour, points.collect()));
     }
-    (table, pictured)
+    (table, chart_lines)
 }

@@ -23,6 +23,7 @@ fn load(stock: i64, partition: bool, skewed: bool) -> Load {
             fault: Fault::Heal,
         });
     }
+
     Load {
         // One user is at n1, so all demand is at one node, and three quarters of the stock are elsewhere.
         clients: if skewed { 1 } else { 16 },
@@ -41,7 +42,7 @@ fn load(stock: i64, partition: bool, skewed: bool) -> Load {
 pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
     sweeps.begin("stock");
     let setup = Setup {
-        patience: Duration::from_secs(1),
+        timeout: Duration::from_secs(1),
         ..Setup::default()
     };
     let mut table = Table::new(
@@ -61,29 +62,31 @@ pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
             "half sold after s",
         ],
     );
+
     let mut oversold = 0;
     for skewed in [false, true] {
         for partition in [false, true] {
             for mechanism in super::offered() {
-                let sample = sweeps.look(mechanism, &setup, &load(200, partition, skewed), false);
-                let verdict = &sample.history.counted;
+                let sample = sweeps.sample(mechanism, &setup, &load(200, partition, skewed), false);
+                let counts = &sample.history.counted;
                 let sold = sample.history.operations.iter().filter(|op| op.is_ok());
                 let mut sales: Vec<f64> = sold
                     .map(|op| op.completed.since(sample.history.began).as_secs_f64())
                     .collect();
                 sales.sort_by(f64::total_cmp);
                 if partition && mechanism == Mechanism::CrdtDelta {
-                    oversold = oversold.max(verdict.oversold);
+                    oversold = oversold.max(counts.oversold);
                 }
+
                 table.row(vec![
                     mechanism.name().into(),
                     if partition { "yes" } else { "no" }.into(),
                     if skewed { "at one node" } else { "even" }.into(),
-                    verdict.accepted.into(),
-                    verdict.oversold.into(),
-                    verdict.left.into(),
-                    verdict.failed.into(),
-                    verdict.unknown.into(),
+                    counts.accepted.into(),
+                    counts.oversold.into(),
+                    counts.left.into(),
+                    counts.failed.into(),
+                    counts.unknown.into(),
                     sample.history.tally.rights_wanted.into(),
                     sales
                         .get(99)
@@ -92,6 +95,7 @@ pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
             }
         }
     }
+
     Section {
         id: "stock",
         title: "A stock that must not go below zero",

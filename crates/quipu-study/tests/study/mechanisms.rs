@@ -13,7 +13,7 @@ fn plan(mechanism: Mechanism, setup: Setup, load: Load) -> Plan {
         setup,
         load,
         seed: 7,
-        weigh: false,
+        count_bytes: false,
     }
 }
 
@@ -128,7 +128,7 @@ fn a_lost_message_costs_gossip_time_and_nothing_else() {
 fn a_lost_message_makes_the_others_say_unknown_and_never_counts_twice() {
     let setup = Setup {
         loss: 0.02,
-        patience: Duration::from_secs(1),
+        timeout: Duration::from_secs(1),
         ..Setup::default()
     };
     for mechanism in LINEARIZABLE {
@@ -228,7 +228,7 @@ fn sale() -> Load {
 #[test]
 fn a_stock_is_oversold_in_a_partition_by_those_alone_that_only_look() {
     let setup = Setup {
-        patience: Duration::from_secs(1),
+        timeout: Duration::from_secs(1),
         ..Setup::default()
     };
     for mechanism in [Mechanism::CrdtFull, Mechanism::CrdtDelta] {
@@ -254,7 +254,7 @@ fn the_side_without_the_home_is_served_by_replicated_counters_alone() {
         ..sale()
     };
     let setup = Setup {
-        patience: Duration::from_secs(1),
+        timeout: Duration::from_secs(1),
         ..Setup::default()
     };
     for mechanism in Mechanism::ALL {
@@ -285,7 +285,7 @@ fn the_side_without_the_home_is_served_by_replicated_counters_alone() {
 fn the_same_plan_gives_the_same_history() {
     for mechanism in Mechanism::ALL {
         let plan = Plan {
-            weigh: true,
+            count_bytes: true,
             ..plan(mechanism, Setup::default(), contended())
         };
         assert_eq!(plan.run(), plan.run(), "{mechanism}");

@@ -12,15 +12,15 @@ use quipu_study::table::{Cell, Table};
 /// `cargo xtask test study` checks that the committed report is the one that `quipu compare` writes.
 #[test]
 fn the_report_is_complete_and_without_scripts_or_links_to_elsewhere() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/compare");
-    let html = fs::read_to_string(folder.join("index.html")).unwrap();
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/compare");
+    let html = fs::read_to_string(directory.join("index.html")).unwrap();
     assert!(!html.contains("<script") && !html.contains("src=\"http") && !html.contains("NaN"));
     assert!(!html.contains('`') && !html.contains("**") && !html.contains(">-0.0<"));
     assert!(
         html.find("id=\"answer\"").unwrap() < html.find("<h2>").unwrap(),
         "the answer comes first"
     );
-    let markdown = fs::read_to_string(folder.join("README.md")).unwrap();
+    let markdown = fs::read_to_string(directory.join("README.md")).unwrap();
     assert!(
         !markdown.contains("NaN") && !markdown.contains("not measured"),
         "{markdown}"
