@@ -1,4 +1,4 @@
-//! The judge of the course's tasks, in the browser and in the terminal.
+//! The grader of the course's tasks, in the browser and in the terminal.
 //!
 //! A node solves a task if it passes test runs with random requests and faults, and then meets the task's requirements
 //! in scripted scenes. Both see only messages, so the [`Subject`] may be a node in the simulator or a program in any
@@ -10,7 +10,8 @@
 //! | `rules` | the rules in `task.json`, and their description |
 //! | `subject` | the node under test, and its world |
 //! | `runs`, `story` | test runs, the shortest failure, and its sentences |
-//! | `deadline` | tells a slow node from a wrong one |
+//! | `error` | the reasons why a run has no verdict |
+//! | `deadline` | distinguishes a slow node from a wrong one |
 //! | [`scene`] | plays a script, and records all messages |
 //! | `stage`, `updates` | the building blocks of experiments |
 //! | `requirements`, `redelivery`, `rare` | the experiments for `requires` |
@@ -19,6 +20,7 @@
 //! | `verdict` | the result, and its text |
 
 mod deadline;
+mod error;
 mod merges;
 mod rare;
 mod redelivery;
@@ -40,25 +42,26 @@ use std::ops::ControlFlow;
 use quipu_harness::history::Options;
 use serde::Serialize;
 
-use crate::figures::Table;
+use crate::stats::Table;
 pub use deadline::Lateness;
+pub use error::SubjectError;
 pub use rules::{Rules, RulesError, conditions, parse_options};
 pub use runs::{Explained, Explored, Failure, many, shortest, test};
 use stage::Stage;
 pub use story::{Arrow, Line};
-pub use subject::{Broken, Cluster, Subject};
+pub use subject::{Cluster, Subject};
 pub use verdict::{Grade, Verdict};
 
 /// The number of test runs for a program. Scenes catch the taught mistakes that so few runs could miss.
 pub const PROGRAM_RUNS: u64 = 20;
 
-/// The stage in which a failing run is made short. Ending it early keeps the verdict.
+/// The stage in which a failing run is shrunk. Ending it early keeps the verdict.
 pub const SHRINKING: &str = "shrinking the failure";
 
 /// The progress of [`grade`].
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// The current activity, in words.
+    /// A description of the current activity.
     pub stage: &'static str,
     /// The runs of this activity so far.
     pub done: u64,
@@ -93,14 +96,15 @@ pub fn grade(
         unmet: Vec::new(),
         table: None,
     };
-    grade.verdict = decide(subject, rules, runs, watch, &mut grade)
-        .unwrap_or_else(|error| Verdict::Broken(error.0));
+    grade.verdict = decide(subject, rules, runs, watch, &mut grade).unwrap_or_else(Verdict::Broken);
 
     // A broken law often explains a wrong result, or a crash on a number that has grown without limit.
     if matches!(grade.verdict, Verdict::Wrong(_) | Verdict::Broken(_)) {
         let stage = Stage::new(subject, &rules.options, &|_| {});
         let Assessment { unmet, table, .. } = laws_and_trials(&stage, rules).unwrap_or_default();
-        (grade.scenes, grade.unmet, grade.table) = (stage.scenes(), unmet, table);
+        grade.scenes = stage.scenes();
+        grade.unmet = unmet;
+        grade.table = table;
     }
     grade
 }
@@ -112,18 +116,18 @@ fn decide(
     runs: u64,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     grade: &mut Grade,
-) -> Result<Verdict, Broken> {
+) -> Result<Verdict, SubjectError> {
     let mut late = None;
     for done in 0..runs {
-        if watch(Progress {
+        let progress = Progress {
             stage: "test runs",
             done,
             total: runs,
-        })
-        .is_break()
-        {
+        };
+        if watch(progress).is_break() {
             return Ok(Verdict::Interrupted);
         }
+
         grade.runs += 1;
         let options = Options {
             seed: rules.options.seed.wrapping_add(done),
@@ -144,33 +148,30 @@ fn decide(
                 total: 0,
             })
         })?;
-        return Ok(Verdict::Wrong(Box::new(failure.ok_or_else(unrepeatable)?)));
+        return Ok(Verdict::Wrong(Box::new(
+            failure.ok_or(SubjectError::Unrepeatable)?,
+        )));
     }
 
-    if watch(Progress {
+    let progress = |done| Progress {
         stage: "requirements",
-        done: 0,
+        done,
         total: 0,
-    })
-    .is_break()
-    {
+    };
+    if watch(progress(0)).is_break() {
         return Ok(Verdict::Interrupted);
     }
     let watch = RefCell::new(watch);
-    let on_scene = |done| {
-        _ = watch.borrow_mut()(Progress {
-            stage: "requirements",
-            done,
-            total: 0,
-        });
-    };
+    let on_scene = |done| _ = watch.borrow_mut()(progress(done));
     let Assessment {
         unmet,
         techniques,
         table,
         scenes,
     } = on_stage(subject, rules, &on_scene, all_scenes);
-    (grade.scenes, grade.table) = (scenes, table);
+    grade.scenes = scenes;
+    grade.table = table;
+
     let Some(options) = late else {
         return Ok(if unmet.is_empty() {
             Verdict::Solved { techniques }
@@ -184,21 +185,13 @@ fn decide(
         &options,
         quipu_harness::run::world_seed(options.seed),
     );
-    let late = late.ok_or_else(unrepeatable)?;
+    let late = late.ok_or(SubjectError::Unrepeatable)?;
     // A node that misses a requirement is not called correct.
     Ok(if unmet.is_empty() {
         Verdict::TooSlow(late)
     } else {
         Verdict::Unmet([unmet, vec![late.reason()]].concat())
     })
-}
-
-fn unrepeatable() -> Broken {
-    Broken(
-        "Two runs with the same seed had different results. The node must depend only on its messages, its timers and \
-         the random numbers of its runtime."
-            .into(),
-    )
 }
 
 /// Checks all requirements of a task on a node that has passed its test runs, and recognizes its techniques.
@@ -211,7 +204,7 @@ pub fn examine(subject: &Subject, rules: &Rules) -> Assessment {
     on_stage(subject, rules, &|_| {}, laws_and_trials)
 }
 
-fn all_scenes(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, Broken> {
+fn all_scenes(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, SubjectError> {
     let mut assessment = laws_and_trials(stage, rules)?;
     assessment.unmet.extend(requirements::unmet(stage, rules)?);
     if assessment.unmet.is_empty() {
@@ -220,7 +213,7 @@ fn all_scenes(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, Broken> {
     Ok(assessment)
 }
 
-fn laws_and_trials(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, Broken> {
+fn laws_and_trials(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, SubjectError> {
     let broken = merges::unmet(stage, &rules.merges)?;
     let (missed, table) = trials::run(stage, &rules.trials)?;
     Ok(Assessment {
@@ -234,7 +227,7 @@ fn on_stage(
     subject: &Subject,
     rules: &Rules,
     on_scene: &dyn Fn(u64),
-    check: fn(&Stage<'_>, &Rules) -> Result<Assessment, Broken>,
+    check: fn(&Stage<'_>, &Rules) -> Result<Assessment, SubjectError>,
 ) -> Assessment {
     let stage = Stage::new(subject, &rules.options, on_scene);
     let assessment = check(&stage, rules).unwrap_or_else(|error| Assessment {

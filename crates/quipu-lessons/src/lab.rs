@@ -1,4 +1,4 @@
-//! The laboratory: rates over seeds, shortest failing runs, and the same schedule with another node.
+//! Runs experiments: rates over seeds, shortest failing runs, and the same schedule with another node.
 
 pub(crate) mod culprit;
 mod probe;
@@ -7,6 +7,7 @@ pub(crate) mod trim;
 use std::fmt;
 use std::ops::ControlFlow;
 
+use quipu_crdt::{AddError, Forgotten, Overflow};
 use quipu_harness::cause::story;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Plan, Run, SetupError};
@@ -15,11 +16,11 @@ use quipu_harness::run::explore::{Exploration, Judged, explore};
 use quipu_harness::run::shrink::{Failing, shrink};
 use quipu_harness::run::{simulate, world_seed};
 
-use crate::figures::Rate;
 use crate::report::Story;
-use crate::specimen::Specimen;
+use crate::stats::Rate;
+use crate::test_node::TestNode;
 
-/// The largest number of runs for shrinking one failure. It takes a second or two and suffices for every failure in
+/// The maximum number of runs for shrinking one failure. It takes a second or two and suffices for every failure in
 /// the lessons.
 const SHRINK_RUNS: u64 = 12_000;
 
@@ -45,20 +46,56 @@ impl fmt::Debug for Lab<'_> {
 }
 
 /// The reason why the runs of a lesson failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LessonError(pub String);
+#[derive(Clone, Debug)]
+pub enum LessonError {
+    /// The [`Watch`] callback ended the lesson early.
+    Interrupted,
+    /// A run could not begin.
+    Setup(Box<SetupError>),
+    /// A data type reached the limit of its numbers.
+    Overflow(Overflow),
+    /// A windowed counter rejected an event.
+    WindowAdd(AddError),
+    /// A windowed counter no longer has the window that was read.
+    WindowRead(Forgotten),
+}
 
 impl fmt::Display for LessonError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the runs of the lesson failed: {}", self.0)
+        f.write_str("the runs of the lesson failed: ")?;
+        match self {
+            Self::Interrupted => f.write_str("interrupted"),
+            Self::Setup(error) => error.fmt(f),
+            Self::Overflow(error) => error.fmt(f),
+            Self::WindowAdd(error) => error.fmt(f),
+            Self::WindowRead(error) => error.fmt(f),
+        }
     }
 }
 
 impl std::error::Error for LessonError {}
 
+impl From<Overflow> for LessonError {
+    fn from(error: Overflow) -> Self {
+        Self::Overflow(error)
+    }
+}
+
+impl From<AddError> for LessonError {
+    fn from(error: AddError) -> Self {
+        Self::WindowAdd(error)
+    }
+}
+
+impl From<Forgotten> for LessonError {
+    fn from(error: Forgotten) -> Self {
+        Self::WindowRead(error)
+    }
+}
+
 impl From<SetupError> for LessonError {
     fn from(error: SetupError) -> Self {
-        Self(error.to_string())
+        Self::Setup(Box::new(error))
     }
 }
 
@@ -77,11 +114,11 @@ impl<'a> Lab<'a> {
     /// Measures how often a node fails its test, over the seeds from 0 on.
     pub(crate) fn explore(
         &self,
-        node: &Specimen,
+        node: &TestNode,
         options: &Options,
         seeds: u64,
     ) -> Result<Exploration, LessonError> {
-        let judge = |seed| {
+        let run_seed = |seed| {
             let options = Options {
                 seed,
                 ..options.clone()
@@ -91,9 +128,10 @@ impl<'a> Lab<'a> {
             Ok::<_, SetupError>(Judged::of(&run, checked))
         };
         let watch = |so_far: &Exploration| (self.watch)(&node.label, so_far.seeds, seeds);
-        let found = explore(0, seeds, self.jobs, &judge, &watch)?;
+
+        let found = explore(0, seeds, self.jobs, &run_seed, &watch)?;
         if found.seeds < seeds {
-            Err(LessonError("interrupted".into()))
+            Err(LessonError::Interrupted)
         } else {
             Ok(found)
         }
@@ -103,25 +141,25 @@ impl<'a> Lab<'a> {
     /// interruption it returns the count so far; the caller then discards the report.
     pub(crate) fn count(
         &self,
-        what: impl Into<String>,
+        label: impl Into<String>,
         seeds: u64,
         mut happens: impl FnMut(u64) -> bool,
     ) -> Rate {
-        let what = what.into();
+        let label = label.into();
         let mut hits = 0;
         for seed in 0..seeds {
             hits += u64::from(happens(seed));
-            if (self.watch)(&what, seed + 1, seeds).is_break() {
+            if (self.watch)(&label, seed + 1, seeds).is_break() {
                 break;
             }
         }
-        Rate::new(what, hits, seeds)
+        Rate::new(label, hits, seeds)
     }
 
     /// The shortest failing run, found by shrinking the run of a seed. None if the seed does not fail.
     pub(crate) fn shortest(
         &self,
-        node: &Specimen,
+        node: &TestNode,
         options: &Options,
         seed: u64,
     ) -> Result<Option<Failing>, LessonError> {
@@ -134,15 +172,16 @@ impl<'a> Lab<'a> {
         let Some(kind) = checked.kinds.first().copied() else {
             return Ok(None);
         };
+
         let failing = Failing {
             options,
             script: run.script(),
             world_seed: world_seed(seed),
             kind,
         };
-        let what = format!("{}: shrinking", node.label);
+        let label = format!("{}: shrinking", node.label);
         let (shortest, _) = shrink(failing, &node.make, SHRINK_RUNS, &mut |_, effort| {
-            (self.watch)(&what, effort.runs, SHRINK_RUNS)
+            (self.watch)(&label, effort.runs, SHRINK_RUNS)
         });
         Ok(Some(shortest))
     }
@@ -160,8 +199,8 @@ impl Lab<'static> {
 }
 
 /// Runs a schedule with a node and returns the run as a story.
-pub(crate) fn tell(
-    node: &Specimen,
+pub(crate) fn replay(
+    node: &TestNode,
     schedule: &Failing,
     title: &str,
 ) -> Result<(Story, Checked), LessonError> {
@@ -173,6 +212,7 @@ pub(crate) fn tell(
         &node.make,
         true,
     )?;
+
     let left_out = trim::trim(&mut run, node.repeats);
     let mut story = story_of(&node.label, &schedule.options, &run, &checked, title, None);
     if left_out > 0 {
@@ -211,13 +251,15 @@ pub(crate) fn story_of(
         .operations
         .first()
         .map_or(data.began, |operation| operation.invoked);
+
     let mut lines = story::lines(&sentences);
     if let Some((operation, why)) = wrong {
         // The last sentence says that the checks found nothing.
         lines.pop();
-        lines.push(format!("Result: {why}."));
+        lines.push(format!("{}: {why}.", Story::CONCLUSION));
         data.operations[operation].wrong = Some(why);
     }
+
     Story {
         title: title.to_owned(),
         lines,

@@ -4,7 +4,7 @@ use crate::lab::{Lab, LessonError};
 use crate::lessons as of;
 use crate::report::Report;
 
-/// A lesson: its name, its subject, and the function that gives it.
+/// A lesson: its name, its subject, and the function that runs it.
 #[derive(Clone, Copy, Debug)]
 pub struct Lesson {
     /// The number, from 1.
@@ -107,7 +107,7 @@ macro_rules! path {
         /// All lessons in their order.
         pub const LESSONS: &[Lesson] = &[$(Lesson {
             number: $number, name: $name, title: $title, summary: $summary, part: Part::$part,
-            file_stem: stringify!($file_stem), run: of::$module::give,
+            file_stem: stringify!($file_stem), run: of::$module::run,
         }),*];
     };
 }
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn parts_follow_one_another() {
-        let place = |lesson: &Lesson| Part::ALL.iter().position(|part| *part == lesson.part);
-        assert!(LESSONS.is_sorted_by_key(place));
+        let position = |lesson: &Lesson| Part::ALL.iter().position(|part| *part == lesson.part);
+        assert!(LESSONS.is_sorted_by_key(position));
     }
 }

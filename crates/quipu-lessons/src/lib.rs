@@ -2,8 +2,8 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! A lesson is a function from a [`Lab`], which runs nodes and data types, to a [`Report`]. All figures in a report are
-//! measured by the call that returns it. Statements about the figures ("never", "more often than") are [`Claim`]s, which
+//! A lesson is a function from a [`Lab`], which runs nodes and data types, to a [`Report`]. All numbers in a report are
+//! measured by the call that returns it. Statements about the numbers ("never", "more often than") are [`Claim`]s, which
 //! the same runs confirm or refute.
 //!
 //! ```
@@ -13,22 +13,22 @@
 //! let report = lesson.give(&Lab::quiet(Some(20)))?;
 //!
 //! assert!(report.claims.iter().all(|claim| claim.holds));
-//! assert!(!report.failure.is_empty() && !report.remedy.is_empty());
+//! assert!(!report.failure.is_empty() && !report.fix.is_empty());
 //! # Ok::<(), quipu_lessons::LessonError>(())
 //! ```
 //!
 //! # Code map
 //! - `lesson.rs`: [`Lesson`], [`LESSONS`], [`find`]. `lessons/`: one file per lesson.
-//! - `lab.rs`, `specimen.rs`: [`Lab`] and [`Specimen`]: rates over seeds, shortest failing runs, the same schedule with
+//! - `lab.rs`, `test_node.rs`: [`Lab`] and [`TestNode`]: rates over seeds, shortest failing runs, the same schedule with
 //!   another node.
 //! - `lab/culprit.rs`, `lab/probe.rs`: [`mark_culprit`] finds the step at which a run goes wrong.
 //! - `report.rs`: [`Report`] and its parts. [`plain`] writes it for a terminal, [`site`] as web pages.
-//! - `grade.rs`, `grade/`: the judge of a task, in the browser and in the terminal.
+//! - `grade.rs`, `grade/`: the grader of a task, in the browser and in the terminal.
 //! - `task.rs`, `task/`: the tasks of the course, their texts, programs and runtimes.
 //! - `toys/`: small nodes, most of them with one deliberate error, on a minimal gossip.
 
-mod contest;
-mod figures;
+mod comparison;
+mod diagram;
 pub mod grade;
 mod lab;
 mod lesson;
@@ -36,15 +36,15 @@ mod lessons;
 pub mod plain;
 mod report;
 pub mod site;
-mod sketch;
-mod specimen;
+mod stats;
 pub mod task;
+mod test_node;
 mod toys;
 
-pub use figures::{Rate, Table};
 pub use lab::culprit::{Reading, mark_culprit};
 pub use lab::trim::{shorten, trim};
 pub use lab::{Lab, LessonError, Watch};
 pub use lesson::{LESSONS, Lesson, Part, find};
 pub use report::{Block, Claim, Extension, Question, Report, Story};
-pub use specimen::Specimen;
+pub use stats::{Rate, Table};
+pub use test_node::TestNode;

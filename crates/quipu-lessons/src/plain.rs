@@ -1,8 +1,8 @@
 //! A report as lines of text, for a terminal or a file.
 
-use crate::figures::Table;
 use crate::lesson::{LESSONS, Lesson, Part};
 use crate::report::{Block, Claim, Report, Story};
+use crate::stats::Table;
 use crate::task::Exercise;
 
 /// The list of lessons, at most `width` columns wide. `is_done` returns true for lessons that the user has completed.
@@ -43,6 +43,7 @@ pub fn report(
         bold,
         quipu,
     };
+
     page.heading(&format!("{}. {}", lesson.number, lesson.title));
     report.problem.iter().for_each(|text| page.paragraph(text));
     page.heading("The failure");
@@ -50,22 +51,25 @@ pub fn report(
     page.heading("The idea");
     report.idea.iter().for_each(|text| page.paragraph(text));
     page.heading("The fix");
-    page.blocks(&report.remedy);
+    page.blocks(&report.fix);
+
     page.heading("Exercise");
     page.exercise(lesson, report);
     page.paragraph("The same topic in the browser, with a live cluster and an editor:");
     page.command(&format!("learn --open {}", lesson.name));
     page.line("");
+
     page.heading("Interview questions");
     for question in &report.questions {
         page.paragraph(&format!("Q: {}", question.ask));
         page.paragraph(&format!("A: {}", question.answer));
     }
+
     page.heading("Checked claims");
     report
         .claims
         .iter()
-        .for_each(|one| page.put(if one.holds { SHOWN } else { NOT_SHOWN }, &one.says));
+        .for_each(|one| page.put(if one.holds { SHOWN } else { NOT_SHOWN }, &one.text));
     page.lines
 }
 
@@ -78,6 +82,7 @@ pub fn markdown(text: &str, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<
             lines.push(String::new());
             continue;
         }
+
         for block in part
             .split("\n\n")
             .map(str::trim)
@@ -88,9 +93,9 @@ pub fn markdown(text: &str, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<
             } else if block.starts_with('|') {
                 lines.extend(block.lines().map(str::to_owned));
             } else {
-                for (place, item) in format!("\n{block}").split("\n- ").enumerate() {
+                for (position, item) in format!("\n{block}").split("\n- ").enumerate() {
                     if !item.is_empty() {
-                        let bullet = if place == 0 { "" } else { "- " };
+                        let bullet = if position == 0 { "" } else { "- " };
                         lines.extend(wrapped(bullet, &without_emphasis(item), width, ""));
                     }
                 }
@@ -104,9 +109,9 @@ pub fn markdown(text: &str, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<
 /// Removes the asterisks outside of code.
 fn without_emphasis(text: &str) -> String {
     let mut is_code = false;
-    let is_kept = |letter: &char| {
-        is_code ^= *letter == '`';
-        is_code || *letter != '*'
+    let is_kept = |ch: &char| {
+        is_code ^= *ch == '`';
+        is_code || *ch != '*'
     };
     text.chars().filter(is_kept).collect()
 }
@@ -116,7 +121,7 @@ pub fn claim(claim: &Claim) -> String {
     format!(
         "{}{}",
         if claim.holds { SHOWN } else { NOT_SHOWN },
-        claim.says
+        claim.text
     )
     .trim_start()
     .to_owned()
@@ -125,17 +130,17 @@ pub fn claim(claim: &Claim) -> String {
 const SHOWN: &str = "  shown      ";
 const NOT_SHOWN: &str = "  NOT SHOWN  ";
 
-/// Wraps text after `first`. Further lines are indented by its length, and `joint` ends every line that continues.
-fn wrapped(first: &str, text: &str, width: usize, joint: &str) -> Vec<String> {
+/// Wraps text after `first`. Further lines are indented by its length, and `continuation` ends every line that continues.
+fn wrapped(first: &str, text: &str, width: usize, continuation: &str) -> Vec<String> {
     // In a very narrow window, a full indent would leave one word per line.
     let indent = first.chars().count().min(width / 2);
     let mut lines = Vec::new();
     let mut line = first.to_owned();
     let mut is_empty = true;
     for word in text.split_whitespace() {
-        let length = line.chars().count() + 1 + word.chars().count() + joint.chars().count();
+        let length = line.chars().count() + 1 + word.chars().count() + continuation.chars().count();
         if !is_empty && length > width {
-            lines.push(std::mem::replace(&mut line, " ".repeat(indent)) + joint);
+            lines.push(std::mem::replace(&mut line, " ".repeat(indent)) + continuation);
             is_empty = true;
         }
         if !is_empty {
@@ -148,16 +153,17 @@ fn wrapped(first: &str, text: &str, width: usize, joint: &str) -> Vec<String> {
     lines
 }
 
-/// The beginning of a numbered line: its number, and its time if it has one.
-fn numbered(line: &str) -> usize {
+/// Returns the length of a story line's prefix: its number, and its time if it has one.
+fn prefix_len(line: &str) -> usize {
     let digits = |text: &str| {
         let text = text.trim_start();
         text.len()
             - text
-                .trim_start_matches(|letter: char| letter.is_ascii_digit() || letter == '.')
+                .trim_start_matches(|ch: char| ch.is_ascii_digit() || ch == '.')
                 .len()
     };
     let blanks = |text: &str| text.len() - text.trim_start().len();
+
     let mut end = blanks(line) + digits(line);
     if end > blanks(line) {
         let time = &line[end..];
@@ -222,7 +228,7 @@ impl Page<'_> {
             self.paragraph(&format!("Then go further. {}", extension.task));
             self.command(&format!(
                 "test --bin DIR/runtime/main.py {}",
-                extension.judge
+                extension.test_args
             ));
             self.line("");
         }
@@ -238,7 +244,7 @@ impl Page<'_> {
                         self.line(&line);
                     } else {
                         self.put("  ", &format!("{}:", rate.what));
-                        self.line(&format!("      {}", rate.figures()));
+                        self.line(&format!("      {}", rate.stats()));
                     }
                     self.line("");
                 }
@@ -269,6 +275,7 @@ impl Page<'_> {
                 cells.max().unwrap_or(0)
             })
             .collect();
+
         if widths.iter().map(|width| width + 2).sum::<usize>() <= self.width {
             for row in std::iter::once(&table.head).chain(&table.rows) {
                 let cells = row
@@ -306,7 +313,7 @@ impl Page<'_> {
             self.line(&format!("  {bold}"));
         }
         for line in &story.lines {
-            let (first, text) = line.split_at(numbered(line));
+            let (first, text) = line.split_at(prefix_len(line));
             self.put(&format!("  {first}"), text);
         }
         self.line("");
@@ -318,9 +325,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_of_a_story_goes_on_below_its_words() {
+    fn a_wrapped_story_line_is_indented_past_its_prefix() {
         let line = "  3.     12.345 ms  n0 asks seq-kv: read total; the answer is 5";
-        let (first, text) = line.split_at(numbered(line));
+        let (first, text) = line.split_at(prefix_len(line));
         let wrapped = wrapped(first, text, 50, "");
         assert_eq!(
             wrapped,
@@ -330,7 +337,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            ["Result: it is wrong.", "  1. c0 asks n0"].map(numbered),
+            ["Result: it is wrong.", "  1. c0 asks n0"].map(prefix_len),
             [0, 5]
         );
     }

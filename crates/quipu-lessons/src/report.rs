@@ -1,8 +1,8 @@
 //! The report of a lesson, with its fixed order of parts.
 
-use crate::figures::{Rate, Table};
+use crate::stats::{Rate, Table};
 
-/// The result of a lesson: text and figures. [`crate::plain`] and [`crate::site`] format it.
+/// The result of a lesson: text and measurements. [`crate::plain`] and [`crate::site`] format it.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// The problem, in paragraphs.
@@ -12,12 +12,12 @@ pub struct Report {
     /// The idea, in paragraphs.
     pub idea: Vec<String>,
     /// The correct node on the same schedule.
-    pub remedy: Vec<Block>,
+    pub fix: Vec<Block>,
     /// A further step after the lesson's exercise, if no task covers its subject.
     pub extension: Option<Extension>,
     /// Interview questions.
     pub questions: Vec<Question>,
-    /// The claims that the text makes about the figures, each with whether this run confirms it.
+    /// The claims that the text makes about the measurements, each with whether this run confirms it.
     pub claims: Vec<Claim>,
 }
 
@@ -28,7 +28,7 @@ pub enum Block {
     Text(String),
     /// A measured rate.
     Rate(Rate),
-    /// Figures.
+    /// A table.
     Table(Table),
     /// A short run as a story, with its picture.
     Story(Story),
@@ -49,13 +49,13 @@ pub struct Story {
     pub picture: Option<String>,
 }
 
-/// A change to the solution of an exercise, and the command that judges it.
+/// A change to the solution of an exercise, and the command that tests it.
 #[derive(Clone, Debug)]
 pub struct Extension {
     /// The task.
     pub task: String,
-    /// Options of `quipu test` that judge the program, except `--bin`.
-    pub judge: &'static str,
+    /// Options of `quipu test` that test the program, except `--bin`.
+    pub test_args: &'static str,
 }
 
 /// A question and its answer, which contains a number from a run.
@@ -67,20 +67,25 @@ pub struct Question {
     pub answer: String,
 }
 
-/// A claim of the text about the figures.
+/// A claim of the text about the measurements.
 #[derive(Clone, Debug)]
 pub struct Claim {
     /// The claim in one sentence.
-    pub says: String,
+    pub text: String,
     /// True if the run confirms it.
     pub holds: bool,
 }
 
+impl Story {
+    /// The first word of the line that states the outcome of a story.
+    pub(crate) const CONCLUSION: &str = "Result";
+}
+
 impl Claim {
     /// A claim and whether it holds.
-    pub fn new(says: impl Into<String>, holds: bool) -> Self {
+    pub fn new(text: impl Into<String>, holds: bool) -> Self {
         Self {
-            says: says.into(),
+            text: text.into(),
             holds,
         }
     }

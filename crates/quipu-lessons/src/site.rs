@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use crate::figures::Table;
 use crate::lesson::{LESSONS, Lesson, Part};
 use crate::report::{Block, Report, Story};
+use crate::stats::Table;
 use crate::task::{Exercise, Language};
 
 const STYLE: &str = include_str!("site.css");
 
-/// The files of a site: their paths within its folder, and their contents.
+/// The files of a site: their paths within its directory, and their contents.
 #[derive(Clone, Debug, Default)]
 pub struct Site {
     files: Vec<(String, String)>,
@@ -25,17 +25,18 @@ impl Site {
         let mut site = Self::default();
         site.file("style.css", STYLE.into());
         site.files.extend(starters());
-        let given: Vec<&Lesson> = reports.iter().map(|(lesson, _)| *lesson).collect();
+
+        let included: Vec<&Lesson> = reports.iter().map(|(lesson, _)| *lesson).collect();
         for (index, (lesson, report)) in reports.iter().enumerate() {
             let neighbours = (
-                index.checked_sub(1).map(|before| given[before]),
-                given.get(index + 1).copied(),
+                index.checked_sub(1).map(|before| included[before]),
+                included.get(index + 1).copied(),
             );
             let page = Page::of(lesson, report, neighbours);
-            site.file(&address(lesson), page.html);
+            site.file(&page_path(lesson), page.html);
             site.files.extend(page.pictures);
         }
-        site.file("index.html", index(&given));
+        site.file("index.html", index(&included));
         site
     }
 
@@ -49,7 +50,7 @@ impl Site {
     }
 }
 
-fn address(lesson: &Lesson) -> String {
+fn page_path(lesson: &Lesson) -> String {
     format!("{:02}-{}.html", lesson.number, lesson.name)
 }
 
@@ -72,18 +73,18 @@ fn starters() -> BTreeMap<String, String> {
                 continue;
             };
             starters
-                .entry(starter_address(&name, language))
+                .entry(starter_path(&name, language))
                 .or_insert_with(|| start.to_owned());
         }
     }
     starters
 }
 
-fn starter_address(exercise: &str, language: Language) -> String {
+fn starter_path(exercise: &str, language: Language) -> String {
     format!("skeletons/{exercise}.{}", language.extension())
 }
 
-fn index(given: &[&Lesson]) -> String {
+fn index(included: &[&Lesson]) -> String {
     let mut body = String::from(
         "<header><h1>Lessons on replicated data</h1><p>Each lesson runs tests, measures how often they fail, and \
          shows a fix. All results were measured when the pages were written.</p></header>\n",
@@ -95,8 +96,11 @@ fn index(given: &[&Lesson]) -> String {
         );
         for lesson in LESSONS.iter().filter(|lesson| lesson.part == part) {
             let title = escape(lesson.title);
-            let name = if given.iter().any(|given| given.number == lesson.number) {
-                format!("<a href='{}'>{title}</a>", address(lesson))
+            let name = if included
+                .iter()
+                .any(|included| included.number == lesson.number)
+            {
+                format!("<a href='{}'>{title}</a>", page_path(lesson))
             } else {
                 title
             };
@@ -130,7 +134,7 @@ pub fn sections(lesson: &Lesson, report: &Report) -> String {
         lesson,
         html: String::new(),
         pictures: Vec::new(),
-        is_part: true,
+        is_embedded: true,
     };
     page.sections(report);
     page.html
@@ -142,7 +146,7 @@ struct Page<'a> {
     html: String,
     pictures: Vec<(String, String)>,
     /// True if it becomes part of another page and has no files of its own.
-    is_part: bool,
+    is_embedded: bool,
 }
 
 impl<'a> Page<'a> {
@@ -155,7 +159,7 @@ impl<'a> Page<'a> {
             lesson,
             html: String::new(),
             pictures: Vec::new(),
-            is_part: false,
+            is_embedded: false,
         };
         let kicker = format!("{} · lesson {}", lesson.part.title(), lesson.number);
         page.put(format_args!(
@@ -173,7 +177,7 @@ impl<'a> Page<'a> {
         self.section("The problem", |page| page.paragraphs(&report.problem));
         self.section("The failure", |page| page.blocks(&report.failure));
         self.section("The idea", |page| page.paragraphs(&report.idea));
-        self.section("The fix", |page| page.blocks(&report.remedy));
+        self.section("The fix", |page| page.blocks(&report.fix));
         self.section("Exercise", |page| page.exercise(report));
         self.section("Interview questions", |page| {
             page.html.push_str("<dl>\n");
@@ -189,14 +193,14 @@ impl<'a> Page<'a> {
         self.section("Checked claims", |page| {
             page.html.push_str("<ul class='claims'>\n");
             for claim in &report.claims {
-                let (class, word) = if claim.holds {
+                let (class, label) = if claim.holds {
                     ("shown", "shown")
                 } else {
                     ("not", "not shown")
                 };
                 page.put(format_args!(
-                    "<li class='{class}'><b>{word}</b> {}</li>\n",
-                    inline(&claim.says)
+                    "<li class='{class}'><b>{label}</b> {}</li>\n",
+                    inline(&claim.text)
                 ));
             }
             page.html.push_str("</ul>\n");
@@ -232,7 +236,7 @@ impl<'a> Page<'a> {
                         100.0 * low,
                         100.0 * (high - low),
                         100.0 * rate.share(),
-                        escape(&rate.figures())
+                        escape(&rate.stats())
                     ));
                 }
                 Block::Table(table) => self.table(table),
@@ -265,7 +269,10 @@ impl<'a> Page<'a> {
             "<figure>\n<figcaption>{}</figcaption>\n",
             inline(&story.title)
         ));
-        if let Some(picture) = story.picture.as_ref().filter(|_| self.is_part) {
+
+        if self.is_embedded
+            && let Some(picture) = &story.picture
+        {
             self.put(format_args!("<div class='wide'>{picture}</div>\n"));
         } else if let Some(picture) = &story.picture {
             let path = format!(
@@ -279,10 +286,11 @@ impl<'a> Page<'a> {
             ));
             self.pictures.push((path, picture.clone()));
         }
+
         self.html.push_str("<div class='story'>\n");
         for line in &story.lines {
-            // The conclusion is the purpose of a story.
-            let class = if line.starts_with("Result") {
+            // The conclusion is highlighted.
+            let class = if line.starts_with(Story::CONCLUSION) {
                 "so"
             } else {
                 "line"
@@ -299,17 +307,16 @@ impl<'a> Page<'a> {
              <code>js</code>, print its task, and check your program:</p>\n\
              <pre><code>quipu new {id} --lang python DIR\nquipu check DIR</code></pre>\n"
         ));
-        if !self.is_part {
-            let links = Language::ALL.map(|language| {
-                format!("<a href='{}'>{language}</a>", starter_address(id, language))
-            });
+        if !self.is_embedded {
+            let links = Language::ALL
+                .map(|language| format!("<a href='{}'>{language}</a>", starter_path(id, language)));
             self.put(format_args!("<p>The starter: {}.</p>\n", links.join(", ")));
         }
         if let Some(extension) = &report.extension {
             self.put(format_args!(
                 "<p>Then go further. {}</p>\n<pre><code>quipu test --bin DIR/runtime/main.py {}</code></pre>\n",
                 inline(&extension.task),
-                escape(extension.judge)
+                escape(extension.test_args)
             ));
         }
     }
@@ -320,7 +327,7 @@ impl<'a> Page<'a> {
             if let Some(lesson) = lesson {
                 self.put(format_args!(
                     "<a class='{class}' href='{}'>{}. {}</a>",
-                    address(lesson),
+                    page_path(lesson),
                     lesson.number,
                     escape(lesson.title)
                 ));

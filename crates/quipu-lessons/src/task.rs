@@ -137,12 +137,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_task_has_one_place_in_the_outline() {
-        let mut placed: Vec<_> = all().iter().map(|task| task.directory).collect();
+    fn every_task_appears_once_in_the_outline() {
+        let mut outlined: Vec<_> = all().iter().map(|task| task.directory).collect();
         let mut directories: Vec<_> = files::task_directories().collect();
-        placed.sort_unstable();
+        outlined.sort_unstable();
         directories.sort_unstable();
-        assert_eq!(placed, directories);
+        assert_eq!(outlined, directories);
     }
 
     #[test]

@@ -31,7 +31,7 @@ fn stories_have_pictures_that_stand_alone() {
         let stories: Vec<_> = report
             .failure
             .iter()
-            .chain(&report.remedy)
+            .chain(&report.fix)
             .filter_map(|block| match block {
                 Block::Story(story) => Some(story),
                 _ => None,

@@ -11,6 +11,8 @@ use quipu_sim::{Endpoint, TraceKind};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
+use crate::Error;
+
 /// A cluster and its script. Times are milliseconds since the start.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -50,7 +52,7 @@ pub struct Timed {
 pub enum Action {
     /// A client's request.
     Request {
-        /// The body in Maelstrom's form.
+        /// The body in Maelstrom's format.
         request: Json,
         /// The node that receives it.
         node: String,
@@ -130,20 +132,21 @@ pub struct Answered {
 /// Runs the script.
 ///
 /// # Errors
-/// Names the action that is impossible.
-pub fn play(subject: &Subject, setup: &Setup) -> Result<Trace, String> {
+/// The script is invalid, or a node fails.
+pub fn play(subject: &Subject, setup: &Setup) -> Result<Trace, Error> {
     let times = setup
         .actions
         .iter()
         .map(|timed| timed.at)
         .chain([setup.latency, setup.until]);
     if let Some(time) = times.into_iter().find(|time| *time < 0.0) {
-        return Err(format!("{time} ms: a time cannot be negative"));
+        return Err(Error::NegativeTime(time));
     }
+
     let script = (0..)
         .zip(&setup.actions)
         .map(|(index, timed)| Ok((timed.at, setup.resolve(index, &timed.action)?)));
-    let script: Vec<_> = script.collect::<Result<_, String>>()?;
+    let script: Vec<_> = script.collect::<Result<_, Error>>()?;
 
     let cluster = Cluster {
         seq_kv: setup.seq_kv,
@@ -155,7 +158,8 @@ pub fn play(subject: &Subject, setup: &Setup) -> Result<Trace, String> {
         }
         player.run_until(setup.until);
     });
-    let ((), recording) = played.map_err(|error| error.to_string())?;
+    let ((), recording) = played.map_err(Error::Subject)?;
+
     Ok(Trace {
         messages: messages(&recording),
         states: states(&recording),
@@ -165,12 +169,12 @@ pub fn play(subject: &Subject, setup: &Setup) -> Result<Trace, String> {
 
 impl Setup {
     /// Replaces the names in an action by numbers. The client of a request has the number of its action.
-    fn resolve(&self, index: u32, action: &Action) -> Result<scene::Action, String> {
+    fn resolve(&self, index: u32, action: &Action) -> Result<scene::Action, Error> {
         Ok(match action {
             Action::Request { request, node } => {
                 decode_request(&request.to_string())
                     .request
-                    .map_err(|error| error.to_string())?;
+                    .map_err(Error::Request)?;
                 scene::Action::Request {
                     client: index,
                     node: self.node(node)?,
@@ -184,20 +188,21 @@ impl Setup {
         })
     }
 
-    fn node(&self, name: &str) -> Result<u16, String> {
+    fn node(&self, name: &str) -> Result<u16, Error> {
         match name.parse() {
             Ok(Endpoint::Node(node)) if node < self.node_count => Ok(node),
-            _ => Err(format!("there is no node `{name}`")),
+            _ => Err(Error::UnknownNode(name.to_owned())),
         }
     }
 
-    fn link(&self, [one, other]: &[String; 2]) -> Result<Link, String> {
+    fn link(&self, [one, other]: &[String; 2]) -> Result<Link, Error> {
         let is_store = |name: &str| Service::from_name(name).is_some();
         Ok(match (is_store(one), is_store(other)) {
             (false, true) => Link::Stores(self.node(one)?),
             (true, false) => Link::Stores(self.node(other)?),
             _ => {
-                let (one, other) = (self.node(one)?, self.node(other)?);
+                let one = self.node(one)?;
+                let other = self.node(other)?;
                 Link::Nodes(one.min(other), one.max(other))
             }
         })
@@ -205,7 +210,7 @@ impl Setup {
 }
 
 fn messages(recording: &Recording) -> Vec<Message> {
-    let sendings = recording
+    let send_events = recording
         .trace
         .iter()
         .filter(|event| event.kind == TraceKind::Sent);
@@ -229,10 +234,11 @@ fn messages(recording: &Recording) -> Vec<Message> {
             kind,
         }
     };
+
     recording
         .messages
         .iter()
-        .zip(sendings)
+        .zip(send_events)
         .map(convert)
         .collect()
 }
@@ -281,6 +287,7 @@ fn replies(recording: &Recording) -> Vec<Answered> {
             body: message.body.clone(),
         })
     });
+
     let mut replies: Vec<_> = replies.collect();
     replies.sort_by(|one, other| one.at.total_cmp(&other.at));
     replies

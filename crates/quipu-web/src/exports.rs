@@ -10,22 +10,18 @@ use wasm_bindgen::prelude::*;
 
 use crate::{cluster, learner, lesson, subject};
 
-fn answer(result: &impl Serialize) -> Result<String, JsError> {
+fn to_json(result: &impl Serialize) -> Result<String, JsError> {
     Ok(serde_json::to_string(result)?)
-}
-
-fn error(text: String) -> JsError {
-    JsError::new(&text)
 }
 
 /// The built-in node of that name, or the learner's if there is none, and the options of its test.
 fn prepare(built_in: Option<String>, given: &str) -> Result<(Subject, Options), JsError> {
     let options = parse_options(given)?;
-    let subject = built_in.map_or_else(
-        || Ok(learner::subject(Some(options.workload))),
-        |name| subject::built_in(&name),
-    );
-    Ok((subject.map_err(error)?, options))
+    let subject = match built_in {
+        Some(name) => subject::built_in(&name)?,
+        None => learner::subject(Some(options.workload)),
+    };
+    Ok((subject, options))
 }
 
 /// Describes the load, the faults and the deadline of a test, as plain text.
@@ -41,10 +37,10 @@ pub fn test(built_in: Option<String>, given: &str, labels: &str) -> Result<Strin
     let labels: Json = serde_json::from_str(labels).unwrap_or_default();
     let command = labels["command"].as_str().unwrap_or_default();
     let files: Vec<String> = serde_json::from_value(labels["files"].clone()).unwrap_or_default();
-    answer(&grade::test(&subject, &options, command, &files)?)
+    to_json(&grade::test(&subject, &options, command, &files)?)
 }
 
-/// Runs the seeds from that of the options on. With `may_be_slow`, it tells slow runs from wrong ones.
+/// Runs the seeds from that of the options on. With `may_be_slow`, it distinguishes slow runs from wrong ones.
 #[wasm_bindgen]
 pub fn explore(
     built_in: Option<String>,
@@ -53,14 +49,14 @@ pub fn explore(
     may_be_slow: bool,
 ) -> Result<String, JsError> {
     let (subject, options) = prepare(built_in, given)?;
-    answer(&grade::many(&subject, &options, seeds.into(), may_be_slow)?)
+    to_json(&grade::many(&subject, &options, seeds.into(), may_be_slow)?)
 }
 
 /// Shrinks the failing run of the options' seed.
 #[wasm_bindgen]
 pub fn shrink(built_in: Option<String>, given: &str) -> Result<String, JsError> {
     let (subject, options) = prepare(built_in, given)?;
-    answer(&grade::shortest(&subject, &options, &mut |_| {
+    to_json(&grade::shortest(&subject, &options, &mut |_| {
         ControlFlow::Continue(())
     })?)
 }
@@ -68,7 +64,7 @@ pub fn shrink(built_in: Option<String>, given: &str) -> Result<String, JsError> 
 /// Checks the requirements of a task on the learner's node.
 #[wasm_bindgen]
 pub fn assess(task: &str) -> Result<String, JsError> {
-    answer(&grade::assess(
+    to_json(&grade::assess(
         &learner::subject(None),
         &Rules::parse(task)?,
     ))
@@ -77,7 +73,7 @@ pub fn assess(task: &str) -> Result<String, JsError> {
 /// Checks only the laws and trials of a task.
 #[wasm_bindgen]
 pub fn examine(task: &str) -> Result<String, JsError> {
-    answer(&grade::examine(
+    to_json(&grade::examine(
         &learner::subject(None),
         &Rules::parse(task)?,
     ))
@@ -86,15 +82,15 @@ pub fn examine(task: &str) -> Result<String, JsError> {
 /// Runs a script on a cluster. An error of the learner's node does not discard what happened before it.
 #[wasm_bindgen]
 pub fn cluster(built_in: Option<String>, setup: &str) -> Result<String, JsError> {
-    let learner = || Ok(Subject::simulated(learner::LABEL, learner::make(None)));
-    let subject = built_in
-        .map_or_else(learner, |name| subject::built_in(&name))
-        .map_err(error)?;
-    answer(&cluster::play(&subject, &serde_json::from_str(setup)?).map_err(error)?)
+    let subject = match built_in {
+        Some(name) => subject::built_in(&name)?,
+        None => Subject::simulated(learner::LABEL, learner::make(None)),
+    };
+    to_json(&cluster::play(&subject, &serde_json::from_str(setup)?)?)
 }
 
 /// Measures a lesson of `quipu learn`.
 #[wasm_bindgen]
 pub fn lesson(name: &str, seeds: Option<u32>) -> Result<String, JsError> {
-    answer(&lesson::measure(name, seeds.map(u64::from)).map_err(error)?)
+    to_json(&lesson::measure(name, seeds.map(u64::from))?)
 }

@@ -33,7 +33,7 @@ extern "C" {
     fn create() -> u32;
     /// Passes the start, with the last persisted value as JSON, or nothing.
     #[wasm_bindgen(js_namespace = quipuNodes)]
-    fn start(node: u32, now: f64, place: u32, nodes: u32, seed: u32, recovered: &str);
+    fn start(node: u32, now: f64, index: u32, nodes: u32, seed: u32, recovered: &str);
     /// Passes a client's request.
     #[wasm_bindgen(js_namespace = quipuNodes)]
     fn request(node: u32, now: f64, number: u32, body: &str);
@@ -49,13 +49,13 @@ extern "C" {
     /// Passes a timer.
     #[wasm_bindgen(js_namespace = quipuNodes)]
     fn timer(node: u32, now: f64, number: u32);
-    /// Passes the answer to a question: an empty `error` and a value as JSON, or an error's code and text.
+    /// Passes the answer to an RPC: an empty `error` and a value as JSON, or an error's code and text.
     #[wasm_bindgen(js_namespace = quipuNodes)]
     fn answer(node: u32, now: f64, question: u32, error: &str, value: &str);
-    /// Passes an integer as the answer to a question.
+    /// Passes an integer as the answer to an RPC.
     #[wasm_bindgen(js_namespace = quipuNodes, js_name = answerNumber)]
     fn answer_number(node: u32, now: f64, question: u32, value: f64);
-    /// Tells that a write or a swap was done (0), or refused: the key does not exist (1), or has another value (2).
+    /// Reports that a write or a swap succeeded (0), or was rejected: the key does not exist (1), or has another value (2).
     #[wasm_bindgen(js_namespace = quipuNodes, js_name = answerBriefly)]
     fn answer_briefly(node: u32, now: f64, question: u32, outcome: u32);
     /// Forgets a node.
@@ -70,15 +70,15 @@ extern "C" {
 }
 
 /// The longest wait for a service's answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// JavaScript's numbers are exact below this limit.
-const SAFE: i128 = 1 << 53;
+const MAX_SAFE_INTEGER: i128 = 1 << 53;
 
 /// The name of the learner's node in reports.
 pub(crate) const LABEL: &str = "your node";
 
-/// The learner's node in a test of `workload`. Without one, replies may have any form.
+/// The learner's node in a test of `workload`. Without one, replies may have any shape.
 pub(crate) fn subject(workload: Option<Workload>) -> Subject {
     Subject::interpreted(LABEL, make(workload), first_error, forget_error)
 }
@@ -149,14 +149,17 @@ impl Node for Learner {
                         content: Value::Text(body),
                     },
             } => {
-                peer(self.number, now, place(&from), &body);
+                peer(self.number, now, node_index(&from), &body);
             }
-            Event::Timer(Timer::Retry(number)) => timer(self.number, now, small(number)),
-            Event::Answer { question, result } => self.answer(now, small(question.0), &result),
+            Event::Timer(Timer::Retry(number)) => timer(self.number, now, saturate_u32(number)),
+            Event::Answer { question, result } => {
+                self.answer(now, saturate_u32(question.0), &result)
+            }
             Event::Peer { .. } | Event::Timer(_) | Event::Durable { .. } => return,
         }
+
         for output in STEP.with_borrow_mut(|step| std::mem::take(&mut step.outputs)) {
-            carry_out(cx, output);
+            apply_output(cx, output);
         }
     }
 }
@@ -166,13 +169,14 @@ impl Learner {
         let last = recovered
             .last()
             .map(|Record(bytes)| String::from_utf8_lossy(bytes).into_owned());
-        let (place, nodes) = (place(cx.me()), cx.nodes().len());
-        let seed = small(cx.rng().next_u64() >> 32);
+        let index = node_index(cx.me());
+        let nodes = cx.nodes().len();
+        let seed = saturate_u32(cx.rng().next_u64() >> 32);
         start(
             self.number,
             now,
-            place,
-            small(nodes as u64),
+            index,
+            saturate_u32(nodes as u64),
             seed,
             &last.unwrap_or_default(),
         );
@@ -183,6 +187,7 @@ impl Learner {
         let shape = self.workload.map(|workload| shape_of(workload, asked));
         let key = (self.number, self.requests);
         STEP.with_borrow_mut(|step| step.open.insert(key, (from, shape)));
+
         match asked {
             Request::Add(delta) => request_add(self.number, now, self.requests, *delta as f64),
             Request::Read => request_read(self.number, now, self.requests),
@@ -205,7 +210,7 @@ impl Learner {
             Ok(Answer::Written | Answer::Swapped) => return brief(0),
             Err(KvError::KeyDoesNotExist) => return brief(1),
             Err(KvError::PreconditionFailed) => return brief(2),
-            Ok(Answer::Value(Value::Int(int))) if int.abs() < SAFE => {
+            Ok(Answer::Value(Value::Int(int))) if int.abs() < MAX_SAFE_INTEGER => {
                 return answer_number(self.number, now, question, *int as f64);
             }
             Ok(Answer::Value(value)) => ("", to_json(value)),
@@ -224,7 +229,7 @@ impl Drop for Learner {
     }
 }
 
-fn carry_out(cx: &mut Cx<'_>, output: Output) {
+fn apply_output(cx: &mut Cx<'_>, output: Output) {
     match output {
         Output::Send { to, body } => {
             if let Some(to) = cx.nodes().get(to as usize).cloned() {
@@ -237,21 +242,21 @@ fn carry_out(cx: &mut Cx<'_>, output: Output) {
             }
         }
         Output::Reply { to, reply } => cx.reply(to, reply),
-        Output::Ask { service, request } => drop(cx.ask(service, request, ANSWER_WITHIN)),
+        Output::Ask { service, request } => drop(cx.ask(service, request, RPC_TIMEOUT)),
         Output::Timer { after, number } => cx.set_timer(after, Timer::Retry(number.into())),
         Output::Persist { value } => cx.persist(Record(value)),
     }
 }
 
 /// The number in a node's name.
-fn place(node: &NodeId) -> u32 {
+fn node_index(node: &NodeId) -> u32 {
     node.as_str()
         .trim_start_matches('n')
         .parse()
         .unwrap_or_default()
 }
 
-fn small(number: u64) -> u32 {
+fn saturate_u32(number: u64) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
@@ -268,7 +273,7 @@ pub fn send(to: u32, body: &str) {
     });
 }
 
-/// Answers a request of a node. The error describes the difference from the documented form.
+/// Answers a request of a node. The error describes the difference from the documented shape.
 #[wasm_bindgen]
 pub fn reply(node: u32, request: u32, body: &str) -> Result<(), JsError> {
     let body = parse_body(body).map_err(|error| JsError::new(&error))?;
@@ -280,7 +285,7 @@ pub fn reply(node: u32, request: u32, body: &str) -> Result<(), JsError> {
             Some(shape) => {
                 check_reply(*shape, &body).map_err(|error| JsError::new(&error.to_string()))?
             }
-            None => free_reply(body),
+            None => unchecked_reply(body),
         };
         if let Some((to, _)) = step.open.remove(&(node, request)) {
             step.outputs.push(Output::Reply { to, reply });
@@ -315,8 +320,8 @@ fn integer(value: f64) -> i128 {
     value as i128
 }
 
-/// A reply whose form nobody checks.
-fn free_reply(mut body: Body) -> Reply {
+/// Converts a body to a reply without checking its shape.
+fn unchecked_reply(mut body: Body) -> Reply {
     let kind = body
         .remove("type")
         .as_ref()
@@ -329,7 +334,7 @@ fn free_reply(mut body: Body) -> Reply {
     }
 }
 
-/// Asks a service. The answers of a node's questions carry the numbers 1, 2, ... in the order of asking.
+/// Asks a service. The answers to a node's RPCs are numbered 1, 2, ... in the order of the calls.
 #[wasm_bindgen]
 pub fn ask(service: &str, body: &str) -> Result<(), JsError> {
     let service = Service::from_name(service)
@@ -342,7 +347,7 @@ pub fn ask(service: &str, body: &str) -> Result<(), JsError> {
     Ok(())
 }
 
-/// Asks `seq-kv` or another service, by its place in [`Service::ALL`], to read a key, to write an integer, or to replace
+/// Asks `seq-kv` or another service, by its index in [`Service::ALL`], to read a key, to write an integer, or to replace
 /// the integer `from` by another. Otherwise like [`ask`].
 #[wasm_bindgen(js_name = askNumber)]
 pub fn ask_number(service: usize, key: &str, from: Option<f64>, value: Option<f64>, create: bool) {

@@ -1,7 +1,9 @@
-//! Lessons of `quipu learn`, measured where they are read.
+//! Lessons of `quipu learn`, measured in the reader's browser.
 
 use quipu_lessons::{Lab, find, site};
 use serde::Serialize;
+
+use crate::Error;
 
 /// A lesson as part of a page.
 #[derive(Clone, Debug, Serialize)]
@@ -18,11 +20,9 @@ pub struct Measured {
 ///
 /// # Errors
 /// There is no such lesson, or its runs failed.
-pub fn measure(name: &str, seeds: Option<u64>) -> Result<Measured, String> {
-    let lesson = find(name).ok_or_else(|| format!("there is no lesson `{name}`"))?;
-    let report = lesson
-        .give(&Lab::quiet(seeds))
-        .map_err(|error| error.to_string())?;
+pub fn measure(name: &str, seeds: Option<u64>) -> Result<Measured, Error> {
+    let lesson = find(name).ok_or_else(|| Error::UnknownLesson(name.to_owned()))?;
+    let report = lesson.give(&Lab::quiet(seeds)).map_err(Error::Lesson)?;
     Ok(Measured {
         title: lesson.title,
         html: site::sections(lesson, &report),

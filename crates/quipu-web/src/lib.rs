@@ -1,4 +1,4 @@
-//! The simulator and its judge for the course in the browser, as WebAssembly.
+//! The simulator and the grader for the course in the browser, as WebAssembly.
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
@@ -17,13 +17,14 @@
 //!
 //! # Code map
 //! - [`subject`]: built-in nodes. [`cluster`]: the script of a figure, with everything that happens in it.
-//!   [`lesson`]: a lesson of `quipu learn`, measured where it is read. [`shape`]: the forms of replies.
+//!   [`lesson`]: a lesson of `quipu learn`, measured in the browser. [`shape`]: the shapes of replies.
 //! - `learner.rs`: the adapter between [`quipu_node::Node`] and the learner's function in JavaScript. `exports.rs`: the
 //!   functions that JavaScript calls. Both exist in WebAssembly alone, so that native builds need no `wasm-bindgen`.
 //!
 //! `web/engine` has the other side, and the workers that run this module.
 
 pub mod cluster;
+mod error;
 #[cfg(target_family = "wasm")]
 pub mod exports;
 #[cfg(target_family = "wasm")]
@@ -31,3 +32,5 @@ pub mod learner;
 pub mod lesson;
 pub mod shape;
 pub mod subject;
+
+pub use error::Error;

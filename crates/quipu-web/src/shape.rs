@@ -1,10 +1,10 @@
-//! The forms that the replies of learners' nodes must have.
+//! The shapes that the replies of learners' nodes must have.
 
 use quipu_harness::history::Workload;
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{ChangeKind, KvRequest, LogRequest, Request};
 
-/// The form of a successful reply.
+/// The shape of a successful reply.
 pub fn shape_of(workload: Workload, request: &Request) -> ReplyShape {
     match request {
         Request::Echo(_) => ReplyShape::Echo,

@@ -10,7 +10,7 @@ use quipu_web::lesson;
 use quipu_web::subject::built_in;
 use serde_json::{Value as Json, json};
 
-fn play(node: &str, latency: u64, actions: &Json) -> Result<cluster::Trace, String> {
+fn play(node: &str, latency: u64, actions: &Json) -> Result<cluster::Trace, quipu_web::Error> {
     let setup =
         json!({ "nodeCount": 3, "seed": 1, "latency": latency, "until": 2000, "actions": actions });
     let setup: Setup = serde_json::from_value(setup).unwrap();
@@ -118,14 +118,17 @@ fn stores_and_crashes_are_states() {
 
 #[test]
 fn impossible_actions_are_named() {
-    for (action, problem) in [
+    for (action, message) in [
         (json!({ "at": 1, "kill": "n3" }), "there is no node `n3`"),
         (
             json!({ "at": 1, "node": "n0", "request": { "type": "add" } }),
             "`add` needs a `delta`",
         ),
     ] {
-        assert!(play("gossip", 1, &json!([action])).is_err_and(|error| error.contains(problem)));
+        assert!(
+            play("gossip", 1, &json!([action]))
+                .is_err_and(|error| error.to_string().contains(message))
+        );
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tells a slow node from a wrong one, by repeating a failed run with a longer quiet time.
+//! Distinguishes a slow node from a wrong one, by repeating a failed run with a longer quiet time.
 
 use quipu_harness::check::{Cause, CauseKind, Validity};
 use quipu_harness::history::{Options, Plan};
@@ -8,7 +8,7 @@ use super::subject::Subject;
 
 /// The quiet time in seconds after which nodes that still disagree count as wrong. It allows twelve rounds of the tick
 /// of Maelstrom's tutorial.
-const PATIENCE: f64 = 60.0;
+const MAX_QUIET_TIME: f64 = 60.0;
 
 /// The number of bisections. They determine the needed time to about 10 %.
 const BISECTIONS: usize = 6;
@@ -27,22 +27,20 @@ pub struct Lateness {
 impl Lateness {
     /// Measures the quiet time that a failed run needs. `None` if more time does not help.
     pub(super) fn of(subject: &Subject, options: &Options, seed: u64) -> Option<Self> {
-        let (mut fails, mut needed) = (options.quiet_time, patient(options).quiet_time);
         if !passes_later(subject, options, &Plan::Random, seed) {
             return None;
         }
+
+        let mut fails = options.quiet_time;
+        let mut needed = with_long_quiet_time(options).quiet_time;
         for _ in 0..BISECTIONS {
             // The geometric mean, rounded up to a tenth of a second.
             let quiet_time = (10.0 * (fails.max(0.1) * needed).sqrt()).ceil() / 10.0;
-            if passes(
-                subject,
-                &Options {
-                    quiet_time,
-                    ..options.clone()
-                },
-                &Plan::Random,
-                seed,
-            ) {
+            let attempt = Options {
+                quiet_time,
+                ..options.clone()
+            };
+            if passes(subject, &attempt, &Plan::Random, seed) {
                 needed = quiet_time;
             } else {
                 fails = quiet_time;
@@ -50,7 +48,7 @@ impl Lateness {
         }
 
         let deadline = options.quiet_time;
-        let sentence = format!("Correct, but too slow: {}.", facts(needed, deadline));
+        let sentence = format!("Correct, but too slow: {}.", describe(needed, deadline));
         Some(Self {
             needed,
             deadline,
@@ -62,7 +60,7 @@ impl Lateness {
     pub(super) fn reason(&self) -> String {
         format!(
             "The node is too slow: {}.",
-            facts(self.needed, self.deadline)
+            describe(self.needed, self.deadline)
         )
     }
 
@@ -72,7 +70,7 @@ impl Lateness {
             kind: CauseKind::NeverTold,
             sentence: format!(
                 "the result is correct, but too slow: {}",
-                facts(self.needed, self.deadline)
+                describe(self.needed, self.deadline)
             ),
             sure: true,
             lesson: "gossip",
@@ -84,26 +82,26 @@ impl Lateness {
     }
 }
 
-fn facts(needed: f64, deadline: f64) -> String {
+fn describe(needed: f64, deadline: f64) -> String {
     format!(
         "the nodes needed {needed} s after the load to show all updates, and the deadline is {deadline} s"
     )
 }
 
 /// The options with a quiet time that is long enough for a slow node.
-pub(super) fn patient(options: &Options) -> Options {
+pub(super) fn with_long_quiet_time(options: &Options) -> Options {
     Options {
-        quiet_time: PATIENCE.max(options.quiet_time),
+        quiet_time: MAX_QUIET_TIME.max(options.quiet_time),
         ..options.clone()
     }
 }
 
 /// True if a failed run is valid with a longer quiet time.
 ///
-/// An error in that time only means no. A counter that adds up its merges overflows there, and its wrong result in the
-/// task's own run explains more than the overflow.
+/// An error during that time counts as a failed run, and is not reported. A counter that adds up its merges overflows
+/// there, and its wrong result in the task's own run explains more than the overflow.
 pub(super) fn passes_later(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> bool {
-    passes(subject, &patient(options), plan, seed)
+    passes(subject, &with_long_quiet_time(options), plan, seed)
 }
 
 fn passes(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> bool {

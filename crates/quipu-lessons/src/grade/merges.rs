@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
+use super::SubjectError;
 use super::scene::Player;
 use super::stage::{LATENCY, Stage};
-use super::subject::Broken;
 
 /// A merge function of a task, with the values to try.
 #[derive(Clone, Debug, Deserialize)]
@@ -22,13 +22,13 @@ pub(super) struct Merge {
     /// Two arguments and their result. The laws alone would allow a merge that discards all data.
     #[serde(default)]
     examples: Vec<[Json; 3]>,
-    /// True if a node may keep its state in another form, and then need not answer.
+    /// True if a node may represent its state differently, and then need not answer.
     #[serde(default)]
     optional: bool,
 }
 
 /// The laws and examples that the merges of a node break, each with a counterexample.
-pub(super) fn unmet(stage: &Stage<'_>, merges: &[Merge]) -> Result<Vec<String>, Broken> {
+pub(super) fn unmet(stage: &Stage<'_>, merges: &[Merge]) -> Result<Vec<String>, SubjectError> {
     if merges.is_empty() {
         return Ok(Vec::new());
     }
@@ -76,7 +76,9 @@ impl Merge {
             .examples
             .iter()
             .find(|[a, b, expected]| results.of(a, b) != expected);
-        if let Some([a, b, expected]) = missed.filter(|_| reasons.is_empty()) {
+        if reasons.is_empty()
+            && let Some([a, b, expected]) = missed
+        {
             let result = results.of(a, b);
             reasons.push(format!(
                 "The merge of `{name}` obeys the laws, but `merge({a}, {b})` is `{result}` and must be `{expected}`."
@@ -90,7 +92,7 @@ impl Merge {
         let mut results = Results::default();
         let examples = self.examples.iter().map(|[a, b, _]| (a.clone(), b.clone()));
         let given = pairs(&self.values).map(|(a, b)| (a.clone(), b.clone()));
-        results.ask(&self.name, given.chain(examples).collect(), player, now)?;
+        results.request_all(&self.name, given.chain(examples).collect(), player, now)?;
 
         let mut nested = Vec::new();
         for (a, b) in pairs(&self.values) {
@@ -101,7 +103,7 @@ impl Merge {
                     .flat_map(|c| [(merged.clone(), c.clone()), (c.clone(), merged.clone())]),
             );
         }
-        results.ask(&self.name, nested, player, now)?;
+        results.request_all(&self.name, nested, player, now)?;
         Some(results)
     }
 }
@@ -117,7 +119,7 @@ fn pairs(values: &[Json]) -> impl Iterator<Item = (&Json, &Json)> {
 struct Results(BTreeMap<(String, String), Json>);
 
 impl Results {
-    fn ask(
+    fn request_all(
         &mut self,
         field: &str,
         pairs: Vec<(Json, Json)>,
@@ -138,8 +140,10 @@ impl Results {
         *now += 200.0;
         let recording = player.run_until(*now);
         for (key, client) in clients {
-            let reply =
-                Some(recording.answer(client)).filter(|reply| reply["type"] == "combine_ok")?;
+            let reply = recording.answer(client);
+            if reply["type"] != "combine_ok" {
+                return None;
+            }
             self.0.insert(key, reply.get("value")?.clone());
         }
         Some(())
@@ -161,7 +165,8 @@ impl Results {
 
     fn not_commutative(&self, values: &[Json]) -> Option<String> {
         pairs(values).find_map(|(a, b)| {
-            let (left, right) = (self.of(a, b), self.of(b, a));
+            let left = self.of(a, b);
+            let right = self.of(b, a);
             (left != right).then(|| {
                 format!(
                     "with a = `{a}` and b = `{b}`, `merge(a, b)` is `{left}`, but `merge(b, a)` is `{right}`"
@@ -177,7 +182,8 @@ impl Results {
         // Three different values make the clearest example.
         triples.sort_by_key(|(a, b, c)| a == b || b == c || a == c);
         triples.into_iter().find_map(|(a, b, c)| {
-            let (left, right) = (self.of(self.of(a, b), c), self.of(a, self.of(b, c)));
+            let left = self.of(self.of(a, b), c);
+            let right = self.of(a, self.of(b, c));
             (left != right).then(|| {
                 format!(
                     "with a = `{a}`, b = `{b}` and c = `{c}`, `merge(merge(a, b), c)` is `{left}`, but \

@@ -4,9 +4,9 @@ use quipu_harness::words::printable;
 use quipu_sim::Distribution;
 use serde_json::json;
 
+use super::SubjectError;
 use super::scene::Action;
 use super::stage::{LATENCY, PRECONDITION_FAILED, Stage, add, calls, read};
-use super::subject::Broken;
 use super::updates::{shown, shows, update};
 
 /// The seconds after which `update_after_uptime` sends its later updates.
@@ -14,8 +14,9 @@ const UPTIME: f64 = 30.0;
 
 /// Catches a number that grows with each message, such as a clock that is merged by adding. A test run ends before it
 /// overflows.
-pub(super) fn update_after_uptime(stage: &Stage<'_>) -> Result<Option<String>, Broken> {
-    let (workload, later) = (stage.options.workload, 1000.0 * UPTIME);
+pub(super) fn update_after_uptime(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
+    let workload = stage.options.workload;
+    let later = 1000.0 * UPTIME;
     let times = [100.0, later, later + 1.0];
     let (reader, recording) = stage.play(stage.cluster(LATENCY), |player| {
         for (index, at) in (0..).zip(times) {
@@ -38,7 +39,7 @@ pub(super) fn update_after_uptime(stage: &Stage<'_>) -> Result<Option<String>, B
 }
 
 /// Edits an empty text beyond its end.
-pub(super) fn position_beyond_end(stage: &Stage<'_>) -> Result<Option<String>, Broken> {
+pub(super) fn position_beyond_end(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
     let requests = [
         json!({ "type": "insert", "position": 1, "text": "a" }),
         json!({ "type": "delete", "position": 0, "length": 1 }),
@@ -62,7 +63,7 @@ pub(super) fn position_beyond_end(stage: &Stage<'_>) -> Result<Option<String>, B
 }
 
 /// Sets the quantity of one product on both sides of a partition.
-pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, Broken> {
+pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
     let read_at = 1000.0 * (1.0 + stage.options.quiet_time);
     let (reads, recording) = stage.play(stage.cluster(LATENCY), |player| {
         stage.links(player, 0.0, Action::Cut);
@@ -98,13 +99,14 @@ const ROUNDS: u16 = 15;
 
 /// Reads on every node long after each add, while requests to the store overtake each other. A test run has only one
 /// such round, at its end.
-pub(super) fn overtaken_fence(stage: &Stage<'_>) -> Result<Option<String>, Broken> {
+pub(super) fn overtaken_fence(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
     let mut cluster = stage.cluster(5.0);
     cluster.network.latency.distribution = Distribution::Uniform;
     let pause = stage.options.quiet_time + 1.0;
 
     let (reason, _) = stage.play(cluster, |player| {
-        let (mut at, mut due) = (100.0, 0);
+        let mut at = 100.0;
+        let mut expected = 0;
         for node in stage.nodes().cycle().take(ROUNDS.into()) {
             let writer = player.request(at, node, add(1));
             let readers = stage.read_all(player, at + 1000.0 * pause);
@@ -115,11 +117,11 @@ pub(super) fn overtaken_fence(stage: &Stage<'_>) -> Result<Option<String>, Broke
                 return None;
             }
 
-            due += i64::from(recording.answer(writer)["type"] == "add_ok");
+            expected += i64::from(recording.answer(writer)["type"] == "add_ok");
             let values = readers.into_iter().filter_map(|reader| recording.answer(reader)["value"].as_i64());
-            if let Some(value) = values.min().filter(|value| *value < due) {
+            if let Some(value) = values.min().filter(|value| *value < expected) {
                 return Some(format!(
-                    "A read returned {value} instead of {due}, {pause} seconds after the last add. In this run, requests \
+                    "A read returned {value} instead of {expected}, {pause} seconds after the last add. In this run, requests \
                      overtook each other on their way to the store. A write makes a read current only if the node waits \
                      for the write's answer before it reads."
                 ));

@@ -1,6 +1,6 @@
 //! Delivers old messages to nodes that have converged. No read may change.
 //!
-//! A random run rarely reads a node between an old message and the next one, which repairs the damage. These scenes do
+//! A random run rarely reads a node between an old message and the next one, which corrects the state. These scenes do
 //! so after every old message.
 
 use std::collections::BTreeSet;
@@ -8,13 +8,13 @@ use std::collections::BTreeSet;
 use quipu_harness::words::printable;
 use quipu_sim::Endpoint;
 
+use super::SubjectError;
 use super::scene::{Action, Message, Player};
 use super::stage::{Stage, read};
-use super::subject::Broken;
 use super::updates::{removal, shown, small_update};
 
-/// The largest number of messages that a scene delivers.
-const MESSAGES_MAX: usize = 60;
+/// The maximum number of messages that a scene delivers.
+const MAX_MESSAGES: usize = 60;
 
 /// The milliseconds between two old messages, and between one of them and its read.
 const SPACING: f64 = 23.0;
@@ -22,7 +22,7 @@ const READ_AFTER: f64 = 3.0;
 
 /// The reason why a message is old.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Old {
+pub(super) enum Redelivery {
     /// It has arrived before.
     Duplicate,
     /// Later messages have overtaken it.
@@ -30,7 +30,10 @@ pub(super) enum Old {
 }
 
 /// Describes the first old message that changes a read.
-pub(super) fn changed_read(stage: &Stage<'_>, old: Old) -> Result<Option<String>, Broken> {
+pub(super) fn changed_read(
+    stage: &Stage<'_>,
+    old: Redelivery,
+) -> Result<Option<String>, SubjectError> {
     let scene = stage.play(stage.cluster(1.0), |player| {
         let (mut at, messages) = converge(stage, player, old)?;
         let before = shown(player.run_until(at).answer(messages.reader));
@@ -61,21 +64,22 @@ pub(super) fn changed_read(stage: &Stage<'_>, old: Old) -> Result<Option<String>
             .find(|(after, _)| !after.is_null() && *after != before)?;
         Some((before, after, message))
     });
-    let fault = if old == Old::Duplicate {
-        "arrive twice"
-    } else {
-        "arrive late"
-    };
-    let (found, _) = scene.map_err(|error| Broken(format!("when messages {fault}, {error}")))?;
+    let (found, _) = scene.map_err(|error| {
+        let error = Box::new(error);
+        match old {
+            Redelivery::Duplicate => SubjectError::OnDuplicates(error),
+            Redelivery::Delayed => SubjectError::OnDelays(error),
+        }
+    })?;
 
     Ok(found.map(|(before, after, Message { from, to, body, .. })| {
         let body = printable(&body.to_string(), 160);
         match old {
-            Old::Duplicate => format!(
+            Redelivery::Duplicate => format!(
                 "A message that arrives twice changes the result. {to} showed {before}. Then {from}'s message `{body}` \
                  arrived again, and {to} showed {after}. A message that is already known must change nothing."
             ),
-            Old::Delayed => format!(
+            Redelivery::Delayed => format!(
                 "A late message changes the result. {to} showed {before}. Then {from}'s message `{body}` arrived after \
                  newer ones, and {to} showed {after}. An old message must neither undo nor repeat an update."
             ),
@@ -91,12 +95,14 @@ struct Converged {
 
 /// Updates each node in two rounds, and returns the time at which all show the same. For delayed messages, the links
 /// are cut during the first round. `None` if the nodes do not converge, which other checks report.
-fn converge(stage: &Stage<'_>, player: &mut Player<'_>, old: Old) -> Option<(f64, Converged)> {
-    let (workload, round) = (
-        stage.options.workload,
-        1000.0 * stage.options.quiet_time.max(3.0),
-    );
-    if old == Old::Delayed {
+fn converge(
+    stage: &Stage<'_>,
+    player: &mut Player<'_>,
+    old: Redelivery,
+) -> Option<(f64, Converged)> {
+    let workload = stage.options.workload;
+    let round = 1000.0 * stage.options.quiet_time.max(3.0);
+    if old == Redelivery::Delayed {
         stage.links(player, 0.0, Action::Cut);
         stage.links(player, round, Action::Heal);
     }
@@ -118,6 +124,7 @@ fn converge(stage: &Stage<'_>, player: &mut Player<'_>, old: Old) -> Option<(f64
     let reads = stage.read_all(player, 2.0 * round + 200.0);
     let end = 2.0 * round + 1200.0;
     let recording = player.run_until(end);
+
     let is_done = |client: &u32| {
         recording.answer(*client)["type"]
             .as_str()
@@ -135,7 +142,7 @@ fn converge(stage: &Stage<'_>, player: &mut Player<'_>, old: Old) -> Option<(f64
     let messages: Vec<_> = recording
         .between_nodes()
         .filter(|message| {
-            if old == Old::Delayed {
+            if old == Redelivery::Delayed {
                 message.is_lost
             } else {
                 message.arrived.is_some()
@@ -143,11 +150,12 @@ fn converge(stage: &Stage<'_>, player: &mut Player<'_>, old: Old) -> Option<(f64
         })
         .filter(|message| seen.insert((message.from, message.to, message.body.to_string())))
         .collect();
+
     // The newest come first: repeating them tests idempotence alone.
     let sample = messages
         .iter()
         .rev()
-        .step_by(messages.len().div_ceil(MESSAGES_MAX).max(1));
+        .step_by(messages.len().div_ceil(MAX_MESSAGES).max(1));
     Some((
         end,
         Converged {

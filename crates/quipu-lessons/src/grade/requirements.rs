@@ -10,12 +10,13 @@ use quipu_harness::history::NemesisKind;
 use quipu_sim::Distribution;
 use serde::Deserialize;
 
+use super::SubjectError;
 use super::rare;
-use super::redelivery::{Old, changed_read};
+use super::redelivery::{Redelivery, changed_read};
 use super::rules::Rules;
 use super::scene::{Action, Link, Player};
 use super::stage::{LATENCY, Stage, add, read};
-use super::subject::{Broken, Cluster};
+use super::subject::Cluster;
 use super::techniques::{replicated, stored};
 use super::updates::{shows, update};
 
@@ -44,10 +45,10 @@ pub(super) enum Requirement {
 }
 
 /// The reason why a node misses a requirement, if it does.
-type Reason = Result<Option<String>, Broken>;
+type Reason = Result<Option<String>, SubjectError>;
 
 /// The reasons why a node misses the requirements that a task lists, or that follow from its faults.
-pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, Broken> {
+pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, SubjectError> {
     let options = &rules.options;
     let implied = [
         (Requirement::SeparateMemory, true),
@@ -61,6 +62,7 @@ pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, Bro
         ),
         (Requirement::Reordering, !stage.has_stores()),
     ];
+
     let implied = implied
         .into_iter()
         .filter(|(_, applies)| *applies && options.node_count > 1);
@@ -89,8 +91,8 @@ impl Requirement {
         match self {
             Self::SeparateMemory => shared_memory(stage),
             Self::LossRecovery => unrepeated_message(stage),
-            Self::Duplicates => changed_read(stage, Old::Duplicate),
-            Self::Reordering => changed_read(stage, Old::Delayed),
+            Self::Duplicates => changed_read(stage, Redelivery::Duplicate),
+            Self::Reordering => changed_read(stage, Redelivery::Delayed),
             Self::OwnAdds => early_acknowledgement(stage),
             Self::CurrentReads => stale_read(stage),
             Self::Forwarding => unforwarded_update(stage),
@@ -133,8 +135,8 @@ impl Requirement {
     }
 }
 
-/// Two different nodes, and whether one has shown the update of the other.
-struct Sight {
+/// Whether one node shows the update of another.
+struct Observation {
     reader: u16,
     writer: u16,
     sees: bool,
@@ -145,7 +147,7 @@ fn visibility(
     stage: &Stage<'_>,
     faults: &dyn Fn(&mut Player<'_>),
     seconds: f64,
-) -> Result<Vec<Sight>, Broken> {
+) -> Result<Vec<Observation>, SubjectError> {
     let workload = stage.options.workload;
     let (reads, recording) = stage.play(stage.cluster(LATENCY), |player| {
         faults(player);
@@ -157,16 +159,21 @@ fn visibility(
         reads
     })?;
 
-    let mut sights = Vec::new();
+    let mut observations = Vec::new();
     for (reader, client) in stage.nodes().zip(reads) {
-        let sight = |writer| Sight {
+        let observation = |writer| Observation {
             reader,
             writer,
             sees: shows(workload, recording.answer(client), writer),
         };
-        sights.extend(stage.nodes().filter(|writer| *writer != reader).map(sight));
+        observations.extend(
+            stage
+                .nodes()
+                .filter(|writer| *writer != reader)
+                .map(observation),
+        );
     }
-    Ok(sights)
+    Ok(observations)
 }
 
 fn shared_memory(stage: &Stage<'_>) -> Reason {
@@ -176,8 +183,8 @@ fn shared_memory(stage: &Stage<'_>) -> Reason {
     };
     let leak = visibility(stage, &isolate, 1.0)?
         .into_iter()
-        .find(|sight| sight.sees);
-    Ok(leak.map(|Sight { reader, writer, .. }| {
+        .find(|observation| observation.sees);
+    Ok(leak.map(|Observation { reader, writer, .. }| {
         format!(
             "n{reader} shows an update of n{writer}, although all links are cut. The nodes share memory or files, which \
              real servers cannot. Send messages instead."
@@ -195,13 +202,13 @@ fn never_seen(
     stage: &Stage<'_>,
     faults: &dyn Fn(&mut Player<'_>),
     healed: f64,
-    relevant: fn(&Sight) -> bool,
-) -> Result<Option<Sight>, Broken> {
+    relevant: fn(&Observation) -> bool,
+) -> Result<Option<Observation>, SubjectError> {
     let missing_after = |seconds| {
-        let sights = visibility(stage, faults, healed + seconds)?;
-        Ok(sights
+        let observations = visibility(stage, faults, healed + seconds)?;
+        Ok(observations
             .into_iter()
-            .find(|sight| relevant(sight) && !sight.sees))
+            .find(|observation| relevant(observation) && !observation.sees))
     };
     if missing_after(RECOVERY)?.is_some() {
         missing_after(SLOW_RECOVERY)
@@ -215,7 +222,7 @@ fn unrepeated_message(stage: &Stage<'_>) -> Reason {
         stage.links(player, 0.0, Action::Cut);
         stage.links(player, 1000.0 * PARTITION, Action::Heal);
     };
-    Ok(never_seen(stage, &partition, PARTITION, |_| true)?.map(|Sight { reader, writer, .. }| {
+    Ok(never_seen(stage, &partition, PARTITION, |_| true)?.map(|Observation { reader, writer, .. }| {
         format!(
             "Nothing repeats a lost message. n{writer} received an update during a partition of {PARTITION} seconds, and \
              {} minutes after it had healed, n{reader} still did not show that update.",
@@ -226,7 +233,7 @@ fn unrepeated_message(stage: &Stage<'_>) -> Reason {
 
 fn unforwarded_update(stage: &Stage<'_>) -> Reason {
     let cut = |player: &mut Player<'_>| player.schedule(0.0, Action::Cut(Link::Nodes(0, 2)));
-    Ok(never_seen(stage, &cut, 0.0, |sight| (sight.writer, sight.reader) == (0, 2))?.map(|_| {
+    Ok(never_seen(stage, &cut, 0.0, |observation| (observation.writer, observation.reader) == (0, 2))?.map(|_| {
         "Updates do not spread through other nodes. With only the link between n0 and n2 cut, n2 never showed an update \
          of n0. Also send what you have heard from others."
             .into()
@@ -239,7 +246,7 @@ fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
         adds: (12, 0.0),
         reads: (12, 11.0),
         is_cut: false,
-        due: Due::Own,
+        expected: Expected::Own,
     };
     if let Some(read) = load.missed_add(stage, stage.cluster(5.0))? {
         return Ok(Some(format!(
@@ -256,7 +263,7 @@ fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
         adds: (120, 25.0),
         reads: (2, pause),
         is_cut: false,
-        due: Due::All,
+        expected: Expected::All,
     };
     Ok(load.missed_add(stage, cluster)?.map(|read| {
         format!(
@@ -273,7 +280,7 @@ fn stale_read(stage: &Stage<'_>) -> Reason {
             adds: (6, 101.0),
             reads: (100, 7.0),
             is_cut,
-            due: Due::All,
+            expected: Expected::All,
         };
         if let Some(read) = load.missed_add(stage, stage.cluster(1.0))? {
             return Ok(Some(format!(
@@ -289,7 +296,7 @@ fn stale_read(stage: &Stage<'_>) -> Reason {
         adds: (60, 200.0),
         reads: (80, 150.0),
         is_cut: false,
-        due: Due::All,
+        expected: Expected::All,
     };
     Ok(load.missed_add(stage, cluster)?.map(|read| {
         format!(
@@ -305,12 +312,12 @@ struct Load {
     reads: (u16, f64),
     /// True if all links between nodes are cut.
     is_cut: bool,
-    due: Due,
+    expected: Expected,
 }
 
 /// The acknowledged adds that a read must include.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Due {
+enum Expected {
     /// Those of its own node.
     Own,
     /// Those of all nodes.
@@ -319,7 +326,11 @@ enum Due {
 
 impl Load {
     /// Describes the first read that misses an acknowledged add.
-    fn missed_add(&self, stage: &Stage<'_>, cluster: Cluster) -> Result<Option<String>, Broken> {
+    fn missed_add(
+        &self,
+        stage: &Stage<'_>,
+        cluster: Cluster,
+    ) -> Result<Option<String>, SubjectError> {
         let ((adds, reads), recording) = stage.play(cluster, |player| {
             if self.is_cut {
                 stage.links(player, 0.0, Action::Cut);
@@ -344,18 +355,20 @@ impl Load {
             .filter(|reply| reply.body["type"] == "add_ok")
             .filter_map(|reply| Some((reply.from, reply.arrived?)))
             .collect();
-        let whose = if self.due == Due::Own {
+        let whose = if self.expected == Expected::Own {
             "its own"
         } else {
             "the"
         };
+
         Ok(reads.into_iter().find_map(|client| {
-            let (request, value) = (recording.request(client)?, recording.answer(client)["value"].as_f64()?);
-            let is_due = |node| self.due == Due::All || node == request.to;
-            let due = acknowledged.iter().filter(|(node, at)| is_due(*node) && *at < request.sent).count();
-            (value < due as f64).then(|| {
+            let request = recording.request(client)?;
+            let value = recording.answer(client)["value"].as_f64()?;
+            let is_expected = |node| self.expected == Expected::All || node == request.to;
+            let expected = acknowledged.iter().filter(|(node, at)| is_expected(*node) && *at < request.sent).count();
+            (value < expected as f64).then(|| {
                 format!(
-                    "A read on {} returned {value}, although {whose} acknowledged adds already came to {due}",
+                    "A read on {} returned {value}, although {whose} acknowledged adds already came to {expected}",
                     request.to
                 )
             })

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quipu_harness::history::{Concurrency, LatencyDistribution, NemesisKind, Options};
+use quipu_harness::history::{Concurrency, LatencyDistribution, NemesisKind, OptionError, Options};
 use quipu_harness::words::counted;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -22,24 +22,29 @@ pub struct Rules {
 }
 
 /// An invalid definition of a task.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RulesError(String);
-
-impl RulesError {
-    fn new(problem: impl fmt::Display) -> Self {
-        Self(problem.to_string())
-    }
+#[derive(Debug)]
+pub enum RulesError {
+    /// The definition is not JSON, or does not have the expected fields and types.
+    Json(serde_json::Error),
+    /// There is no option with this name.
+    UnknownOption(String),
+    /// The value of an option is not allowed.
+    InvalidOption(OptionError),
 }
 
 impl fmt::Display for RulesError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        match self {
+            Self::Json(error) => error.fmt(f),
+            Self::UnknownOption(name) => write!(f, "there is no option `{name}`"),
+            Self::InvalidOption(error) => error.fmt(f),
+        }
     }
 }
 
 impl std::error::Error for RulesError {}
 
-/// The keys of `task.json` that the judge reads.
+/// The keys of `task.json` that the grader reads.
 #[derive(Deserialize)]
 struct Definition {
     options: Json,
@@ -54,7 +59,7 @@ struct Definition {
 impl Rules {
     /// Reads the rules from the text of a `task.json`.
     pub fn parse(definition: &str) -> Result<Self, RulesError> {
-        Self::from_json(&serde_json::from_str(definition).map_err(RulesError::new)?)
+        Self::from_json(&serde_json::from_str(definition).map_err(RulesError::Json)?)
     }
 
     /// Reads the rules from the content of a `task.json`.
@@ -64,7 +69,7 @@ impl Rules {
             requires,
             merges,
             trials,
-        } = Definition::deserialize(definition).map_err(RulesError::new)?;
+        } = Definition::deserialize(definition).map_err(RulesError::Json)?;
         Ok(Self {
             options: parse_options(&options.to_string())?,
             requires,
@@ -85,7 +90,7 @@ impl Rules {
 /// has the partition that it promises.
 pub fn parse_options(given: &str) -> Result<Options, RulesError> {
     let given: serde_json::Map<String, Json> =
-        serde_json::from_str(given).map_err(RulesError::new)?;
+        serde_json::from_str(given).map_err(RulesError::Json)?;
     let mut all = json!(Options {
         node_count: 3,
         rate: 100.0,
@@ -93,25 +98,28 @@ pub fn parse_options(given: &str) -> Result<Options, RulesError> {
         ..Options::default()
     });
     for (name, value) in &given {
-        let unknown = || RulesError(format!("there is no option `{name}`"));
+        let unknown = || RulesError::UnknownOption(name.clone());
         *all.get_mut(snake_case(name)).ok_or_else(unknown)? = value.clone();
     }
 
-    let mut options: Options = serde_json::from_value(all).map_err(RulesError::new)?;
+    let mut options: Options = serde_json::from_value(all).map_err(RulesError::Json)?;
     options.thorough = options.strict;
     if !given.contains_key("concurrency") {
         options.concurrency = Concurrency::by_default(options.strict).workers(options.node_count);
     }
-    options.validate().map_err(RulesError::new)?;
+    options.validate().map_err(RulesError::InvalidOption)?;
     Ok(options)
 }
 
 fn snake_case(name: &str) -> String {
-    let letter = |letter: char| {
-        let before = letter.is_ascii_uppercase().then_some('_');
-        before.into_iter().chain([letter.to_ascii_lowercase()])
-    };
-    name.chars().flat_map(letter).collect()
+    let mut snake = String::new();
+    for ch in name.chars() {
+        if ch.is_ascii_uppercase() {
+            snake.push('_');
+        }
+        snake.push(ch.to_ascii_lowercase());
+    }
+    snake
 }
 
 /// Describes a test for the learner: its nodes, its load, its faults and its deadline.
@@ -149,9 +157,10 @@ pub fn conditions(options: &Options) -> String {
             format!("{:.0} % of messages are lost", 100.0 * options.loss),
         ),
     ];
+
     let faults: Vec<_> = faults
         .into_iter()
-        .filter_map(|(happens, words)| happens.then_some(words))
+        .filter_map(|(happens, description)| happens.then_some(description))
         .collect();
     let faults = match faults.split_last() {
         None => "There are no faults".into(),
@@ -197,14 +206,14 @@ mod tests {
 
     #[test]
     fn invalid_rules_are_named() {
-        let problem = |definition| Rules::parse(definition).unwrap_err().to_string();
+        let error = |definition| Rules::parse(definition).unwrap_err().to_string();
         assert_eq!(
-            problem(r#"{"options": {"nodes": 3}}"#),
+            error(r#"{"options": {"nodes": 3}}"#),
             "there is no option `nodes`"
         );
-        assert!(problem(r#"{"options": {"workload": "g-counte"}}"#).contains("g-counte"));
-        assert!(problem(r#"{"options": {"loss": 2}}"#).contains("--loss"));
-        assert!(problem(r#"{"options": {}, "requires": ["luck"]}"#).contains("luck"));
+        assert!(error(r#"{"options": {"workload": "g-counte"}}"#).contains("g-counte"));
+        assert!(error(r#"{"options": {"loss": 2}}"#).contains("--loss"));
+        assert!(error(r#"{"options": {}, "requires": ["luck"]}"#).contains("luck"));
     }
 
     #[test]

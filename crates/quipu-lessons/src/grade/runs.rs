@@ -12,9 +12,10 @@ use quipu_harness::run::world_seed;
 use serde::Serialize;
 use serde_json::Value as Json;
 
-use super::deadline::{Lateness, passes_later, patient};
-use super::story::{Line, SENTENCES_MAX, lines};
-use super::subject::{Broken, Subject};
+use super::SubjectError;
+use super::deadline::{Lateness, passes_later, with_long_quiet_time};
+use super::story::{Line, MAX_SENTENCES, lines};
+use super::subject::Subject;
 use crate::lab::culprit::mark_culprit;
 use crate::lab::trim::shorten;
 
@@ -82,7 +83,7 @@ pub fn test(
     options: &Options,
     command: &str,
     files: &[String],
-) -> Result<Explained, Broken> {
+) -> Result<Explained, SubjectError> {
     let seed = world_seed(options.seed);
     let (run, mut checked) = subject.run(options, &Plan::Random, seed, true)?;
     let valid = checked.verdict == Validity::Valid;
@@ -93,9 +94,9 @@ pub fn test(
     };
     blame_deadline(&mut checked, late.as_ref());
 
-    let told = tell(&run, &checked);
-    let shown = if told.len() <= SENTENCES_MAX {
-        &told[..]
+    let sentences = tell(&run, &checked);
+    let shown = if sentences.len() <= MAX_SENTENCES {
+        &sentences[..]
     } else {
         &[]
     };
@@ -112,7 +113,7 @@ pub fn test(
         summary: summary::lines(options, &run, &checked),
         results: results::to_json(options, &subject.label, &run, &checked),
         page: page::render(&PageData::from_run(options, labels, &run, &checked, shown)),
-        story: lines(&run, &checked, told, &[]),
+        story: lines(&run, &checked, sentences, &[]),
     })
 }
 
@@ -123,7 +124,7 @@ pub fn many(
     options: &Options,
     seeds: u64,
     may_be_slow: bool,
-) -> Result<Explored, Broken> {
+) -> Result<Explored, SubjectError> {
     let mut explored = Explored::default();
     for seed in (0..seeds).map(|offset| options.seed.wrapping_add(offset)) {
         let options = Options {
@@ -150,11 +151,11 @@ pub fn many(
 
 /// True if the run of the options' seed is valid. A crash or a malformed reply of a program is an error, as it is for
 /// an interpreted node.
-pub(super) fn seed_passes(subject: &Subject, options: &Options) -> Result<bool, Broken> {
+pub(super) fn seed_passes(subject: &Subject, options: &Options) -> Result<bool, SubjectError> {
     let (run, checked) = subject.run(options, &Plan::Random, world_seed(options.seed), false)?;
     let is_error = |kind| matches!(kind, MistakeKind::Exited | MistakeKind::MalformedReply);
     match run.mistakes.iter().find(|mistake| is_error(mistake.kind)) {
-        Some(mistake) => Err(Broken(mistake.to_string())),
+        Some(mistake) => Err(SubjectError::Mistake(Box::new(mistake.clone()))),
         None => Ok(checked.verdict == Validity::Valid),
     }
 }
@@ -169,12 +170,13 @@ pub fn shortest(
     subject: &Subject,
     options: &Options,
     watch: &mut dyn FnMut(Effort) -> ControlFlow<()>,
-) -> Result<Option<Failure>, Broken> {
+) -> Result<Option<Failure>, SubjectError> {
     let seed = world_seed(options.seed);
     let (run, checked) = subject.run(options, &Plan::Random, seed, true)?;
     if checked.verdict == Validity::Valid {
         return Ok(None);
     }
+
     let late = Lateness::of(subject, options, seed);
     let Some(kind) = checked.kinds.first().copied() else {
         return Ok(Some(failure(
@@ -195,13 +197,13 @@ pub fn shortest(
     };
     let short = shrunk(subject, failing, watch);
     let plan = Plan::Script(short.script.clone());
-    let patient = patient(options);
+    let with_long_quiet_time = with_long_quiet_time(options);
     // A node can be both wrong and slow. Its shortest run must show that it is wrong.
     if late.is_none()
-        && *options != patient
+        && *options != with_long_quiet_time
         && passes_later(subject, &short.options, &plan, short.world_seed)
     {
-        return shortest(subject, &patient, watch);
+        return shortest(subject, &with_long_quiet_time, watch);
     }
 
     let again = subject.run(&short.options, &plan, short.world_seed, true)?;
@@ -235,6 +237,7 @@ fn shrunk(
             watch(effort)
         }
     };
+
     let attempt =
         |options: &Options, plan: &Plan, seed| subject.run(options, plan, seed, false).ok();
     match subject.make() {
@@ -258,19 +261,21 @@ fn failure(
     let summary = summary::lines(options, &run, &checked);
 
     shorten(&mut run, &checked);
-    let told = tell(&run, &checked);
+    let sentences = tell(&run, &checked);
     let labels = RunLabels {
         node: &subject.label,
         command: "",
         is_virtual: true,
         files: &[],
     };
-    let page = page::render(&PageData::from_run(options, labels, &run, &checked, &told));
+    let page = page::render(&PageData::from_run(
+        options, labels, &run, &checked, &sentences,
+    ));
     Failure {
         seed,
         late,
         summary,
-        story: lines(&run, &checked, told, &readings.unwrap_or_default()),
+        story: lines(&run, &checked, sentences, &readings.unwrap_or_default()),
         page,
     }
 }

@@ -13,7 +13,8 @@ use quipu_node::{REPLY_WITHIN, Request, Time, Value};
 use quipu_sim::{Endpoint, Fault, Latency, NetworkConfig, Partition, TraceEvent, TraceKind};
 use serde_json::Value as Json;
 
-use super::subject::{Broken, Cluster, Subject};
+use super::SubjectError;
+use super::subject::{Cluster, Subject};
 
 /// A link that can be cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +34,7 @@ pub enum Action {
         client: u32,
         /// The receiver.
         node: u16,
-        /// The body in Maelstrom's form.
+        /// The body in Maelstrom's format.
         body: Json,
     },
     /// A message in the name of a node.
@@ -99,10 +100,8 @@ impl Recording {
 
     /// The reply that has reached a client in time.
     pub fn reply(&self, client: u32) -> Option<&Message> {
-        let (request, reply) = (
-            self.request(client)?,
-            self.messages.get(*self.replies.get(&client)?)?,
-        );
+        let request = self.request(client)?;
+        let reply = self.messages.get(*self.replies.get(&client)?)?;
         let is_in_time = reply.sent - request.arrived? <= 1000.0 * REPLY_WITHIN.as_secs_f64();
         (is_in_time && reply.arrived.is_some()).then_some(reply)
     }
@@ -120,7 +119,7 @@ impl Recording {
             .filter(move |message| is_peer(message.from) && is_peer(message.to))
     }
 
-    fn sent(&mut self, event: &TraceEvent, at: f64, bodies: &Bodies) {
+    fn record_sent(&mut self, event: &TraceEvent, at: f64, bodies: &Bodies) {
         let text = bodies.get(event.id).unwrap_or("null");
         let index = self.messages.len();
         match (event.from, event.to) {
@@ -132,7 +131,8 @@ impl Recording {
 
         let mut body: Json = serde_json::from_str(text).unwrap_or_default();
         let mut take = |name| body.as_object_mut()?.remove(name)?.as_i64();
-        let (msg_id, in_reply_to) = (take("msg_id"), take("in_reply_to"));
+        let msg_id = take("msg_id");
+        let in_reply_to = take("in_reply_to");
         self.messages.push(Message {
             from: event.from,
             to: event.to,
@@ -171,35 +171,35 @@ pub fn cluster(node_count: u16, latency: f64, seed: u64) -> Cluster {
     }
 }
 
-/// Starts a cluster and lets `direct` play on it. Returns its result and the recording.
+/// Starts a cluster and runs `script_fn` on it. Returns its result and the recording.
 ///
 /// # Errors
 /// A node does not start, or crashes.
 pub fn play<T>(
     subject: &Subject,
     cluster: Cluster,
-    direct: impl FnOnce(&mut Player<'_>) -> T,
-) -> Result<(T, Recording), Broken> {
+    script_fn: impl FnOnce(&mut Player<'_>) -> T,
+) -> Result<(T, Recording), SubjectError> {
     subject.with_world(cluster, |world| {
         // A program has exchanged `init` by now.
         world.take_trace();
-        let (began, recording) = (world.now(), Recording::default());
+        let began = world.now();
         let mut player = Player {
             world,
             began,
             cuts: Vec::new(),
             script: Vec::new(),
             clients: 0,
-            recording,
+            recording: Recording::default(),
         };
-        let result = direct(&mut player);
+        let result = script_fn(&mut player);
 
         let mistakes = player.world.finish();
         match mistakes
             .iter()
             .find(|mistake| mistake.kind == MistakeKind::Exited)
         {
-            Some(exit) => Err(Broken(exit.to_string())),
+            Some(exit) => Err(SubjectError::Mistake(Box::new(exit.clone()))),
             None => Ok((result, player.recording)),
         }
     })?
@@ -249,6 +249,7 @@ impl Player<'_> {
             self.wait(at);
             self.act(action);
         }
+
         self.wait(until);
         self.record();
         &self.recording
@@ -302,7 +303,7 @@ impl Player<'_> {
         for event in self.world.take_trace() {
             let at = 1000.0 * event.at.since(self.began).as_secs_f64();
             match (&event.kind, self.recording.message(event.id)) {
-                (TraceKind::Sent, _) => self.recording.sent(&event, at, &bodies),
+                (TraceKind::Sent, _) => self.recording.record_sent(&event, at, &bodies),
                 (TraceKind::Received, Some(message)) => message.arrived = Some(at),
                 (TraceKind::Lost(_), Some(message)) => message.is_lost = true,
                 _ => {}
@@ -324,20 +325,19 @@ fn request_of(body: &Json) -> Request {
         let encoded = encode_request(request, 0);
         fields.keys().all(|name| encoded.contains_key(name))
     };
-    decode_request(&text)
-        .request
-        .ok()
-        .filter(is_complete)
-        .unwrap_or_else(|| {
-            let kind = fields
-                .remove("type")
-                .as_ref()
-                .and_then(Value::as_text)
-                .unwrap_or_default()
-                .into();
-            Request::Custom {
-                kind,
-                fields: Value::Map(Arc::new(fields)),
-            }
-        })
+    if let Ok(request) = decode_request(&text).request
+        && is_complete(&request)
+    {
+        return request;
+    }
+
+    let kind = fields.remove("type");
+    Request::Custom {
+        kind: kind
+            .as_ref()
+            .and_then(Value::as_text)
+            .unwrap_or_default()
+            .into(),
+        fields: Value::Map(Arc::new(fields)),
+    }
 }

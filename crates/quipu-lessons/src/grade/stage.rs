@@ -13,14 +13,15 @@ use quipu_node::Service;
 use quipu_sim::Endpoint;
 use serde_json::{Value as Json, json};
 
+use super::SubjectError;
 use super::scene::{self, Action, Link, Player, Recording};
-use super::subject::{Broken, Cluster, Subject};
+use super::subject::{Cluster, Subject};
 
 /// A prime, so that ids and timestamps are rarely its multiples.
 const UNIT: i64 = 100_003;
 
-/// The largest number of adds in a scene. Their sum still fits into 32 bits.
-const ADDS_MAX: u16 = 12;
+/// The maximum number of adds in a scene. Their sum still fits into 32 bits.
+const MAX_ADDS: u16 = 12;
 
 /// The default latency in milliseconds. It divides no usual tick, so that arrivals rarely coincide with ticks.
 pub(super) const LATENCY: f64 = 7.0;
@@ -33,11 +34,11 @@ pub(super) struct Stage<'a> {
     subject: &'a Subject,
     pub(super) options: &'a Options,
     scenes: Cell<u64>,
-    /// Is told the number of each scene before it begins.
+    /// Receives the number of each scene before it begins.
     on_scene: &'a dyn Fn(u64),
     /// The recordings that several experiments share.
-    pub(super) contention: OnceCell<Result<(Vec<u32>, Recording), Broken>>,
-    pub(super) replication: OnceCell<Result<Recording, Broken>>,
+    pub(super) contention: OnceCell<Result<(Vec<u32>, Recording), SubjectError>>,
+    pub(super) replication: OnceCell<Result<Recording, SubjectError>>,
 }
 
 impl<'a> Stage<'a> {
@@ -77,15 +78,15 @@ impl<'a> Stage<'a> {
     pub(super) fn play<T>(
         &self,
         cluster: Cluster,
-        direct: impl FnOnce(&mut Player<'_>) -> T,
-    ) -> Result<(T, Recording), Broken> {
+        script_fn: impl FnOnce(&mut Player<'_>) -> T,
+    ) -> Result<(T, Recording), SubjectError> {
         self.scenes.set(self.scenes.get() + 1);
         (self.on_scene)(self.scenes.get());
         scene::play(self.subject, cluster, |player| {
             if !self.has_stores() {
                 self.cut_stores(player);
             }
-            direct(player)
+            script_fn(player)
         })
     }
 
@@ -122,16 +123,16 @@ pub(super) fn read() -> Json {
 
 /// The delta that identifies the add with this index.
 pub(super) const fn amount(index: u16) -> i64 {
-    UNIT << (index % ADDS_MAX)
+    UNIT << (index % MAX_ADDS)
 }
 
 /// The sums of deltas that occur anywhere in a value, without their signs.
 pub(super) fn amounts_in(value: &Json) -> Vec<i64> {
     let text = value.to_string();
-    let numbers = text.split(|letter: char| !letter.is_ascii_digit() && letter != '.');
+    let numbers = text.split(|ch: char| !ch.is_ascii_digit() && ch != '.');
     let integers = numbers.filter_map(|number| number.trim_end_matches(".0").parse::<i64>().ok());
     integers
-        .filter(|number| (1..UNIT << ADDS_MAX).contains(number) && number % UNIT == 0)
+        .filter(|number| (1..UNIT << MAX_ADDS).contains(number) && number % UNIT == 0)
         .collect()
 }
 
@@ -159,6 +160,7 @@ pub(super) fn calls(recording: &Recording) -> Vec<Call<'_>> {
     let answers: BTreeMap<_, _> = answers
         .map(|answer| ((answer.to, answer.number), &answer.body))
         .collect();
+
     let calls = recording.messages.iter().filter_map(|message| {
         let (Endpoint::Node(node), Endpoint::Service(service)) = (message.from, message.to) else {
             return None;

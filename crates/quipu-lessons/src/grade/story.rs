@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use crate::lab::culprit::Reading;
 
-/// The largest number of sentences of a run that is told in full. Of a longer one, only the cause is told.
-pub(super) const SENTENCES_MAX: usize = 80;
+/// The maximum number of sentences of a story that is shown in full. A longer one is reduced to its cause.
+pub(super) const MAX_SENTENCES: usize = 80;
 
 /// One sentence of a story.
 #[derive(Clone, Debug, Serialize)]
@@ -43,14 +43,17 @@ pub struct Arrow {
 pub(super) fn lines(
     run: &Run,
     checked: &Checked,
-    mut told: Vec<Sentence>,
+    mut sentences: Vec<Sentence>,
     readings: &[Reading],
 ) -> Vec<Line> {
     let cause = checked.causes.first();
-    if let Some(cause) = cause.filter(|_| told.len() > SENTENCES_MAX) {
-        told.retain(|sentence| sentence.at.is_none());
-        told.splice(0..0, cause.story(run));
+    if sentences.len() > MAX_SENTENCES
+        && let Some(cause) = cause
+    {
+        sentences.retain(|sentence| sentence.at.is_none());
+        sentences.splice(0..0, cause.story(run));
     }
+
     let message = cause.and_then(|cause| cause.message);
     // A request without an answer is itself the sign of the failure.
     let wrong = wrong_answer(run, checked).map(|operation| match operation.answer {
@@ -61,9 +64,10 @@ pub(super) fn lines(
         Some(message) => sentence.messages.contains(&message),
         None => wrong.is_some_and(|(at, kind)| sentence.at == Some(at) && sentence.kind == kind),
     };
+
     let mut at = 0.0;
     let mut lines = Vec::new();
-    for sentence in told {
+    for sentence in sentences {
         at = sentence
             .at
             .map_or(at, |moment| 1000.0 * moment.as_secs_f64());
@@ -80,6 +84,7 @@ pub(super) fn lines(
             messages,
         });
     }
+
     if let Some(cause) = cause {
         let label = if cause.sure {
             "Cause"
@@ -116,6 +121,7 @@ fn wrong_answer<'a>(run: &'a Run, checked: &Checked) -> Option<&'a Operation> {
     if checked.verdict != Validity::Invalid {
         return None;
     }
+
     let finding = checked.workload();
     let is_wrong =
         |op: &&Operation| op.is_final && op.is_ok() && finding.wrong_finals.contains(&op.process);
@@ -136,6 +142,7 @@ fn wrong_answer<'a>(run: &'a Run, checked: &Checked) -> Option<&'a Operation> {
         .chain(unserved)
         .chain(found)
         .next();
+
     let found = run
         .history
         .iter()

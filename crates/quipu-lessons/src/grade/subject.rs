@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use super::SubjectError;
 use quipu_harness::cause::judge;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Plan, Run, SeqKv};
@@ -31,18 +32,6 @@ enum Nodes {
     #[cfg(not(target_family = "wasm"))]
     Program(Program),
 }
-
-/// The reason why a run has no verdict: the node does not start, crashes, or cannot be simulated.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken(pub String);
-
-impl fmt::Display for Broken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Broken {}
 
 /// The parameters of a simulated cluster.
 #[derive(Clone, Debug)]
@@ -126,14 +115,14 @@ impl Subject {
         }
     }
 
-    /// Runs a test and judges it.
+    /// Runs a test and checks its history.
     pub(super) fn run(
         &self,
         options: &Options,
         plan: &Plan,
         seed: u64,
         trace: bool,
-    ) -> Result<(Run, Checked), Broken> {
+    ) -> Result<(Run, Checked), SubjectError> {
         let network = network_config(options, Duration::from_secs_f64(options.hop / 1000.0));
         let cluster = Cluster {
             node_count: options.node_count,
@@ -145,7 +134,7 @@ impl Subject {
         let run = self.with_world(cluster, |world| {
             run(options, plan, world, &mut |_| self.flow())
         })?;
-        let run = run.map_err(|error| Broken(error.to_string()))?;
+        let run = run.map_err(|error| SubjectError::Setup(Box::new(error)))?;
 
         let mut checked = judge(options, &run);
         // The simulator's only mistake is a late reply, which does not change a verdict.
@@ -160,7 +149,7 @@ impl Subject {
         &self,
         cluster: Cluster,
         act: impl FnOnce(&mut dyn World) -> T,
-    ) -> Result<T, Broken> {
+    ) -> Result<T, SubjectError> {
         match &self.nodes {
             Nodes::Simulated { make, error, .. } => {
                 let Cluster {
@@ -179,7 +168,7 @@ impl Subject {
                     ..SimConfig::default()
                 };
                 let result = act(&mut VirtualWorld::with_config(config, seed, make));
-                error().map_or(Ok(result), |error| Err(Broken(error)))
+                error().map_or(Ok(result), |error| Err(SubjectError::Interpreter(error)))
             }
             #[cfg(not(target_family = "wasm"))]
             Nodes::Program(program) => in_lock_step(program, cluster, act),
@@ -192,17 +181,14 @@ fn in_lock_step<T>(
     program: &Program,
     cluster: Cluster,
     act: impl FnOnce(&mut dyn World) -> T,
-) -> Result<T, Broken> {
+) -> Result<T, SubjectError> {
+    use std::sync::Arc;
+
     use quipu_harness::run::program::Scratch;
     use quipu_harness::world::lockstep::{self, EscapeSlot};
     use quipu_harness::world::process::{NodeNames, ProcessConfig};
 
-    let scratch = Scratch::create().map_err(|error| {
-        Broken(format!(
-            "cannot write to {}: {error}; set TMPDIR",
-            std::env::temp_dir().display()
-        ))
-    })?;
+    let scratch = Scratch::create().map_err(|error| SubjectError::TempDir(Arc::new(error)))?;
     let config = ProcessConfig {
         launch: program.clone(),
         node_count: cluster.node_count,
@@ -222,7 +208,7 @@ fn in_lock_step<T>(
     let result = lockstep::start(config, &escape).map(|mut world| act(&mut world));
     // Any other error is only a consequence of the escape.
     match escape.get() {
-        Some(escape) => Err(Broken(escape.to_string())),
-        None => result.map_err(|error| Broken(error.to_string())),
+        Some(escape) => Err(SubjectError::Escape(Box::new(escape.clone()))),
+        None => result.map_err(|error| SubjectError::Start(Arc::new(error))),
     }
 }

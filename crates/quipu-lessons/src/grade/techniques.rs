@@ -10,12 +10,12 @@ use quipu_harness::history::Workload;
 use quipu_sim::Endpoint;
 use serde_json::json;
 
+use super::SubjectError;
 use super::scene::Action;
 use super::stage::{LATENCY, Stage, read};
-use super::subject::Broken;
 
 /// True if the node uses a technique.
-type Experiment = fn(&Stage<'_>) -> Result<bool, Broken>;
+type Experiment = fn(&Stage<'_>) -> Result<bool, SubjectError>;
 
 const OF_COUNTERS: [(&str, Experiment); 12] = [
     ("in-memory", stored::counts_in_memory),
@@ -38,7 +38,7 @@ pub(super) fn of(stage: &Stage<'_>) -> Vec<&'static str> {
         Workload::GCounter | Workload::PnCounter => {
             let used = OF_COUNTERS
                 .iter()
-                .filter(|(_, is_used)| is_used(stage) == Ok(true));
+                .filter(|(_, is_used)| is_used(stage).unwrap_or(false));
             used.map(|(name, _)| *name).collect()
         }
         Workload::OrSet => {
@@ -70,6 +70,7 @@ fn grows_with_removals(stage: &Stage<'_>) -> Option<bool> {
             }
             player.run_until(6000.0);
         });
+
         let ((), recording) = scene.ok()?;
         let last = recording
             .between_nodes()
@@ -77,12 +78,14 @@ fn grows_with_removals(stage: &Stage<'_>) -> Option<bool> {
         (last.sent > 4000.0 && last.body.as_object()?.len() > 1)
             .then(|| last.body.to_string().len())
     };
-    let (few, many) = (10, 50);
+
+    let few = 10;
+    let many = 50;
     Some(size(many)? >= size(few)? + usize::from(many - few))
 }
 
 /// True if concurrent words merge as in an RGA: typed forwards they stay whole, and typed backwards they interleave,
-/// newest letter first. Fractional indexes interleave in both cases, Fugue and YATA in neither.
+/// newest character first. Fractional indexes interleave in both cases, Fugue and YATA in neither.
 fn orders_like_rga(stage: &Stage<'_>) -> Option<bool> {
     let merged = |step: u16| {
         let scene = stage.play(stage.cluster(LATENCY), |player| {
@@ -100,7 +103,9 @@ fn orders_like_rga(stage: &Stage<'_>) -> Option<bool> {
         });
         scene.ok()?.0
     };
-    let (forwards, backwards) = (merged(1)?, merged(0)?);
+
+    let forwards = merged(1)?;
+    let backwards = merged(0)?;
     let ages = backwards
         .replace('x', "a")
         .replace('y', "b")

@@ -6,9 +6,9 @@ use quipu_harness::words::counted;
 use serde::Deserialize;
 use serde_json::json;
 
+use super::SubjectError;
 use super::stage::{Stage, calls};
-use super::subject::Broken;
-use crate::figures::{Table, median};
+use crate::stats::{Table, median};
 
 /// The milliseconds between the last add and the reads.
 const QUIET: f64 = 8000.0;
@@ -59,7 +59,7 @@ struct Measured {
 pub(super) fn run(
     stage: &Stage<'_>,
     trials: &[Trial],
-) -> Result<(Vec<String>, Option<Table>), Broken> {
+) -> Result<(Vec<String>, Option<Table>), SubjectError> {
     let mut table = Table::new([
         "counter",
         "answered",
@@ -98,11 +98,13 @@ pub(super) fn run(
             prints.to_string(),
         ]);
     }
-    Ok((unmet, (!trials.is_empty()).then_some(table)))
+
+    let table = if trials.is_empty() { None } else { Some(table) };
+    Ok((unmet, table))
 }
 
 impl Trial {
-    fn measure(&self, stage: &Stage<'_>) -> Result<Measured, Broken> {
+    fn measure(&self, stage: &Stage<'_>) -> Result<Measured, SubjectError> {
         let read_at = self.times.iter().copied().fold(0.0, f64::max) + QUIET;
         let ((initial, adds, reads), recording) =
             stage.play(stage.cluster(self.latency), |player| {
@@ -147,7 +149,8 @@ impl Trial {
     }
 
     fn missed_goals(&self, measured: &Measured) -> Vec<String> {
-        let (adds, answered) = (self.times.len(), measured.latencies.len());
+        let adds = self.times.len();
+        let answered = measured.latencies.len();
         if answered < adds {
             let circumstance = if self.without_stores {
                 " while no node could reach a store"
@@ -163,6 +166,7 @@ impl Trial {
         if measured.initial != Some(0) {
             missed.push("a read before the first add did not return 0".to_owned());
         }
+
         if let Some((node, read)) = measured
             .reads
             .iter()
@@ -174,18 +178,21 @@ impl Trial {
                 "after {adds} adds, a read on n{node} returned {read}"
             ));
         }
+
         if self.numbered && !measured.numbers.iter().copied().eq(1..=adds as u64) {
             let numbers = counted(measured.numbers.len(), "distinct number");
             missed.push(format!(
                 "{adds} adds returned {numbers}, but each of 1 to {adds} must be returned once"
             ));
         }
+
         let latency = median(measured.latencies.clone());
         if let Some(limit) = self.median_ms.filter(|limit| latency > *limit) {
             missed.push(format!(
                 "the median add took {latency:.0} ms, and the limit is {limit} ms"
             ));
         }
+
         if self.prints_once && measured.prints != adds {
             let times = counted(measured.prints, "time");
             missed.push(format!(

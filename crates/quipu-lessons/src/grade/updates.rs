@@ -35,7 +35,7 @@ pub(super) fn removal(workload: Workload, index: u16) -> Option<Json> {
     }
 }
 
-/// The data in the reply to a read, in a form that is equal for equal states. Null if the read has failed.
+/// The data in the reply to a read, normalized so that equal states compare equal. Null if the read has failed.
 pub(super) fn shown(reply: &Json) -> Json {
     let fields = ["value", "values", "lines"].map(|name| &reply[name]);
     let data = fields
@@ -55,7 +55,8 @@ pub(super) fn shown(reply: &Json) -> Json {
 
 /// True if the reply to a read includes the [`update`] with this index.
 pub(super) fn shows(workload: Workload, reply: &Json, index: u16) -> bool {
-    let (data, digits) = (shown(reply), index.to_string());
+    let data = shown(reply);
+    let digits = index.to_string();
     match (workload, &data) {
         (Workload::OrSet, Json::Array(elements)) => elements
             .iter()

@@ -2,9 +2,10 @@
 
 use quipu_harness::words::counted;
 
+use super::SubjectError;
 use super::deadline::Lateness;
 use super::runs::Failure;
-use crate::figures::Table;
+use crate::stats::Table;
 
 /// The result of grading a node.
 #[derive(Clone, Debug)]
@@ -36,7 +37,7 @@ pub enum Verdict {
     /// A test run fails.
     Wrong(Box<Failure>),
     /// The node does not start, crashes, or cannot be simulated.
-    Broken(String),
+    Broken(SubjectError),
     /// The caller has ended the grading.
     Interrupted,
 }
@@ -49,11 +50,10 @@ impl Grade {
 
     /// The grade as text for a terminal. The verdict comes last, where it stays visible.
     pub fn lines(&self) -> Vec<String> {
-        let (runs, scenes) = (
-            counted(self.runs, "run"),
-            counted(self.scenes, "scripted scene"),
-        );
+        let runs = counted(self.runs, "run");
+        let scenes = counted(self.scenes, "scripted scene");
         let table = self.table.iter().flat_map(table_lines).collect();
+
         let (details, verdict) = match &self.verdict {
             Verdict::Solved { .. } => (
                 Vec::new(),
@@ -74,11 +74,12 @@ impl Grade {
                 format!("Wrong: run {} fails.", self.runs),
             ),
             Verdict::Broken(error) => (
-                error.lines().map(str::to_owned).collect(),
+                error.to_string().lines().map(str::to_owned).collect(),
                 "The node does not run.".into(),
             ),
             Verdict::Interrupted => (Vec::new(), format!("Interrupted after {runs}.")),
         };
+
         let paragraphs = [table, details, bullets(&self.unmet), vec![verdict]];
         paragraphs
             .into_iter()
@@ -99,6 +100,7 @@ fn failure_lines(failure: &Failure) -> Vec<String> {
         let mark = if line.guilty { '>' } else { ' ' };
         lines.push(format!("{mark} {:>8.1} ms  {}", line.at, line.text));
     }
+
     let summary = || failure.summary.iter().cloned();
     lines.extend(summary().filter(|line| line.starts_with("mistake")));
     lines.extend(summary().skip_while(|line| !line.starts_with("stderr")));

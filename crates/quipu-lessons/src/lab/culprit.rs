@@ -1,8 +1,8 @@
 //! Finds the step at which a short failing run goes wrong.
 //!
 //! The harness finds mistakes that are visible in messages, such as an overwritten key. A wrong merge is invisible
-//! there. To find it, every node is read after each delivery ([`super::probe`]), and the workload's checker judges that
-//! value against the node's *causal past*: the operations that a chain of messages can have carried to it. The culprit
+//! there. To find it, every node is read after each delivery ([`super::probe`]), and the workload's checker tests that
+//! value against the node's *causal past*: the operations that a sequence of messages can have carried to it. The culprit
 //! is the earliest delivery from which on a node stays wrong. An error that a later message repairs is ignored.
 
 use quipu_harness::check::{Cause, CauseKind, Checked, FINAL_READ_PREFIX, Validity};
@@ -38,6 +38,7 @@ pub fn mark_culprit(
     if run.history.len() > Past::BITS as usize {
         return Vec::new();
     }
+
     let values = probe::values(failing, make, run);
     // An unexplained cause marks only the wrong reply.
     let is_explained = |cause: &Cause| cause.kind != CauseKind::Unexplained;
@@ -61,6 +62,7 @@ pub fn mark_culprit(
             checked.causes.splice(0..0, walk.missed_change());
         }
     }
+
     let reading = |(event, value): (&TraceEvent, Option<Reply>)| {
         Some(Reading {
             message: event.id,
@@ -128,7 +130,7 @@ impl<'a> Walk<'a> {
                 1 << next
             }
             Endpoint::Client(_) => 0,
-            // A store may pass on anything that it has been told.
+            // A store may pass on anything that it has received.
             Endpoint::Service(_) => self.nodes.iter().fold(0, |all, node| all | node.past),
         };
         self.messages.push((event.id, past));
@@ -139,6 +141,7 @@ impl<'a> Walk<'a> {
         let replica = &mut self.nodes[usize::from(node)];
         replica.past |= carried;
         replica.value = value;
+
         let error = value.and_then(|value| self.error(node, value));
         let wrong_since = &mut self.nodes[usize::from(node)].wrong_since;
         *wrong_since = error.map(|error| wrong_since.take().unwrap_or((index, error)));
@@ -184,6 +187,7 @@ impl<'a> Walk<'a> {
             answer: Answer::Given,
             outcome: Outcome::Ok(value.clone()),
         });
+
         let checked = check(self.options, &history, &[]);
         let finding = checked.workload();
         let shows = format!("n{node} shows {}", shown(value));
@@ -192,13 +196,13 @@ impl<'a> Walk<'a> {
                 format!("{shows}, but the sum of the adds it could have heard about is {sums}")
             }
             (Validity::Invalid, None) => {
-                let problem = finding
+                let detail = finding
                     .sentence
                     .as_deref()
                     .and_then(|text| text.strip_prefix(FINAL_READ_PREFIX));
-                problem.map_or_else(
+                detail.map_or_else(
                     || format!("{shows}, which is wrong"),
-                    |problem| format!("a read at {problem}"),
+                    |detail| format!("a read at {detail}"),
                 )
             }
             _ => format!("{shows}, but {}", self.disagreement(past, value)?),
@@ -247,11 +251,13 @@ impl<'a> Walk<'a> {
                 self.operations(missed).find(|(_, op)| op.is_ok())?,
             ))
         })?;
+
         let lost = self.run.trace.iter().find(|event| {
             let is_lost =
                 matches!(event.kind, TraceKind::Lost(_)) && event.to == Endpoint::Node(reader);
             is_lost && self.past_of(event.id) >> index & 1 == 1
         });
+
         let (kind, message, why) = match lost {
             Some(lost) => (
                 CauseKind::MessageLost,
@@ -272,7 +278,7 @@ impl<'a> Walk<'a> {
         Some(self.cause(kind, "gossip", message, sentence))
     }
 
-    /// A cause that is told by the marked message and by all requests.
+    /// A cause whose story consists of the marked message and all requests.
     fn cause(
         &self,
         kind: CauseKind,
@@ -308,11 +314,11 @@ mod tests {
 
     use super::*;
     use crate::lab::Lab;
-    use crate::specimen::Specimen;
-    use crate::toys::{LastWriter, OneNumber, ROUND, Told};
+    use crate::test_node::TestNode;
+    use crate::toys::{Gossiping, LastWriter, OneNumber, ROUND};
 
     /// The sending of the marked message in the shortest failing run of `seed`, and the cause.
-    fn culprit(node: &Specimen, workload: Workload, seed: u64) -> (TraceEvent, String) {
+    fn culprit(node: &TestNode, workload: Workload, seed: u64) -> (TraceEvent, String) {
         let options = Options {
             workload,
             node_count: 3,
@@ -349,8 +355,9 @@ mod tests {
 
     #[test]
     fn the_merge_that_loses_an_update_is_marked() {
-        let maximum = Specimen::telling("", || Told::in_rounds(OneNumber::default(), ROUND));
-        let last_writer = Specimen::telling("", || Told::in_rounds(LastWriter::default(), ROUND));
+        let maximum = TestNode::gossiping("", || Gossiping::in_rounds(OneNumber::default(), ROUND));
+        let last_writer =
+            TestNode::gossiping("", || Gossiping::in_rounds(LastWriter::default(), ROUND));
         for (node, workload) in [
             (maximum, Workload::GCounter),
             (last_writer, Workload::MvRegister),
@@ -371,8 +378,8 @@ mod tests {
 
     #[test]
     fn an_add_that_never_leaves_its_node_is_marked() {
-        let silent = Specimen::telling("", || {
-            Told::in_rounds(OneNumber::default(), ROUND * 100_000)
+        let silent = TestNode::gossiping("", || {
+            Gossiping::in_rounds(OneNumber::default(), ROUND * 100_000)
         });
         let (sent, _) = culprit(&silent, Workload::GCounter, 0);
         assert!(

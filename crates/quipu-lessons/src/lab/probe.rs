@@ -26,6 +26,7 @@ pub(super) fn values(failing: &Failing, make: &MakeNode, run: &Run) -> Vec<Optio
         if !matches!(event.kind, TraceKind::Received | TraceKind::Duplicated) {
             return None;
         }
+
         let node = event.to.to_string();
         let index = probes
             .iter()
@@ -43,17 +44,23 @@ fn probes(failing: &Failing, make: &MakeNode, run: &Run) -> Option<Vec<Probe>> {
     {
         return None;
     }
+
     let log = Arc::new(Mutex::new(Vec::new()));
-    let (make, shared) = (Arc::clone(make), Arc::clone(&log));
+    let make = Arc::clone(make);
+    let shared = Arc::clone(&log);
     let probed: MakeNode = Arc::new(move || {
         Box::new(Probed {
             node: Shared(Arc::new(Mutex::new(make()))),
             log: Arc::clone(&shared),
         })
     });
+
     let plan = Plan::Script(failing.script.clone());
     let (again, _) = simulate(&failing.options, &plan, failing.world_seed, &probed, true).ok()?;
-    (again.trace == run.trace).then(|| std::mem::take(&mut *lock(&log)))
+    if again.trace != run.trace {
+        return None;
+    }
+    Some(std::mem::take(&mut *lock(&log)))
 }
 
 /// The result of one extra read.
@@ -98,6 +105,7 @@ impl Probed {
             msg_id: 0,
             deadline: cx.now() + REPLY_WITHIN,
         };
+
         let mut effects = Vec::new();
         seat.step(
             cx.now(),
@@ -107,6 +115,7 @@ impl Probed {
             },
             &mut effects,
         );
+
         effects.into_iter().find_map(|effect| match effect {
             Effect::Reply {
                 reply: Reply::Error { .. },

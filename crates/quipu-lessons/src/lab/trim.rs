@@ -6,8 +6,8 @@ use quipu_harness::check::Checked;
 use quipu_harness::history::Run;
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
-/// The largest number of messages in a story that still includes repeated ones.
-const MESSAGES_MAX: usize = 40;
+/// The maximum number of messages in a story that still includes repeated ones.
+const MAX_MESSAGES: usize = 40;
 
 /// Removes the messages between nodes that were sent before the first request. With `repeats`, also removes messages
 /// that repeat the same node's last message to the same receiver, if that one arrived. Returns the number of removed
@@ -21,7 +21,7 @@ pub fn trim(run: &mut Run, repeats: bool) -> usize {
 pub fn shorten(run: &mut Run, checked: &Checked) {
     let keep = checked.causes.first().and_then(|cause| cause.message);
     remove(run, false, keep);
-    if run.trace.len() > 2 * MESSAGES_MAX {
+    if run.trace.len() > 2 * MAX_MESSAGES {
         remove(run, true, keep);
     }
 }
@@ -31,28 +31,30 @@ fn remove(run: &mut Run, repeats: bool, keep: Option<u64>) -> usize {
         .history
         .first()
         .map_or(run.began, |operation| operation.invoked);
-    let mut out: BTreeSet<u64> = BTreeSet::new();
-    let mut told: BTreeMap<(Endpoint, Endpoint), String> = BTreeMap::new();
+    let mut removed: BTreeSet<u64> = BTreeSet::new();
+    let mut last_delivered: BTreeMap<(Endpoint, Endpoint), String> = BTreeMap::new();
+
     for event in run.trace.iter().filter(|event| is_between_nodes(event)) {
-        let way = (event.from, event.to);
+        let link = (event.from, event.to);
         match event.kind {
             TraceKind::Sent => {
-                let again = repeats && told.get(&way) == Some(&event.label);
-                if (event.at < first || again) && keep != Some(event.id) {
-                    out.insert(event.id);
+                let is_repeat = repeats && last_delivered.get(&link) == Some(&event.label);
+                if (event.at < first || is_repeat) && keep != Some(event.id) {
+                    removed.insert(event.id);
                 }
             }
             TraceKind::Received => {
-                told.insert(way, event.label.clone());
+                last_delivered.insert(link, event.label.clone());
             }
             // A node that was down may have forgotten everything.
-            TraceKind::Crashed => told.clear(),
+            TraceKind::Crashed => last_delivered.clear(),
             _ => {}
         }
     }
+
     run.trace
-        .retain(|event| !(is_between_nodes(event) && out.contains(&event.id)));
-    out.len()
+        .retain(|event| !(is_between_nodes(event) && removed.contains(&event.id)));
+    removed.len()
 }
 
 /// True for messages between nodes, and for events of a node itself.

@@ -4,13 +4,13 @@ use quipu_crdt::{Causal, DotStore, Lattice, NodeName, OrSet, ReplicaId};
 use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_node::nodes::{NodeKind, Remedy};
 
-use crate::contest::{Contest, challenge, described};
+use crate::comparison::{Comparison, challenge, described};
+use crate::diagram::Diagram;
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Extension, Question, Report, Story};
-use crate::sketch::Sketch;
-use crate::specimen::Specimen;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::OrSet,
         nemesis: vec![NemesisKind::Kill],
@@ -20,13 +20,14 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         loss: 0.05,
         ..challenge()
     };
-    let forgetful = Specimen::built_in(NodeKind::OrSet, "--without incarnation", |settings| {
+    let forgetful = TestNode::built_in(NodeKind::OrSet, "--without incarnation", |settings| {
         settings.without = Some(Remedy::Incarnation);
     });
-    let set = Specimen::plain(NodeKind::OrSet);
-    let contest = Contest::run(lab, &forgetful, &set, &options, lab.seeds(80))?;
+    let set = TestNode::plain(NodeKind::OrSet);
+    let comparison = Comparison::run(lab, &forgetful, &set, &options, lab.seeds(80))?;
     let (old_name, lost) = restored(false)?;
     let (new_name, kept) = restored(true)?;
+
     let mut failure = vec![
         Block::text(
             "The data type without a network: a node is restored from a backup and keeps its old \
@@ -40,14 +41,17 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             described(&options)
         )),
     ];
-    failure.extend(contest.failure_blocks());
-    let mut remedy = vec![Block::Story(new_name)];
-    remedy.extend(contest.remedy_blocks());
-    let mut claims = contest.claims();
+    failure.extend(comparison.failure_blocks());
+
+    let mut fix = vec![Block::Story(new_name)];
+    fix.extend(comparison.fix_blocks());
+
+    let mut claims = comparison.claims();
     claims.push(Claim::new(
         "an add is lost under the old id, and none under a new id",
         lost && !kept,
     ));
+
     Ok(Report {
         problem: vec![
             "A node loses its newest changes, because it crashed before they reached the disk, or because \
@@ -57,16 +61,16 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: Some(extension()),
         questions: vec![Question::new(
             "You restore one replica of a CRDT from a backup. What must change before it starts?",
             format!(
                 "Its replica id. With the old id, {} of the tests with killed nodes failed. With a new \
                      id at each start, {} of {} failed.",
-                contest.failing.rate.percent(),
-                contest.remedy.rate.hits,
-                contest.remedy.rate.trials
+                comparison.failing.rate.percent(),
+                comparison.correct.rate.hits,
+                comparison.correct.rate.trials
             ),
         )],
         claims,
@@ -95,7 +99,7 @@ fn extension() -> Extension {
             "Add a number to the tags of your set that is drawn at each start. Compare the results with and \
                without it when nodes are killed."
                 .into(),
-        judge: "-w or-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis kill",
+        test_args: "-w or-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis kill",
     }
 }
 
@@ -103,42 +107,41 @@ fn extension() -> Extension {
 /// `b`.
 fn restored(new_name: bool) -> Result<(Story, bool), LessonError> {
     let id = |incarnation| ReplicaId::new(NodeName::new("n0"), incarnation);
-    let failed = |error: quipu_crdt::Overflow| LessonError(error.to_string());
-    let mut sketch = Sketch::new();
-    let (mut at_0, mut at_1) = (
-        Causal::<OrSet<&str>>::default(),
-        Causal::<OrSet<&str>>::default(),
-    );
-    let first = at_0.add(id(1), "a").map_err(failed)?;
-    sketch.asks(0, "add a", &format!("ok: {}", names(&first)));
+    let mut diagram = Diagram::new();
+    let mut at_0 = Causal::<OrSet<&str>>::default();
+    let mut at_1 = Causal::<OrSet<&str>>::default();
+
+    let first = at_0.add(id(1), "a")?;
+    diagram.request(0, "add a", &format!("ok: {}", names(&first)));
     at_1.join(&first);
-    sketch.tells(0, 1, &names(&first), &shown(&at_1));
+    diagram.send(0, 1, &names(&first), &shown(&at_1));
+
     at_0 = Causal::default();
-    sketch.restarts(0, "is restored to its initial state");
-    let second = at_0
-        .add(id(if new_name { 2 } else { 1 }), "b")
-        .map_err(failed)?;
-    sketch.asks(0, "add b", &format!("ok: {}", names(&second)));
+    diagram.restart(0, "is restored to its initial state");
+    let second = at_0.add(id(if new_name { 2 } else { 1 }), "b")?;
+    diagram.request(0, "add b", &format!("ok: {}", names(&second)));
     at_1.join(&second);
-    sketch.tells(0, 1, &names(&second), &shown(&at_1));
+    diagram.send(0, 1, &names(&second), &shown(&at_1));
+
     let lost = !at_1.contains(&"b");
     if lost {
-        sketch.asks_wrongly(
+        diagram.wrong_request(
             1,
             "read",
             &shown(&at_1),
             "b was acknowledged and n1 has received it, but n1 does not show it",
         );
     } else {
-        sketch.asks(1, "read", &shown(&at_1));
-        sketch.note("Result: nothing is lost.");
+        diagram.request(1, "read", &shown(&at_1));
+        diagram.conclude("nothing is lost.");
     }
+
     let title = if new_name {
         "The same schedule with a new id after the loss"
     } else {
         "Restored with the old id"
     };
-    Ok((sketch.story(title), lost))
+    Ok((diagram.story(title), lost))
 }
 
 fn names(delta: &Causal<OrSet<&str>>) -> String {

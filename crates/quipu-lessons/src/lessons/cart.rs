@@ -11,14 +11,14 @@ use quipu_harness::run::{simulate, world_seed};
 use quipu_node::nodes::NodeKind;
 use quipu_sim::{Fault, Partition};
 
-use crate::contest::{Measured, challenge, described};
-use crate::figures::Table;
-use crate::lab::{Lab, LessonError, tell};
+use crate::comparison::{Measured, challenge, described};
+use crate::lab::{Lab, LessonError, replay};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
-use crate::toys::{Carts, ROUND, Told, ToyCart};
+use crate::stats::Table;
+use crate::test_node::TestNode;
+use crate::toys::{CartMerge, Gossiping, ROUND, ToyCart};
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(50);
     let options = Options {
         workload: Workload::Cart,
@@ -27,19 +27,24 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..challenge()
     };
     let toy = |label: &str, carts| {
-        Specimen::telling(label, move || Told::at_once(ToyCart::new(carts), ROUND))
+        TestNode::gossiping(label, move || {
+            Gossiping::at_once(ToyCart::new(carts), ROUND)
+        })
     };
     let carts = [
-        toy("newer cart wins", Carts::Replaced),
-        toy("union of both carts", Carts::United),
-        Specimen::plain(NodeKind::Cart),
+        toy("newer cart wins", CartMerge::Replaced),
+        toy("union of both carts", CartMerge::United),
+        TestNode::plain(NodeKind::Cart),
     ];
+
     let schedule = two_phones();
     let mut table = Table::new(["cart", "both phones show in the end", "verdict"]);
-    let (mut stories, mut measured, mut verdicts) = (Vec::new(), Vec::new(), Vec::new());
+    let mut stories = Vec::new();
+    let mut measured = Vec::new();
+    let mut verdicts = Vec::new();
     for cart in &carts {
         measured.push(Measured::of(lab, cart, &options, seeds)?);
-        let (story, checked) = tell(
+        let (story, checked) = replay(
             cart,
             &schedule,
             &format!("Two phones, one cart: {}", cart.label),
@@ -52,8 +57,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         stories.push(story);
         verdicts.push(checked);
     }
+
     let [replaced, united, right] = &measured[..] else {
-        return Err(LessonError("three carts are measured".into()));
+        unreachable!("three carts are measured");
     };
     let fails_as =
         |index: usize, word: &str| verdicts[index].kinds.iter().any(|kind| kind.contains(word));
@@ -74,6 +80,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             verdicts[2].verdict == Validity::Valid,
         ),
     ];
+
     let mut failure = vec![Block::text(format!(
         "There are two naive ways to merge carts: the cart that was saved later replaces the other, or the \
          result is the union of both. Test: {}, with partitions.",
@@ -84,15 +91,17 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure.extend(cart.blocks());
         failure.push(Block::Story(story));
     }
-    let mut remedy = right.blocks();
-    remedy.extend(last.map(Block::Story));
-    remedy.push(Block::text("All three carts on the same schedule:"));
-    remedy.push(Block::Table(table));
+
+    let mut fix = right.blocks();
+    fix.extend(last.map(Block::Story));
+    fix.push(Block::text("All three carts on the same schedule:"));
+    fix.push(Block::Table(table));
+
     Ok(Report {
         problem: problem(),
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
         questions: questions([replaced, united, right]),
         claims,
@@ -157,11 +166,13 @@ fn two_phones() -> Failing {
         at(1, 560, add("bread", 1)),
         at(0, 580, add("eggs", 6)),
     ];
+
     let cut = Fault::Partition(Partition::isolating(&[0], 2));
     let faults = vec![TimedFault {
         at: Duration::from_millis(450),
         fault: cut,
     }];
+
     let options = Options {
         workload: Workload::Cart,
         node_count: 2,
@@ -182,7 +193,7 @@ fn two_phones() -> Failing {
     }
 }
 
-fn finals(node: &Specimen, schedule: &Failing) -> Result<String, LessonError> {
+fn finals(node: &TestNode, schedule: &Failing) -> Result<String, LessonError> {
     let plan = Plan::Script(schedule.script.clone());
     let (run, _) = simulate(
         &schedule.options,

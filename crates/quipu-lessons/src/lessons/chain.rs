@@ -3,25 +3,26 @@
 use quipu_harness::history::{Options, SeqKv};
 use quipu_node::nodes::{NodeKind, Remedy};
 
-use crate::contest::{Contest, Measured, challenge, described};
-use crate::figures::Table;
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::stats::Table;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(60);
     let options = Options {
         seq_kv: SeqKv::Adversary,
         ..challenge()
     };
-    let untagged = Specimen::built_in(NodeKind::Chain, "--without barrier", |settings| {
+    let untagged = TestNode::built_in(NodeKind::Chain, "--without barrier", |settings| {
         settings.without = Some(Remedy::Barrier);
     });
-    let chain = Specimen::plain(NodeKind::Chain);
-    let contest = Contest::run(lab, &untagged, &chain, &options, seeds)?;
+    let chain = TestNode::plain(NodeKind::Chain);
+    let comparison = Comparison::run(lab, &untagged, &chain, &options, seeds)?;
+
     let mut table = Table::new(["store", "failed tests", "messages per operation"]);
-    let mut claims = contest.claims();
+    let mut claims = comparison.claims();
     for store in [SeqKv::Maelstrom, SeqKv::Strict, SeqKv::Adversary] {
         let options = Options {
             seq_kv: store,
@@ -30,21 +31,24 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         };
         let measured = Measured::of(lab, &chain, &options, seeds)?;
         let each = format!("{:.1}", measured.found.messages_per_operation());
-        table.row([store.to_string(), measured.rate.figures(), each]);
+        table.row([store.to_string(), measured.rate.stats(), each]);
         claims.push(Claim::never(&measured.rate));
     }
+
     let mut failure = vec![Block::text(format!(
         "In the node `chain`, every operation ends with a successful swap of one key. This variant does \
          not swap for reads. The store always gives the worst answer that sequential consistency allows. \
          Test: {}.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
-    let mut remedy = contest.remedy_blocks();
-    remedy.push(Block::text(
+    failure.extend(comparison.failure_blocks());
+
+    let mut fix = comparison.fix_blocks();
+    fix.push(Block::text(
         "The chain with every single read checked (`--strict`), on three stores:",
     ));
-    remedy.push(Block::Table(table));
+    fix.push(Block::Table(table));
+
     Ok(Report {
         problem: vec![
             "The goal is a counter that is correct on *every* sequentially consistent store, not only on \
@@ -53,7 +57,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
         questions: vec![
             Question::new(
@@ -61,16 +65,16 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 format!(
                     "Yes, with compare-and-swap and values that never repeat: {} of {} tests failed on the \
                      worst-case store. If reads do not swap, {} failed.",
-                    contest.remedy.rate.hits,
-                    contest.remedy.rate.trials,
-                    contest.failing.rate.percent()
+                    comparison.correct.rate.hits,
+                    comparison.correct.rate.trials,
+                    comparison.failing.rate.percent()
                 ),
             ),
             Question::new(
                 "What does it cost?",
                 format!(
                     "{:.1} messages per operation here, and all operations share one key.",
-                    contest.remedy.found.messages_per_operation()
+                    comparison.correct.found.messages_per_operation()
                 ),
             ),
         ],

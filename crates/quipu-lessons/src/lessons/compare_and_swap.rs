@@ -2,22 +2,25 @@
 
 use quipu_node::nodes::{Fence, NodeKind};
 
-use crate::contest::{Contest, Measured, challenge, described};
-use crate::figures::Table;
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::stats::Table;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let (options, seeds) = (challenge(), lab.seeds(80));
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
+    let options = challenge();
+    let seeds = lab.seeds(80);
     let fenced = |kind| {
-        Specimen::built_in(kind, "--fence fresh", |settings| {
+        TestNode::built_in(kind, "--fence fresh", |settings| {
             settings.fence = Fence::Fresh;
         })
     };
-    let (lossy, cas) = (fenced(NodeKind::Lossy), fenced(NodeKind::Cas));
-    let contest = Contest::run(lab, &lossy, &cas, &options, seeds)?;
-    let bare = Measured::of(lab, &Specimen::plain(NodeKind::Cas), &options, seeds)?;
+    let lossy = fenced(NodeKind::Lossy);
+    let cas = fenced(NodeKind::Cas);
+    let comparison = Comparison::run(lab, &lossy, &cas, &options, seeds)?;
+    let bare = Measured::of(lab, &TestNode::plain(NodeKind::Cas), &options, seeds)?;
+
     let lost = |measured: &Measured| {
         measured
             .found
@@ -36,54 +39,58 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     for (name, measured) in [
         (
             "read, add, write; fresh value before reads",
-            &contest.failing,
+            &comparison.failing,
         ),
         ("compare-and-swap, plain reads", &bare),
         (
             "compare-and-swap, fresh value before reads",
-            &contest.remedy,
+            &comparison.correct,
         ),
     ] {
         table.row([
             name.into(),
-            measured.rate.figures(),
+            measured.rate.stats(),
             lost(measured).to_string(),
             format!("{:.1}", measured.found.messages_per_operation()),
         ]);
     }
+
     let mut failure = vec![Block::text(format!(
         "Both nodes of this lesson write a fresh value before each read, which makes the read current. So \
          only `add` can fail. Test: {}.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
-    let mut remedy = contest.remedy_blocks();
-    remedy.push(Block::Table(table));
-    let mut claims = contest.claims();
+    failure.extend(comparison.failure_blocks());
+
+    let mut fix = comparison.fix_blocks();
+    fix.push(Block::Table(table));
+
+    let mut claims = comparison.claims();
     claims.push(Claim::new(
         "with plain reads, tests fail although no update is lost",
         bare.rate.hits > 0 && lost(&bare) == 0,
     ));
+
     Ok(Report {
         problem: problem(),
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
-        questions: questions(&contest, &bare, options.node_count),
+        questions: questions(&comparison, &bare, options.node_count),
         claims,
     })
 }
 
-fn questions(contest: &Contest, bare: &Measured, node_count: u16) -> Vec<Question> {
+fn questions(comparison: &Comparison, bare: &Measured, node_count: u16) -> Vec<Question> {
     vec![
         Question::new(
             "What does optimistic concurrency cost?",
             format!(
                 "{:.1} messages per operation with swaps and {:.1} without, at this rate and with {} \
                  nodes. Retries after refused swaps make the difference.",
-                contest.remedy.found.messages_per_operation(),
-                contest.failing.found.messages_per_operation(),
+                comparison.correct.found.messages_per_operation(),
+                comparison.failing.found.messages_per_operation(),
                 node_count
             ),
         ),

@@ -3,67 +3,76 @@
 use quipu_harness::history::{Options, SeqKv};
 use quipu_node::nodes::{Fence, NodeKind};
 
-use crate::contest::{Contest, Measured, challenge, described};
-use crate::figures::{Rate, Table};
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::stats::{Rate, Table};
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let (kind, seeds) = (challenge(), lab.seeds(40));
-    let hostile = Options {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
+    let usual = challenge();
+    let seeds = lab.seeds(40);
+    let adversarial = Options {
         seq_kv: SeqKv::Adversary,
-        ..kind.clone()
+        ..usual.clone()
     };
-    let fresh = Specimen::built_in(NodeKind::Cas, "--fence fresh", |settings| {
+    let fresh = TestNode::built_in(NodeKind::Cas, "--fence fresh", |settings| {
         settings.fence = Fence::Fresh;
     });
-    let chain = Specimen::plain(NodeKind::Chain);
-    let contest = Contest::run(lab, &fresh, &chain, &hostile, seeds)?;
+    let chain = TestNode::plain(NodeKind::Chain);
+    let comparison = Comparison::run(lab, &fresh, &chain, &adversarial, seeds)?;
+
     let mut table = Table::new(["counter", "on Maelstrom's store", "on the worst-case store"]);
     let mut rates: Vec<(Rate, Rate)> = Vec::new();
-    let identity = Specimen::built_in(NodeKind::Cas, "--fence identity", |settings| {
+    let identity = TestNode::built_in(NodeKind::Cas, "--fence identity", |settings| {
         settings.fence = Fence::Identity;
     });
     for node in [
         &identity,
-        &Specimen::plain(NodeKind::Locked),
+        &TestNode::plain(NodeKind::Locked),
         &fresh,
         &chain,
     ] {
-        let here = Measured::of(lab, node, &kind, seeds)?.rate;
-        let there = Measured::of(lab, node, &hostile, seeds)?.rate;
-        table.row([node.label.clone(), here.figures(), there.figures()]);
-        rates.push((here, there));
+        let on_maelstrom = Measured::of(lab, node, &usual, seeds)?.rate;
+        let on_adversary = Measured::of(lab, node, &adversarial, seeds)?.rate;
+        table.row([
+            node.label.clone(),
+            on_maelstrom.stats(),
+            on_adversary.stats(),
+        ]);
+        rates.push((on_maelstrom, on_adversary));
     }
+
     let mut failure = vec![Block::text(format!(
         "There are three common ways to make the next read current: swapping the value for itself, taking a \
          lock, and writing a fresh value. This test writes a fresh value, on a store that always gives the \
          worst answer that sequential consistency allows (`--seq-kv adversary`). Test: {}.",
-        described(&hostile)
+        described(&adversarial)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
     failure.push(Block::text(
         "All three on both stores, and the chain of the next lesson:",
     ));
     failure.push(Block::Table(table));
-    let mut claims = contest.claims();
+
+    let mut claims = comparison.claims();
     let [
         (swapped, _),
-        (locked, locked_hostile),
-        (written, written_hostile),
+        (locked, locked_adversarial),
+        (written, written_adversarial),
         _,
     ] = &rates[..]
     else {
-        return Err(LessonError("four counters are measured".into()));
+        unreachable!("four counters are measured");
     };
     claims.push(Claim::happens(swapped));
     claims.push(Claim::never(locked));
     claims.push(Claim::never(written));
     claims.push(Claim::new(
         "lock and fresh write fail on the worst-case store",
-        locked_hostile.hits > 0 && written_hostile.hits > 0,
+        locked_adversarial.hits > 0 && written_adversarial.hits > 0,
     ));
+
     Ok(Report {
         problem: vec![
             "On *Maelstrom's* store, a node that has just changed the store has seen the newest state. So a \
@@ -73,7 +82,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
             Question::new(
@@ -82,7 +91,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "Not on Maelstrom's store, in {} tests. On a store that gives the worst allowed \
                      answers, {} of the tests failed.",
                     locked.trials,
-                    locked_hostile.percent()
+                    locked_adversarial.percent()
                 ),
             ),
             Question::new(

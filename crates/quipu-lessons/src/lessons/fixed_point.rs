@@ -3,9 +3,9 @@
 use quipu_crdt::{Amount, AmountCounter, Lattice, NodeName, Overflow, ReplicaId, Unit};
 use quipu_node::Rng;
 
+use crate::diagram::Diagram;
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report, Story};
-use crate::sketch::Sketch;
 
 /// Euros and cents.
 enum Eur {}
@@ -18,7 +18,7 @@ impl Unit for Eur {
 const REPLICAS: usize = 3;
 const AMOUNTS: u16 = 20;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(1000);
     let differ = lab.count(
         "float sums: runs with replicas that differ",
@@ -40,6 +40,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 .any(|order| float_sum(order).to_bits() != (exact as f64 / 100.0).to_bits())
         },
     );
+
     let mut overflow = None;
     let fixed = lab.count(
         "fixed point: runs with a replica that differs from the exact sum",
@@ -50,7 +51,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             orders.iter().any(|order| match joined(order) {
                 Ok(sum) => sum.minor() != i128::from(exact),
                 Err(error) => {
-                    overflow = Some(LessonError(error.to_string()));
+                    overflow = Some(LessonError::from(error));
                     true
                 }
             })
@@ -59,8 +60,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     if let Some(error) = overflow {
         return Err(error);
     }
+
     let smallest = smallest();
-    let (picture, remedy_picture) = stories(smallest)?;
+    let (picture, fixed_picture) = stories(smallest)?;
     Ok(Report {
         problem: problem(),
         failure: vec![
@@ -73,10 +75,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Story(picture),
         ],
         idea: idea(),
-        remedy: vec![
+        fix: vec![
             Block::text("The same payments in the same orders, as an `AmountCounter` in cents:"),
             Block::Rate(fixed.clone()),
-            Block::Story(remedy_picture),
+            Block::Story(fixed_picture),
         ],
         extension: None,
         questions: vec![
@@ -186,35 +188,37 @@ fn smallest() -> [Payment; 3] {
 
 fn stories([a, b, c]: [Payment; 3]) -> Result<(Story, Story), LessonError> {
     let orders = [[a, b, c], [c, b, a]];
-    let mut sketch = Sketch::new();
+    let mut diagram = Diagram::new();
     for (node, order) in (0_u16..).zip(orders) {
         for (_, cents) in order {
-            sketch.asks(node, &format!("add {}", cents as f64 / 100.0), "ok");
+            diagram.request(node, &format!("add {}", cents as f64 / 100.0), "ok");
         }
     }
+
     let sums = orders.map(|order| float_sum(&order));
-    sketch.asks(0, "read", &sums[0].to_string());
+    diagram.request(0, "read", &sums[0].to_string());
     let why = format!(
         "n0 shows {} and n1 shows {} after the same payments",
         sums[0], sums[1]
     );
-    sketch.asks_wrongly(1, "read", &sums[1].to_string(), &why);
-    let wrong = sketch.story("The same payments in two orders, as floats");
-    let mut sketch = Sketch::new();
+    diagram.wrong_request(1, "read", &sums[1].to_string(), &why);
+    let wrong = diagram.story("The same payments in two orders, as floats");
+
+    let mut diagram = Diagram::new();
     for (node, order) in (0_u16..).zip(orders) {
         for (_, cents) in order {
-            sketch.asks(
+            diagram.request(
                 node,
                 &format!("add {}", Amount::<Eur>::from_minor(cents.into())),
                 "ok",
             );
         }
-        let sum = joined(&order).map_err(|error| LessonError(error.to_string()))?;
-        sketch.asks(node, "read", &sum.to_string());
+        let sum = joined(&order)?;
+        diagram.request(node, "read", &sum.to_string());
     }
-    sketch.note("Result: the sum of integers does not depend on their order.");
+    diagram.conclude("the sum of integers does not depend on their order.");
     Ok((
         wrong,
-        sketch.story("The same payments in the same orders, in cents"),
+        diagram.story("The same payments in the same orders, in cents"),
     ))
 }

@@ -2,37 +2,39 @@
 
 use quipu_harness::history::{NemesisKind, Options};
 
-use crate::contest::{Contest, challenge, described};
+use crate::comparison::{Comparison, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Question, Report};
-use crate::specimen::Specimen;
-use crate::toys::{DeltasOnce, PerNode, ROUND, Told};
+use crate::test_node::TestNode;
+use crate::toys::{DeltasOnce, Gossiping, PerNode, ROUND};
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         nemesis: vec![NemesisKind::Partition],
         nemesis_interval: 2.0,
         quiet_time: 1.0,
         ..challenge()
     };
-    let deltas = Specimen::own("each add sent once", DeltasOnce::default);
-    let counter = Specimen::telling("state sent each round", || {
-        Told::in_rounds(PerNode::default(), ROUND)
+    let deltas = TestNode::own("each add sent once", DeltasOnce::default);
+    let counter = TestNode::gossiping("state sent each round", || {
+        Gossiping::in_rounds(PerNode::default(), ROUND)
     });
-    let contest = Contest::run(lab, &deltas, &counter, &options, lab.seeds(100))?;
+    let comparison = Comparison::run(lab, &deltas, &counter, &options, lab.seeds(100))?;
+
     let mut failure = vec![Block::text(format!(
         "This node sends each add to its peers once, and adds every number that it receives. Test: {}, \
          with partitions between nodes.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
+
     let duplicated = Options {
         nemesis: Vec::new(),
         duplicate: 0.02,
         ..options.clone()
     };
     let twice = lab.explore(&deltas, &duplicated, lab.seeds(100))?;
-    let twice = crate::figures::Rate::new(
+    let twice = crate::stats::Rate::new(
         "each add sent once, 2 % of messages delivered twice: failed tests",
         twice.failures,
         twice.seeds,
@@ -41,8 +43,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "Messages that arrive twice are as harmful as lost ones:",
     ));
     failure.push(Block::Rate(twice.clone()));
-    let mut claims = contest.claims();
+
+    let mut claims = comparison.claims();
     claims.push(crate::report::Claim::happens(&twice));
+
     Ok(Report {
         problem: vec![
             "With a shared store, every add needs a request to the store. Instead, each node could count \
@@ -52,7 +56,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
             Question::new(
@@ -61,10 +65,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "Because exactly-once delivery is expensive. With adds sent once as plain messages, {} \
                      of the tests failed under partitions, and {} when 2 % of the messages arrived twice. \
                      With states instead of adds, {} of {} failed on the same network.",
-                    contest.failing.rate.percent(),
+                    comparison.failing.rate.percent(),
                     twice.percent(),
-                    contest.remedy.rate.hits,
-                    contest.remedy.rate.trials
+                    comparison.correct.rate.hits,
+                    comparison.correct.rate.trials
                 ),
             ),
             Question::new(
@@ -72,7 +76,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 format!(
                     "{:.1} messages per operation here, each with one number per node. The message size \
                      grows with the number of nodes, not with the number of adds.",
-                    contest.remedy.found.messages_per_operation()
+                    comparison.correct.found.messages_per_operation()
                 ),
             ),
         ],

@@ -6,11 +6,11 @@ use quipu_harness::history::{Action, Options, Plan, Script, ScriptedOperation};
 use quipu_harness::run::shrink::Failing;
 use quipu_harness::run::{simulate, world_seed};
 
-use crate::figures::{Rate, Table};
-use crate::lab::{Lab, LessonError, tell};
+use crate::lab::{Lab, LessonError, replay};
 use crate::report::{Block, Claim, Question, Report, Story};
-use crate::specimen::Specimen;
-use crate::toys::{PerNode, Told};
+use crate::stats::{Rate, Table};
+use crate::test_node::TestNode;
+use crate::toys::{Gossiping, PerNode};
 
 const TICK: Duration = Duration::from_millis(500);
 /// The time of the add, in milliseconds.
@@ -18,14 +18,15 @@ const BEGIN: u64 = 600;
 /// The delays after which another node is read, in milliseconds.
 const AFTER: [u64; 5] = [10, 50, 125, 250, 490];
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(200);
-    let rounds = Specimen::telling("sent each round", || {
-        Told::in_rounds(PerNode::default(), TICK)
+    let rounds = TestNode::gossiping("sent each round", || {
+        Gossiping::in_rounds(PerNode::default(), TICK)
     });
-    let pushed = Specimen::telling("sent at once and each round", || {
-        Told::at_once(PerNode::default(), TICK)
+    let pushed = TestNode::gossiping("sent at once and each round", || {
+        Gossiping::at_once(PerNode::default(), TICK)
     });
+
     let mut table = Table::new([
         "time from add to read",
         "sent each round",
@@ -41,29 +42,33 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ];
         table.row([
             format!("{after} ms"),
-            row[0].figures(),
-            row[1].figures(),
-            row[2].figures(),
+            row[0].stats(),
+            row[1].stats(),
+            row[2].stats(),
         ]);
         at.push(row);
     }
+
     let schedule = shortest(&rounds, seeds)?;
-    let told = |node: &Specimen, title: &str| -> Result<Option<Story>, LessonError> {
-        let told = schedule
+    let story_for = |node: &TestNode, title: &str| -> Result<Option<Story>, LessonError> {
+        let story_for = schedule
             .as_ref()
-            .map(|schedule| tell(node, schedule, title))
+            .map(|schedule| replay(node, schedule, title))
             .transpose()?;
-        Ok(told.map(|(story, _)| story))
+        Ok(story_for.map(|(story, _)| story))
     };
-    let mut wrong = told(&rounds, "An add that another node does not show yet")?;
+    let mut wrong = story_for(&rounds, "An add that another node does not show yet")?;
     if let Some(story) = &mut wrong {
         story.lines.pop();
-        story.lines.push(
-            "Result: the read lacks an add that was acknowledged before, and no check forbids that.".into(),
-        );
+        story.lines.push(format!(
+            "{}: the read lacks an add that was acknowledged before, and no check forbids that.",
+            Story::CONCLUSION
+        ));
     }
-    let right = told(&pushed, "The same schedule, sent at once")?;
-    let (first, last) = (&at[1], &at[4]);
+    let right = story_for(&pushed, "The same schedule, sent at once")?;
+
+    let first = &at[1];
+    let last = &at[4];
     let failure = vec![
         Block::text(format!(
             "Two nodes send each other their whole state every {} ms. One receives an add, and some time \
@@ -76,7 +81,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             average.",
         ),
     ];
-    let remedy = vec![
+    let fix = vec![
         Block::Rate(first[1].clone()),
         Block::Table(table),
         Block::text(
@@ -84,11 +89,12 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
              the rounds give reliability.",
         ),
     ];
+
     Ok(Report {
         problem: problem(),
         failure: failure.into_iter().chain(wrong.map(Block::Story)).collect(),
         idea: idea(),
-        remedy: right.map(Block::Story).into_iter().chain(remedy).collect(),
+        fix: right.map(Block::Story).into_iter().chain(fix).collect(),
         extension: None,
         questions: questions(&at),
         claims: vec![
@@ -186,7 +192,7 @@ fn schedule(seed: u64, loss: f64, after: u64) -> Failing {
     }
 }
 
-fn misses(node: &Specimen, schedule: &Failing) -> Result<bool, LessonError> {
+fn misses(node: &TestNode, schedule: &Failing) -> Result<bool, LessonError> {
     let plan = Plan::Script(schedule.script.clone());
     let (run, _) = simulate(
         &schedule.options,
@@ -203,27 +209,27 @@ fn misses(node: &Specimen, schedule: &Failing) -> Result<bool, LessonError> {
 
 fn stale(
     lab: &Lab<'_>,
-    node: &Specimen,
+    node: &TestNode,
     loss: f64,
     after: u64,
     seeds: u64,
 ) -> Result<Rate, LessonError> {
-    let mut problem = None;
+    let mut failure = None;
     let what = format!("{}: reads that miss the add after {after} ms", node.label);
     let rate = lab.count(what, seeds, |seed| {
         match misses(node, &schedule(seed, loss, after)) {
             Ok(missed) => missed,
             Err(error) => {
-                problem = Some(error);
+                failure = Some(error);
                 false
             }
         }
     });
-    problem.map_or(Ok(rate), Err)
+    failure.map_or(Ok(rate), Err)
 }
 
 /// The first schedule on which a read misses the add.
-fn shortest(node: &Specimen, seeds: u64) -> Result<Option<Failing>, LessonError> {
+fn shortest(node: &TestNode, seeds: u64) -> Result<Option<Failing>, LessonError> {
     for seed in 0..seeds {
         let schedule = schedule(seed, 0.0, AFTER[1]);
         if misses(node, &schedule)? {

@@ -2,37 +2,38 @@
 
 use quipu_node::nodes::NodeKind;
 
-use crate::contest::{Contest, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let (options, seeds) = (challenge(), lab.seeds(100));
-    let (keys, slots) = (
-        Specimen::plain(NodeKind::Keys),
-        Specimen::plain(NodeKind::Slots),
-    );
-    let contest = Contest::run(lab, &keys, &slots, &options, seeds)?;
-    let cas = Measured::of(lab, &Specimen::plain(NodeKind::Cas), &options, seeds)?;
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
+    let options = challenge();
+    let seeds = lab.seeds(100);
+    let keys = TestNode::plain(NodeKind::Keys);
+    let slots = TestNode::plain(NodeKind::Slots);
+    let comparison = Comparison::run(lab, &keys, &slots, &options, seeds)?;
+    let cas = Measured::of(lab, &TestNode::plain(NodeKind::Cas), &options, seeds)?;
+
     let mut failure = vec![Block::text(format!(
         "In the node `keys`, each node writes only its own key, and a read sums all keys. Test: {}.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
     failure.push(Block::text(
         "For comparison, one shared key with compare-and-swap and plain reads:",
     ));
     failure.push(Block::Rate(cas.rate.clone()));
-    let mut claims = contest.claims();
+
+    let mut claims = comparison.claims();
     claims.push(Claim::new(
         "one key per node fails less often than one shared key with plain reads",
-        contest.failing.rate.share() < cas.rate.share(),
+        comparison.failing.rate.share() < cas.rate.share(),
     ));
     claims.push(Claim::new(
         "no update is lost: every failure is a stale read",
         {
-            contest
+            comparison
                 .failing
                 .found
                 .kinds
@@ -40,6 +41,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 .all(|kind| kind.starts_with("stale"))
         },
     ));
+
     Ok(Report {
         problem: vec![
             "The store refuses a swap if another node has changed the key, so more writers cause more \
@@ -48,7 +50,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
             Question::new(
@@ -57,8 +59,8 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "There is no contention: {:.1} messages per operation, independent of the other \
                      writers. Reads are still stale: {} of the tests ended with a stale read, and {} with \
                      one shared key.",
-                    contest.failing.found.messages_per_operation(),
-                    contest.failing.rate.percent(),
+                    comparison.failing.found.messages_per_operation(),
+                    comparison.failing.rate.percent(),
                     cas.rate.percent()
                 ),
             ),
@@ -66,9 +68,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 "What does a current read cost?",
                 format!(
                     "{:.1} messages per operation with a swap before each read; {} of {} tests failed.",
-                    contest.remedy.found.messages_per_operation(),
-                    contest.remedy.rate.hits,
-                    contest.remedy.rate.trials
+                    comparison.correct.found.messages_per_operation(),
+                    comparison.correct.rate.hits,
+                    comparison.correct.rate.trials
                 ),
             ),
         ],

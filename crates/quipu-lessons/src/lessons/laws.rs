@@ -4,10 +4,10 @@ use quipu_crdt::{GCounter, Lattice, NodeName, ReplicaId};
 use quipu_laws::{Failure, Past, Replica, Settings, Subject, check};
 use quipu_node::Rng;
 
-use crate::figures::{Rate, Table};
+use crate::diagram::Diagram;
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report, Story};
-use crate::sketch::Sketch;
+use crate::stats::{Rate, Table};
 
 /// A merge of two numbers.
 type Join = fn(f64, f64) -> f64;
@@ -131,15 +131,16 @@ impl Subject for Counting {
     clippy::unnecessary_wraps,
     reason = "all lessons have this signature, and others can fail"
 )]
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(300);
-    let (table, rates) = broken(lab, seeds);
+    let (table, rates) = violation_rates(lab, seeds);
     let settings = Settings {
         executions: seeds,
         ..Settings::default()
     };
     let found = check::<Adding>(&settings).err();
     let report = check::<Counting>(&settings);
+
     let mut failure = vec![
         Block::text(format!(
             "Four ways to merge two numbers, each tried on {seeds} random triples. How often is a law \
@@ -159,24 +160,26 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 .story
                 .iter()
                 .cloned()
-                .chain([format!("Result: {}.", found.detail)])
+                .chain([format!("{}: {}.", Story::CONCLUSION, found.detail)])
                 .collect(),
             picture: None,
         }));
     }
-    let (adding, wrong) = twice(
+
+    let (adding, wrong) = send_twice(
         Adding::new(replica(0)),
         Adding::new(replica(1)),
         "Merge by sum, with the \
         state sent twice",
     );
-    let (counting, right) = twice(
+    let (counting, right) = send_twice(
         Counting::new(replica(0)),
         Counting::new(replica(1)),
         "The same schedule with a G-Counter",
     );
     failure.push(Block::Story(adding));
-    let remedy = vec![
+
+    let fix = vec![
         Block::text(match &report {
             Ok(report) => {
                 format!("A G-Counter in the same executions: {report}; no law is broken.")
@@ -185,11 +188,12 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         }),
         Block::Story(counting),
     ];
+
     Ok(Report {
         problem: problem(),
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
         questions: questions(&rates, found.as_ref()),
         claims: claims(&rates, found.is_some(), report.is_ok(), [wrong, right]),
@@ -253,7 +257,12 @@ fn idea() -> Vec<String> {
     ]
 }
 
-fn claims(rates: &[Vec<Rate>], found: bool, lawful: bool, told_twice: [bool; 2]) -> Vec<Claim> {
+fn claims(
+    rates: &[Vec<Rate>],
+    found: bool,
+    lawful: bool,
+    correct_after_duplicate: [bool; 2],
+) -> Vec<Claim> {
     let only = |join: usize, law: usize| {
         rates[join]
             .iter()
@@ -272,13 +281,13 @@ fn claims(rates: &[Vec<Rate>], found: bool, lawful: bool, told_twice: [bool; 2])
         Claim::new("the executions find no bug in a G-Counter", lawful),
         Claim::new(
             "if the state is sent twice, the sum counts twice and the G-Counter does not",
-            told_twice == [false, true],
+            correct_after_duplicate == [false, true],
         ),
     ]
 }
 
 /// The rates at which each merge breaks each law.
-fn broken(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
+fn violation_rates(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
     let mut table = Table::new([
         "merge",
         "not commutative",
@@ -299,9 +308,9 @@ fn broken(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
             .collect();
         table.row([
             name.into(),
-            rates[0].figures(),
-            rates[1].figures(),
-            rates[2].figures(),
+            rates[0].stats(),
+            rates[1].stats(),
+            rates[2].stats(),
         ]);
         all.push(rates);
     }
@@ -316,33 +325,35 @@ const fn replica(node: u8) -> Replica {
 }
 
 /// One replica adds and sends the change twice to another. True if the other then shows the correct sum.
-fn twice<S: Subject<Operation = ()>>(mut one: S, mut other: S, title: &str) -> (Story, bool)
+fn send_twice<S: Subject<Operation = ()>>(mut one: S, mut other: S, title: &str) -> (Story, bool)
 where
     S::View: std::fmt::Debug,
 {
-    let mut sketch = Sketch::new();
+    let mut diagram = Diagram::new();
     let _delta = one.edit(&());
-    sketch.asks(0, "add 1", "ok");
+    diagram.request(0, "add 1", "ok");
     for _ in 0..2 {
         other.pull(&one);
-        sketch.tells(
+        diagram.send(
             0,
             1,
             &format!("state {:?}", one.view()),
             &format!("{:?}", other.view()),
         );
     }
-    let (shown, added) = (format!("{:?}", other.view()), format!("{:?}", one.view()));
+
+    let shown = format!("{:?}", other.view());
+    let added = format!("{:?}", one.view());
     if shown == added {
-        sketch.asks(1, "read", &shown);
-        sketch.note("Result: a state that was sent twice counts once.");
+        diagram.request(1, "read", &shown);
+        diagram.conclude("a state that was sent twice counts once.");
     } else {
-        sketch.asks_wrongly(
+        diagram.wrong_request(
             1,
             "read",
             &shown,
             &format!("it shows {shown}; {added} was added"),
         );
     }
-    (sketch.story(title), shown == added)
+    (diagram.story(title), shown == added)
 }

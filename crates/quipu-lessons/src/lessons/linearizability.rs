@@ -3,45 +3,49 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::contest::{Contest, Measured, challenge, load};
+use crate::comparison::{Comparison, Measured, challenge, load};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Extension, Question, Report};
-use crate::specimen::Specimen;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::LinKv,
         time_limit: 5,
         ..challenge()
     };
     let seeds = lab.seeds(60);
-    let stale = Specimen::plain(NodeKind::StaleKv);
-    let contest = Contest::run(
+    let stale = TestNode::plain(NodeKind::StaleKv);
+    let comparison = Comparison::run(
         lab,
         &stale,
-        &Specimen::plain(NodeKind::LinKv),
+        &TestNode::plain(NodeKind::LinKv),
         &options,
         seeds,
     )?;
+
     let one_server = Options {
         node_count: 1,
         ..options.clone()
     };
     let mut alone = Measured::of(lab, &stale, &one_server, seeds)?;
     alone.rate.what = format!("{} with one server: failed tests", stale.label);
+
     let mut failure = vec![Block::text(format!(
         "The node `stale-kv` keeps the registers in a store that is only sequentially consistent. Clients \
          read, write and compare-and-swap. Test: {}. A test fails if no order of the operations on a single \
          register explains the replies.",
         load(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
     failure.push(Block::text(
         "The same program passes every test if there is only one server:",
     ));
     failure.push(Block::Rate(alone.rate.clone()));
-    let mut claims = contest.claims();
+
+    let mut claims = comparison.claims();
     claims.push(Claim::never(&alone.rate));
+
     Ok(Report {
         problem: vec![
             "A client writes its new address through one server, and gets an acknowledgement. Then it reads \
@@ -54,9 +58,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: Some(extension()),
-        questions: questions(&contest, &alone),
+        questions: questions(&comparison, &alone),
         claims,
     })
 }
@@ -88,12 +92,12 @@ fn extension() -> Extension {
                these registers linearizable. That is easy with the store `lin-kv`. It is harder with \
                `seq-kv`, as the lesson on the chain shows."
                 .into(),
-        judge: "-w lin-kv --node-count 3 --rate 100 --time-limit 5",
+        test_args: "-w lin-kv --node-count 3 --rate 100 --time-limit 5",
     }
 }
 
 /// The interview questions.
-fn questions(contest: &Contest, alone: &Measured) -> Vec<Question> {
+fn questions(comparison: &Comparison, alone: &Measured) -> Vec<Question> {
     vec![
         Question::new(
             "What is the difference between linearizable and sequentially consistent?",
@@ -101,8 +105,8 @@ fn questions(contest: &Contest, alone: &Measured) -> Vec<Question> {
                 "Both have one order for all operations, but only a linearizable order agrees with real \
                  time. Here the weaker store failed {} of the tests, and the shortest failing run has {} \
                  operations.",
-                contest.failing.rate.percent(),
-                contest.operations()
+                comparison.failing.rate.percent(),
+                comparison.operations()
             ),
         ),
         Question::new(
@@ -112,8 +116,8 @@ fn questions(contest: &Contest, alone: &Measured) -> Vec<Question> {
                  three. A server that did all the writes has seen all of them.",
                 alone.rate.hits,
                 alone.rate.trials,
-                contest.failing.rate.hits,
-                contest.failing.rate.trials
+                comparison.failing.rate.hits,
+                comparison.failing.rate.trials
             ),
         ),
     ]

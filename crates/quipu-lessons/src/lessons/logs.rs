@@ -4,49 +4,51 @@ use quipu_harness::history::{Options, Workload};
 use quipu_harness::run::explore::Exploration;
 use quipu_node::nodes::NodeKind;
 
-use crate::contest::{Contest, Measured, challenge, described};
-use crate::figures::Table;
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::stats::Table;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::Kafka,
         time_limit: 5,
         ..challenge()
     };
     let seeds = lab.seeds(40);
-    let (lossy, swapping) = (
-        Specimen::plain(NodeKind::LossyKafka),
-        Specimen::plain(NodeKind::Kafka),
-    );
-    let contest = Contest::run(lab, &lossy, &swapping, &options, seeds)?;
-    let owned = Measured::of(lab, &Specimen::plain(NodeKind::OwnedKafka), &options, seeds)?;
+    let lossy = TestNode::plain(NodeKind::LossyKafka);
+    let swapping = TestNode::plain(NodeKind::Kafka);
+    let comparison = Comparison::run(lab, &lossy, &swapping, &options, seeds)?;
+    let owned = Measured::of(lab, &TestNode::plain(NodeKind::OwnedKafka), &options, seeds)?;
+
     let mut failure = vec![Block::text(format!(
         "The node `lossy-kafka` keeps each log in a shared store. To append a message, it reads the log and \
          writes it back with one more message. Test: {}. Then each client reads all logs from the \
          beginning.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
-    let mut remedy = vec![Block::text(
+    failure.extend(comparison.failure_blocks());
+
+    let mut fix = vec![Block::text(
         "The node `kafka` replaces the log only if it has not changed since it was read. It gives each \
          message a random number, so that it can find the message again if the store's reply is lost.",
     )];
-    remedy.extend(contest.remedy_blocks());
-    remedy.push(Block::text(
+    fix.extend(comparison.fix_blocks());
+    fix.push(Block::text(
         "`owned-kafka` gives each log an owner, the only server that appends to it, so it needs no store to \
          agree on offsets. Kafka itself works this way, and calls the owner the partition leader.",
     ));
-    remedy.extend(owned.blocks());
-    remedy.push(Block::Table(costs(&contest, &owned)));
-    let mut claims = contest.claims();
+    fix.extend(owned.blocks());
+    fix.push(Block::Table(costs(&comparison, &owned)));
+
+    let mut claims = comparison.claims();
     claims.push(Claim::never(&owned.rate));
     claims.push(Claim::new(
         "one owner per log needs fewer messages than compare-and-swap",
-        messages(&owned.found) < messages(&contest.remedy.found),
+        messages(&owned.found) < messages(&comparison.correct.found),
     ));
+
     Ok(Report {
         problem: vec![
             "A log is a list to which clients append messages: orders, payments, clicks. The server gives \
@@ -60,9 +62,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
-        questions: questions(&contest, &owned),
+        questions: questions(&comparison, &owned),
         claims,
     })
 }
@@ -72,9 +74,9 @@ fn messages(found: &Exploration) -> f64 {
     found.server_messages as f64 / found.operations.max(1) as f64
 }
 
-fn costs(contest: &Contest, owned: &Measured) -> Table {
+fn costs(comparison: &Comparison, owned: &Measured) -> Table {
     let mut table = Table::new(["node", "messages per operation"]);
-    for (node, measured) in [("kafka", &contest.remedy), ("owned-kafka", owned)] {
+    for (node, measured) in [("kafka", &comparison.correct), ("owned-kafka", owned)] {
         table.row([node.into(), format!("{:.1}", messages(&measured.found))]);
     }
     table
@@ -98,15 +100,15 @@ fn idea() -> Vec<String> {
 }
 
 /// The interview questions.
-fn questions(contest: &Contest, owned: &Measured) -> Vec<Question> {
+fn questions(comparison: &Comparison, owned: &Measured) -> Vec<Question> {
     vec![
         Question::new(
             "The server has acknowledged every message. Can one be missing?",
             format!(
                 "Yes, if two servers append to one log without coordination: {} of the tests lost a \
                  message. The shortest failing run found has {} operations.",
-                contest.failing.rate.percent(),
-                contest.operations()
+                comparison.failing.rate.percent(),
+                comparison.operations()
             ),
         ),
         Question::new(
@@ -116,7 +118,7 @@ fn questions(contest: &Contest, owned: &Measured) -> Vec<Question> {
                  messages per operation, compared with {:.1} for coordination through a store. The price is \
                  that while the leader is unreachable, nobody can append to its logs.",
                 messages(&owned.found),
-                messages(&contest.remedy.found)
+                messages(&comparison.correct.found)
             ),
         ),
     ]

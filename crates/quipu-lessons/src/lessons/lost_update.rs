@@ -2,26 +2,27 @@
 
 use quipu_node::nodes::{Fence, NodeKind};
 
-use crate::contest::{Contest, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = challenge();
-    let lossy = Specimen::built_in(NodeKind::Lossy, "--fence fresh", |settings| {
+    let lossy = TestNode::built_in(NodeKind::Lossy, "--fence fresh", |settings| {
         settings.fence = Fence::Fresh;
     });
-    let chain = Specimen::plain(NodeKind::Chain);
+    let chain = TestNode::plain(NodeKind::Chain);
     let plain = Measured::of(
         lab,
-        &Specimen::plain(NodeKind::Lossy),
+        &TestNode::plain(NodeKind::Lossy),
         &options,
         lab.seeds(60),
     )?;
-    let contest = Contest::run(lab, &lossy, &chain, &options, lab.seeds(60))?;
-    let wrong = contest.failing.wrong_finals();
-    let adds = contest.failing.found.operations / contest.failing.found.seeds.max(1);
+    let comparison = Comparison::run(lab, &lossy, &chain, &options, lab.seeds(60))?;
+
+    let wrong = comparison.failing.wrong_finals();
+    let adds = comparison.failing.found.operations / comparison.failing.found.seeds.max(1);
     let mut failure = vec![Block::text(format!(
         "The node `lossy` does this. Test: {}. A test fails if a final read returns a sum that no order of \
          the acknowledged adds can produce.",
@@ -33,14 +34,16 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
          lesson. To isolate lost updates, this variant writes a fresh value before each read, which makes \
          the read current (`--fence fresh`):",
     ));
-    failure.extend(contest.failure_blocks());
-    let mut claims = contest.claims();
+    failure.extend(comparison.failure_blocks());
+
+    let mut claims = comparison.claims();
     claims.push(Claim::happens(&plain.rate));
-    let kinds = &contest.failing.found.kinds;
+    let kinds = &comparison.failing.found.kinds;
     claims.push(Claim::new(
         "with current reads, every failure is a lost update",
         !kinds.is_empty() && kinds.keys().all(|kind| kind.starts_with("lost")),
     ));
+
     Ok(Report {
         problem: vec![
             "Several servers share a store, which keeps a counter under one key. A server answers `add` by \
@@ -50,7 +53,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
             Question::new(
@@ -59,7 +62,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "It is unlikely for one pair of requests, but likely in a whole test. With about \
                      {adds} operations per test, {} of the tests failed, and {} of all final reads were \
                      wrong.",
-                    contest.failing.rate.percent(),
+                    comparison.failing.rate.percent(),
                     wrong.percent()
                 ),
             ),
@@ -67,7 +70,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 "How short is the shortest run that loses an update?",
                 format!(
                     "The shortest run found here has {} operations, including reads.",
-                    contest.operations()
+                    comparison.operations()
                 ),
             ),
         ],

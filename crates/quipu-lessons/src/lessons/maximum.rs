@@ -2,30 +2,32 @@
 
 use quipu_harness::history::Options;
 
-use crate::contest::{Contest, challenge, described};
+use crate::comparison::{Comparison, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Question, Report};
-use crate::specimen::Specimen;
-use crate::toys::{OneNumber, PerNode, ROUND, Told};
+use crate::test_node::TestNode;
+use crate::toys::{Gossiping, OneNumber, PerNode, ROUND};
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         quiet_time: 1.0,
         ..challenge()
     };
-    let one = Specimen::telling("one shared number", || {
-        Told::at_once(OneNumber::default(), ROUND)
+    let one = TestNode::gossiping("one shared number", || {
+        Gossiping::at_once(OneNumber::default(), ROUND)
     });
-    let each = Specimen::telling("one number per node", || {
-        Told::at_once(PerNode::default(), ROUND)
+    let each = TestNode::gossiping("one number per node", || {
+        Gossiping::at_once(PerNode::default(), ROUND)
     });
-    let contest = Contest::run(lab, &one, &each, &options, lab.seeds(80))?;
+    let comparison = Comparison::run(lab, &one, &each, &options, lab.seeds(80))?;
+
     let mut failure = vec![Block::text(format!(
         "Each node keeps the sum, sends it to the others after every add, and keeps the larger one. There \
          are no faults. Test: {}.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
+
     Ok(Report {
         problem: vec![
             "A merge by maximum seems to discard information: of 5 and 7, only 7 remains. Does a G-Counter \
@@ -34,7 +36,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![Question::new(
             "Two replicas of a G-Counter are incremented at the same moment, then merged by maximum. \
@@ -42,13 +44,13 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             format!(
                 "Nothing: {} of {} tests failed. With one shared number {} failed, and the shortest \
                      failing run found has {} operations.",
-                contest.remedy.rate.hits,
-                contest.remedy.rate.trials,
-                contest.failing.rate.percent(),
-                contest.operations()
+                comparison.correct.rate.hits,
+                comparison.correct.rate.trials,
+                comparison.failing.rate.percent(),
+                comparison.operations()
             ),
         )],
-        claims: contest.claims(),
+        claims: comparison.claims(),
     })
 }
 

@@ -3,31 +3,33 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::contest::{Contest, challenge, described};
+use crate::comparison::{Comparison, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Question, Report};
-use crate::specimen::Specimen;
-use crate::toys::{LastWriter, ROUND, Told};
+use crate::test_node::TestNode;
+use crate::toys::{Gossiping, LastWriter, ROUND};
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::MvRegister,
         quiet_time: 1.0,
         ..challenge()
     };
-    let last = Specimen::telling("last writer wins", || {
-        Told::at_once(LastWriter::default(), ROUND)
+    let last = TestNode::gossiping("last writer wins", || {
+        Gossiping::at_once(LastWriter::default(), ROUND)
     });
-    let register = Specimen::plain(NodeKind::MvRegister);
-    let contest = Contest::run(lab, &last, &register, &options, lab.seeds(80))?;
-    let writes = contest.failing.found.operations / contest.failing.found.seeds.max(1);
+    let register = TestNode::plain(NodeKind::MvRegister);
+    let comparison = Comparison::run(lab, &last, &register, &options, lab.seeds(80))?;
+
+    let writes = comparison.failing.found.operations / comparison.failing.found.seeds.max(1);
     let mut failure = vec![Block::text(format!(
         "This register keeps the write with the highest number, and sends it to the others at once. The \
          check requires that a value is replaced only by a client that has read it, and that the final \
          reads account for every write. Test: {}, without faults.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
+
     Ok(Report {
         problem: vec![
             "Two users write the same field at the same time. Many systems keep only the later value. What \
@@ -36,7 +38,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![Question::new(
             "How often does last-writer-wins lose data?",
@@ -44,13 +46,13 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 "Whenever two writes are concurrent. Here, {} of the tests with {writes} operations \
                      lost an acknowledged write that no later writer had read. With a multi-value \
                      register, {} of {} did. The shortest failing run has {} operations.",
-                contest.failing.rate.percent(),
-                contest.remedy.rate.hits,
-                contest.remedy.rate.trials,
-                contest.operations()
+                comparison.failing.rate.percent(),
+                comparison.correct.rate.hits,
+                comparison.correct.rate.trials,
+                comparison.operations()
             ),
         )],
-        claims: contest.claims(),
+        claims: comparison.claims(),
     })
 }
 

@@ -3,13 +3,13 @@
 use quipu_harness::history::{NemesisKind, Options};
 use quipu_node::nodes::{Fence, NodeKind};
 
-use crate::contest::{Contest, Measured, challenge, described};
-use crate::figures::percent;
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::stats::percent;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let many = lab.seeds(2_000);
     let few = many.min(150);
     let options = Options {
@@ -17,12 +17,13 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         nemesis: vec![NemesisKind::Partition],
         ..challenge()
     };
-    let random = Specimen::built_in(NodeKind::Cas, "--fence random", |settings| {
+    let random = TestNode::built_in(NodeKind::Cas, "--fence random", |settings| {
         settings.fence = Fence::Random;
     });
-    let gossip = Specimen::plain(NodeKind::Gossip);
-    let keys = Specimen::plain(NodeKind::Keys);
-    let contest = Contest::run(lab, &keys, &gossip, &options, few)?;
+    let gossip = TestNode::plain(NodeKind::Gossip);
+    let keys = TestNode::plain(NodeKind::Keys);
+
+    let comparison = Comparison::run(lab, &keys, &gossip, &options, few)?;
     let rare = Measured::of(lab, &random, &options, few)?;
     let all = Measured::of(
         lab,
@@ -33,38 +34,42 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         },
         many,
     )?;
-    let three = (1.0 - contest.failing.rate.share()).powi(3);
+
+    let three_passes = (1.0 - comparison.failing.rate.share()).powi(3);
     let mut failure = vec![Block::text(format!(
         "The official test of the challenge: {}, with partitions. The node `keys` is wrong, but it passes \
          most of its tests.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
     failure.push(Block::text(format!(
         "It would pass three tests in a row with a probability of {}. Other bugs are rarer. The next node \
          writes a random number below 100 before each read. Sometimes the store already holds this number, \
          so the write changes nothing:",
-        percent(three)
+        percent(three_passes)
     )));
     failure.extend(rare.blocks());
+
     let (_, high) = all.rate.interval();
-    let mut remedy = contest.remedy_blocks();
-    remedy.push(Block::text(format!(
+    let mut fix = comparison.fix_blocks();
+    fix.push(Block::text(format!(
         "The same node on {many} seeds, with every single read checked \
         (`--strict`):"
     )));
-    remedy.extend(all.blocks());
-    let mut claims = contest.claims();
+    fix.extend(all.blocks());
+
+    let mut claims = comparison.claims();
     claims.push(Claim::never(&all.rate));
     claims.push(Claim::new(
         "the random write fails far less often than plain reads",
-        contest.failing.rate.exceeds(&rare.rate),
+        comparison.failing.rate.exceeds(&rare.rate),
     ));
+
     Ok(Report {
         problem: vec!["Your node passes the test. Is it correct?".into()],
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
         questions: vec![
             Question::new(
@@ -73,8 +78,8 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "A node that fails {} of the tests passes three in a row with a probability of {}. \
                      After {} seeds without a failure, the failure rate is below {:.3} % (95 % \
                      confidence).",
-                    contest.failing.rate.percent(),
-                    percent(three),
+                    comparison.failing.rate.percent(),
+                    percent(three_passes),
                     all.rate.trials,
                     100.0 * high
                 ),
@@ -84,7 +89,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 format!(
                     "No. It talks only to the store, which stays reachable. It failed in {} of the tests \
                      here, about as often as without partitions in the lesson `key-per-node`.",
-                    contest.failing.rate.percent()
+                    comparison.failing.rate.percent()
                 ),
             ),
         ],

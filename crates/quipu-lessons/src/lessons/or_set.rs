@@ -3,28 +3,30 @@
 use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_node::nodes::{NodeKind, Remedy};
 
-use crate::contest::{Contest, challenge, described};
+use crate::comparison::{Comparison, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Question, Report};
-use crate::specimen::Specimen;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::OrSet,
         nemesis: vec![NemesisKind::Partition],
         nemesis_interval: 2.0,
         ..challenge()
     };
-    let union = Specimen::built_in(NodeKind::OrSet, "--without context", |settings| {
+    let union = TestNode::built_in(NodeKind::OrSet, "--without context", |settings| {
         settings.without = Some(Remedy::Context);
     });
-    let set = Specimen::plain(NodeKind::OrSet);
-    let contest = Contest::run(lab, &union, &set, &options, lab.seeds(60))?;
+    let set = TestNode::plain(NodeKind::OrSet);
+    let comparison = Comparison::run(lab, &union, &set, &options, lab.seeds(60))?;
+
     let mut failure = vec![Block::text(format!(
         "This set merges by union: a node adds every element that it receives. Test: {}, with partitions.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
+
     Ok(Report {
         problem: vec![
             "A grow-only set can be merged by union. A set with removal cannot: if one node has removed `x` \
@@ -33,7 +35,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
             Question::new(
@@ -42,10 +44,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "Because the merge treats an old copy as a new element. This happened in {} of the \
                      tests, and the shortest failing run has {} operations. With a causal context, {} of \
                      {} tests failed.",
-                    contest.failing.rate.percent(),
-                    contest.operations(),
-                    contest.remedy.rate.hits,
-                    contest.remedy.rate.trials
+                    comparison.failing.rate.percent(),
+                    comparison.operations(),
+                    comparison.correct.rate.hits,
+                    comparison.correct.rate.trials
                 ),
             ),
             Question::new(
@@ -53,11 +55,11 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 format!(
                     "No. An add and a remove are also concurrent if neither node has received the other's \
                      message yet. The union's shortest failing run has {} faults.",
-                    contest.shortest.as_ref().map_or(0, |it| it.schedule.script.faults.len())
+                    comparison.shortest.as_ref().map_or(0, |it| it.schedule.script.faults.len())
                 ),
             ),
         ],
-        claims: contest.claims(),
+        claims: comparison.claims(),
     })
 }
 

@@ -3,31 +3,33 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::contest::{Contest, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
-use crate::toys::{Halves, PerNode, ROUND, Told};
+use crate::test_node::TestNode;
+use crate::toys::{Gossiping, Halves, PerNode, ROUND};
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::PnCounter,
         quiet_time: 1.0,
         ..challenge()
     };
     let seeds = lab.seeds(80);
-    let half = Specimen::telling("decrements not merged", || {
-        Told::at_once(Halves::new(false), ROUND)
+    let half = TestNode::gossiping("decrements not merged", || {
+        Gossiping::at_once(Halves::new(false), ROUND)
     });
-    let whole = Specimen::telling("both halves merged", || {
-        Told::at_once(Halves::new(true), ROUND)
+    let whole = TestNode::gossiping("both halves merged", || {
+        Gossiping::at_once(Halves::new(true), ROUND)
     });
-    let contest = Contest::run(lab, &half, &whole, &options, seeds)?;
-    let single = Specimen::telling("one number per node, also decreased", || {
-        Told::at_once(PerNode::default(), ROUND)
+    let comparison = Comparison::run(lab, &half, &whole, &options, seeds)?;
+
+    let single = TestNode::gossiping("one number per node, also decreased", || {
+        Gossiping::at_once(PerNode::default(), ROUND)
     });
     let single = Measured::of(lab, &single, &options, seeds)?;
-    let built_in = Measured::of(lab, &Specimen::plain(NodeKind::Gossip), &options, seeds)?;
+    let built_in = Measured::of(lab, &TestNode::plain(NodeKind::Gossip), &options, seeds)?;
+
     let mut failure = vec![
         Block::text(format!(
             "The first attempt is a G-Counter in which a node may also decrease its own number. The \
@@ -41,15 +43,18 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
              merges only the first counter.",
         ),
     ];
-    failure.extend(contest.failure_blocks());
-    let mut remedy = contest.remedy_blocks();
-    remedy.push(Block::text(
+    failure.extend(comparison.failure_blocks());
+
+    let mut fix = comparison.fix_blocks();
+    fix.push(Block::text(
         "The PN-Counter of the library, gossiped between the nodes:",
     ));
-    remedy.extend(built_in.blocks());
-    let mut claims = contest.claims();
+    fix.extend(built_in.blocks());
+
+    let mut claims = comparison.claims();
     claims.push(Claim::happens(&single.rate));
     claims.push(Claim::never(&built_in.rate));
+
     Ok(Report {
         problem: vec![
             "A counter of likes must also go down. But a G-Counter is merged by maximum, so its numbers \
@@ -58,7 +63,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
         questions: vec![
             Question::new(
@@ -67,8 +72,8 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "Because a merge cannot distinguish a decrement from an old value: {} of the tests \
                      failed with one number per node, and {} of {} with two.",
                     single.rate.percent(),
-                    contest.remedy.rate.hits,
-                    contest.remedy.rate.trials
+                    comparison.correct.rate.hits,
+                    comparison.correct.rate.trials
                 ),
             ),
             Question::new(
@@ -76,8 +81,8 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 format!(
                     "One with several replicas: {} of the tests here failed, and the shortest failing run \
                      has {} operations.",
-                    contest.failing.rate.percent(),
-                    contest.operations()
+                    comparison.failing.rate.percent(),
+                    comparison.operations()
                 ),
             ),
         ],

@@ -2,14 +2,14 @@
 
 mod session;
 
-use crate::figures::{Rate, Table, median};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use session::{LATENCY, OPERATIONS, Session, Way, told};
+use crate::stats::{Rate, Table, median};
+use session::{LATENCY, Method, OPERATIONS, Session, add_then_read};
 
-/// All sessions that use one way.
+/// All sessions that use one method.
 struct Sessions {
-    way: Way,
+    method: Method,
     violations: Rate,
     answered: Rate,
     write_millis: f64,
@@ -20,13 +20,15 @@ struct Sessions {
     clippy::unnecessary_wraps,
     reason = "all lessons have this signature, and others can fail"
 )]
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(60);
-    let (mut calm, mut cut) = (Vec::new(), Vec::new());
-    for way in Way::ALL {
-        calm.push(sessions(lab, way, false, seeds));
-        cut.push(sessions(lab, way, true, seeds));
+    let mut healthy = Vec::new();
+    let mut partitioned = Vec::new();
+    for method in Method::ALL {
+        healthy.push(sessions(lab, method, false, seeds));
+        partitioned.push(sessions(lab, method, true, seeds));
     }
+
     let mut table = Table::new([
         "method",
         "sessions with a missing write",
@@ -35,28 +37,33 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "answered",
         "answered with one node cut off",
     ]);
-    for (calm, cut) in calm.iter().zip(&cut) {
+    for (healthy, partitioned) in healthy.iter().zip(&partitioned) {
         table.row([
-            calm.way.name().into(),
-            calm.violations.figures(),
-            format!("{:.0} ms", calm.write_millis),
-            format!("{:.0} ms", calm.read_millis),
-            calm.answered.percent(),
-            cut.answered.percent(),
+            healthy.method.name().into(),
+            healthy.violations.stats(),
+            format!("{:.0} ms", healthy.write_millis),
+            format!("{:.0} ms", healthy.read_millis),
+            healthy.answered.percent(),
+            partitioned.answered.percent(),
         ]);
     }
-    let any = &calm[0];
-    let (wrong, first) = told(
-        Way::AnyNode,
+
+    let any = &healthy[0];
+    let (wrong, first) = add_then_read(
+        Method::AnyNode,
         "An add at n1, and after its reply a read at n2",
     );
     let mut shown = vec![first];
     let mut right = Vec::new();
-    for way in [Way::Token, Way::Synchronous, Way::Linearizable] {
-        let (story, read) = told(way, &format!("The same requests with: {}", way.name()));
+    for method in [Method::Token, Method::Synchronous, Method::Linearizable] {
+        let (story, read) = add_then_read(
+            method,
+            &format!("The same requests with: {}", method.name()),
+        );
         right.push(Block::Story(story));
         shown.push(read);
     }
+
     Ok(Report {
         problem: problem(),
         failure: vec![
@@ -68,7 +75,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Story(wrong),
         ],
         idea: idea(),
-        remedy: [
+        fix: [
             Block::text("All methods on the same seeds:"),
             Block::Table(table),
         ]
@@ -76,12 +83,12 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         .chain(right)
         .collect(),
         extension: None,
-        questions: questions(&calm, &cut),
-        claims: claims(&calm, &cut, &shown),
+        questions: questions(&healthy, &partitioned),
+        claims: claims(&healthy, &partitioned, &shown),
     })
 }
 
-fn questions(calm: &[Sessions], cut: &[Sessions]) -> Vec<Question> {
+fn questions(healthy: &[Sessions], partitioned: &[Sessions]) -> Vec<Question> {
     vec![
         Question::new(
             "Which methods add no latency to writes?",
@@ -89,13 +96,13 @@ fn questions(calm: &[Sessions], cut: &[Sessions]) -> Vec<Question> {
                 "Sticky sessions ({:.0} ms per write, {:.0} ms per read) and causal tokens ({:.0} and \
                  {:.0} ms). {} and {} of the sessions missed a write, compared with {} without either \
                  method.",
-                calm[1].write_millis,
-                calm[1].read_millis,
-                calm[2].write_millis,
-                calm[2].read_millis,
-                calm[1].violations.percent(),
-                calm[2].violations.percent(),
-                calm[0].violations.percent()
+                healthy[1].write_millis,
+                healthy[1].read_millis,
+                healthy[2].write_millis,
+                healthy[2].read_millis,
+                healthy[1].violations.percent(),
+                healthy[2].violations.percent(),
+                healthy[0].violations.percent()
             ),
         ),
         Question::new(
@@ -103,10 +110,10 @@ fn questions(calm: &[Sessions], cut: &[Sessions]) -> Vec<Question> {
             format!(
                 "Share of requests that succeeded: sticky session {}, causal token {}, synchronous \
                  replication {}, linearizable store {}. The store itself stayed reachable in this test.",
-                cut[1].answered.percent(),
-                cut[2].answered.percent(),
-                cut[3].answered.percent(),
-                cut[4].answered.percent()
+                partitioned[1].answered.percent(),
+                partitioned[2].answered.percent(),
+                partitioned[3].answered.percent(),
+                partitioned[4].answered.percent()
             ),
         ),
     ]
@@ -141,9 +148,9 @@ fn idea() -> Vec<String> {
     ]
 }
 
-fn claims(calm: &[Sessions], cut: &[Sessions], shown: &[Option<i128>]) -> Vec<Claim> {
-    let mut claims = vec![Claim::happens(&calm[0].violations)];
-    for sessions in calm[1..].iter().chain(&cut[1..]) {
+fn claims(healthy: &[Sessions], partitioned: &[Sessions], shown: &[Option<i128>]) -> Vec<Claim> {
+    let mut claims = vec![Claim::happens(&healthy[0].violations)];
+    for sessions in healthy[1..].iter().chain(&partitioned[1..]) {
         claims.push(Claim::never(&sessions.violations));
     }
     claims.push(Claim::new(
@@ -152,38 +159,42 @@ fn claims(calm: &[Sessions], cut: &[Sessions], shown: &[Option<i128>]) -> Vec<Cl
     ));
     claims.push(Claim::new(
         "with sticky sessions, every request succeeds while a node is cut off",
-        cut[1].answered.hits == cut[1].answered.trials,
+        partitioned[1].answered.hits == partitioned[1].answered.trials,
     ));
     claims.push(Claim::new(
         "with synchronous replication, some requests fail while a node is cut off",
-        cut[3].answered.hits < cut[3].answered.trials,
+        partitioned[3].answered.hits < partitioned[3].answered.trials,
     ));
     claims.push(Claim::new(
         "writes take longer with synchronous replication than with sticky sessions",
-        calm[3].write_millis > calm[1].write_millis,
+        healthy[3].write_millis > healthy[1].write_millis,
     ));
     claims
 }
 
-fn sessions(lab: &Lab<'_>, way: Way, cut_off: bool, seeds: u64) -> Sessions {
-    let (mut asked, mut answered) = (0, 0);
-    let (mut writes, mut reads) = (Vec::new(), Vec::new());
+fn sessions(lab: &Lab<'_>, method: Method, cut_off: bool, seeds: u64) -> Sessions {
+    let mut asked = 0;
+    let mut answered = 0;
+    let mut writes = Vec::new();
+    let mut reads = Vec::new();
+
     let when = if cut_off {
         " while one node is cut off"
     } else {
         ""
     };
-    let what = format!("{}{when}: sessions with a missing write", way.name());
+    let what = format!("{}{when}: sessions with a missing write", method.name());
     let violations = lab.count(what, seeds, |seed| {
-        let session = Session::run(way, cut_off, seed);
+        let session = Session::run(method, cut_off, seed);
         asked += session.asked;
         answered += session.answered;
         writes.extend(session.write_millis);
         reads.extend(session.read_millis);
         session.violations > 0
     });
+
     Sessions {
-        way,
+        method,
         violations,
         answered: Rate::new("answered", answered, asked),
         write_millis: median(writes),

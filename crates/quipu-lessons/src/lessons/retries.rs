@@ -5,14 +5,15 @@ use std::time::Duration;
 use quipu_harness::history::Options;
 use quipu_node::nodes::{Fence, NodeKind, Settings};
 
-use crate::contest::{Contest, Measured, challenge, described};
-use crate::figures::{Rate, Table};
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::stats::{Rate, Table};
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let (loss, seeds) = (0.01, lab.seeds(60));
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
+    let loss = 0.01;
+    let seeds = lab.seeds(60);
     let options = Options {
         loss,
         ..challenge()
@@ -23,10 +24,11 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         settings.question_timeout = Duration::from_millis(300);
     };
     let flags = "--fence fresh --blind-retry --question-timeout 300";
-    let blind = Specimen::built_in(NodeKind::Cas, flags, eager);
-    let chain = Specimen::plain(NodeKind::Chain);
-    let contest = Contest::run(lab, &blind, &chain, &options, seeds)?;
-    let honest = Specimen::built_in(NodeKind::Cas, "--fence fresh", |settings| {
+    let blind = TestNode::built_in(NodeKind::Cas, flags, eager);
+    let chain = TestNode::plain(NodeKind::Chain);
+    let comparison = Comparison::run(lab, &blind, &chain, &options, seeds)?;
+
+    let honest = TestNode::built_in(NodeKind::Cas, "--fence fresh", |settings| {
         settings.fence = Fence::Fresh;
     });
     let mut table = Table::new([
@@ -35,14 +37,14 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "reported as unknown",
         "checked, then retried",
     ]);
-    let mut claims = contest.claims();
+    let mut claims = comparison.claims();
     let mut rarely = String::new();
     for loss in [0.0, 0.001, 0.01] {
         let options = Options {
             loss,
             ..options.clone()
         };
-        let rate = |node: &Specimen, does: &str| -> Result<Rate, LessonError> {
+        let rate = |node: &TestNode, does: &str| -> Result<Rate, LessonError> {
             let rate = Measured::of(lab, node, &options, seeds)?.rate;
             Ok(Rate {
                 what: format!("{does}, {} % lost: failed tests", 100.0 * loss),
@@ -52,11 +54,12 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         let blind = rate(&blind, "retried")?;
         let honest = rate(&honest, "reported as unknown")?;
         let settled = rate(&chain, "checked, then retried")?;
+
         table.row([
             format!("{} %", 100.0 * loss),
-            blind.figures(),
-            honest.figures(),
-            settled.figures(),
+            blind.stats(),
+            honest.stats(),
+            settled.stats(),
         ]);
         claims.extend([Claim::never(&honest), Claim::never(&settled)]);
         if loss == 0.0 {
@@ -66,37 +69,40 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             rarely = blind.percent();
         }
     }
+
     let mut failure = vec![Block::text(format!(
         "This compare-and-swap counter retries if the store's reply does not arrive. {} % of all messages \
          between nodes and the store are lost. Test: {}.",
         100.0 * loss,
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
-    let mut remedy = contest.remedy_blocks();
-    remedy.push(Block::Table(table));
+    failure.extend(comparison.failure_blocks());
+
+    let mut fix = comparison.fix_blocks();
+    fix.push(Block::Table(table));
+
     Ok(Report {
         problem: problem(),
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
-        questions: questions(&contest, &rarely, loss),
+        questions: questions(&comparison, &rarely, loss),
         claims,
     })
 }
 
-fn questions(contest: &Contest, rarely: &str, loss: f64) -> Vec<Question> {
-    let available = |measured: &Measured| crate::figures::percent(measured.found.availability());
+fn questions(comparison: &Comparison, rarely: &str, loss: f64) -> Vec<Question> {
+    let available = |measured: &Measured| crate::stats::percent(measured.found.availability());
     vec![
         Question::new(
             "One message in a thousand is lost, and the client retries. Does it matter?",
             format!(
                 "Yes. At 0.1 % loss, {rarely} of the tests with {} operations counted an add twice. At {} \
                  % loss, {} did.",
-                contest.failing.found.operations / contest.failing.found.seeds.max(1),
+                comparison.failing.found.operations / comparison.failing.found.seeds.max(1),
                 100.0 * loss,
-                contest.failing.rate.percent()
+                comparison.failing.rate.percent()
             ),
         ),
         Question::new(
@@ -104,10 +110,10 @@ fn questions(contest: &Contest, rarely: &str, loss: f64) -> Vec<Question> {
             format!(
                 "{:.1} messages per operation instead of {:.1}; {} of the operations succeeded, and {} \
                  with blind retries.",
-                contest.remedy.found.messages_per_operation(),
-                contest.failing.found.messages_per_operation(),
-                available(&contest.remedy),
-                available(&contest.failing)
+                comparison.correct.found.messages_per_operation(),
+                comparison.failing.found.messages_per_operation(),
+                available(&comparison.correct),
+                available(&comparison.failing)
             ),
         ),
     ]

@@ -3,51 +3,54 @@
 use quipu_harness::history::Options;
 use quipu_node::nodes::NodeKind;
 
-use crate::contest::{Contest, Measured, challenge, described};
-use crate::figures::{Rate, Table};
+use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::stats::{Rate, Table};
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let (options, seeds) = (challenge(), lab.seeds(100));
-    let (cas, chain) = (
-        Specimen::plain(NodeKind::Cas),
-        Specimen::plain(NodeKind::Chain),
-    );
-    let contest = Contest::run(lab, &cas, &chain, &options, seeds)?;
-    let patient = Options {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
+    let options = challenge();
+    let seeds = lab.seeds(100);
+    let cas = TestNode::plain(NodeKind::Cas);
+    let chain = TestNode::plain(NodeKind::Chain);
+    let comparison = Comparison::run(lab, &cas, &chain, &options, seeds)?;
+
+    let long_quiet = Options {
         quiet_time: 1000.0,
         ..options.clone()
     };
-    let patient = Measured::of(lab, &cas, &patient, seeds)?;
+    let long_quiet = Measured::of(lab, &cas, &long_quiet, seeds)?;
     let (by_nodes, few, many) = by_nodes(lab, &cas, &options, seeds)?;
+
     let mut failure = vec![Block::text(format!(
         "The node `cas` loses no update: it adds by compare-and-swap and repeats the swap until it \
          succeeds. Its reads are plain reads. Test: {}.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
     failure.push(Block::text(format!(
         "Waiting longer does not help. The same test with {} s without requests before the final reads, \
          instead of {} s:",
         1000, options.quiet_time
     )));
-    failure.push(Block::Rate(patient.rate.clone()));
+    failure.push(Block::Rate(long_quiet.rate.clone()));
     failure.push(Block::text(
         "With more nodes, more tests fail, because more nodes can lag behind:",
     ));
     failure.push(Block::Table(by_nodes));
-    let mut claims = contest.claims();
+
+    let mut claims = comparison.claims();
     claims.push(Claim::new(
         "a longer quiet time makes no significant difference",
-        !contest.failing.rate.exceeds(&patient.rate)
-            && !patient.rate.exceeds(&contest.failing.rate),
+        !comparison.failing.rate.exceeds(&long_quiet.rate)
+            && !long_quiet.rate.exceeds(&comparison.failing.rate),
     ));
     claims.push(Claim::new(
         "more nodes fail more often",
         many.share() > few.share(),
     ));
+
     Ok(Report {
         problem: vec![
             "The store is sequentially consistent: there is a single order of all operations, and it \
@@ -57,7 +60,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
             Question::new(
@@ -66,16 +69,16 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "No. After {} s without requests {} of the tests failed, and after {} s {}. The two \
                      intervals overlap.",
                     options.quiet_time,
-                    contest.failing.rate.percent(),
+                    comparison.failing.rate.percent(),
                     1000,
-                    patient.rate.percent()
+                    long_quiet.rate.percent()
                 ),
             ),
             Question::new(
                 "Many tests fail. How many reads are stale?",
                 format!(
                     "{} of the final reads. Each test has {} of them and fails if one is wrong.",
-                    contest.failing.wrong_finals().percent(),
+                    comparison.failing.wrong_finals().percent(),
                     options.concurrency
                 ),
             ),
@@ -103,7 +106,7 @@ fn idea() -> Vec<String> {
 /// The failure rates with few and with many nodes, and the table of all.
 fn by_nodes(
     lab: &Lab<'_>,
-    node: &Specimen,
+    node: &TestNode,
     options: &Options,
     seeds: u64,
 ) -> Result<(Table, Rate, Rate), LessonError> {
@@ -116,9 +119,10 @@ fn by_nodes(
             ..options.clone()
         };
         let rate = Measured::of(lab, node, &options, seeds)?.rate;
-        table.row([count.to_string(), rate.figures()]);
+        table.row([count.to_string(), rate.stats()]);
         rates.push(rate);
     }
+
     let many = rates.pop().unwrap_or_else(|| Rate::new("", 0, 0));
     Ok((table, rates.swap_remove(0), many))
 }

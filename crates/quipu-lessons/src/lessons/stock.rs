@@ -3,30 +3,33 @@
 use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_node::nodes::{NodeKind, Remedy};
 
-use crate::contest::{Contest, challenge, described};
-use crate::figures::percent;
+use crate::comparison::{Comparison, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Extension, Question, Report};
-use crate::specimen::Specimen;
+use crate::stats::percent;
+use crate::test_node::TestNode;
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::BoundedCounter,
         nemesis: vec![NemesisKind::Partition],
         nemesis_interval: 2.0,
         ..challenge()
     };
-    let looks = Specimen::built_in(NodeKind::BoundedCounter, "--without escrow", |settings| {
+    let unguarded = TestNode::built_in(NodeKind::BoundedCounter, "--without escrow", |settings| {
         settings.without = Some(Remedy::Escrow);
     });
-    let escrow = Specimen::plain(NodeKind::BoundedCounter);
-    let contest = Contest::run(lab, &looks, &escrow, &options, lab.seeds(80))?;
-    let done = |found: &quipu_harness::run::explore::Exploration| percent(found.availability());
+    let escrow = TestNode::plain(NodeKind::BoundedCounter);
+    let comparison = Comparison::run(lab, &unguarded, &escrow, &options, lab.seeds(80))?;
+
+    let availability =
+        |found: &quipu_harness::run::explore::Exploration| percent(found.availability());
     let mut failure = vec![Block::text(format!(
         "This PN-Counter sells if the node's own data shows enough stock. Test: {}, with partitions.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
+
     Ok(Report {
         problem: vec![
             "Ten items are in stock, and three nodes sell them. They must never sell more than ten. A \
@@ -36,7 +39,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy: contest.remedy_blocks(),
+        fix: comparison.fix_blocks(),
         extension: Some(extension()),
         questions: vec![
             Question::new(
@@ -45,19 +48,19 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "Yes, with rights that are distributed in advance: {} of {} tests oversold, compared \
                      with {} if nodes check the local count. The cost is refused sales: {} of the \
                      operations succeeded, compared with {}.",
-                    contest.remedy.rate.hits,
-                    contest.remedy.rate.trials,
-                    contest.failing.rate.percent(),
-                    done(&contest.remedy.found),
-                    done(&contest.failing.found)
+                    comparison.correct.rate.hits,
+                    comparison.correct.rate.trials,
+                    comparison.failing.rate.percent(),
+                    availability(&comparison.correct.found),
+                    availability(&comparison.failing.found)
                 ),
             ),
             Question::new(
                 "How short is the shortest run that oversells?",
-                format!("The shortest failing run found has {} operations.", contest.operations()),
+                format!("The shortest failing run found has {} operations.", comparison.operations()),
             ),
         ],
-        claims: contest.claims(),
+        claims: comparison.claims(),
     })
 }
 
@@ -82,6 +85,6 @@ fn extension() -> Extension {
             "Refuse a negative delta, with error 22, if it could take the total below zero. Give each node \
                the rights to sell what was added there, and transfer rights when a node has none left."
                 .into(),
-        judge: "-w bounded-counter --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
+        test_args: "-w bounded-counter --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
     }
 }

@@ -7,35 +7,36 @@ use std::collections::BTreeMap;
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::{NodeKind, Remedy};
 
-use crate::contest::{Contest, challenge, described};
-use crate::figures::{Rate, Table};
+use crate::comparison::{Comparison, challenge, described};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report, Story};
-use crate::specimen::Specimen;
+use crate::stats::{Rate, Table};
+use crate::test_node::TestNode;
 use orders::{ORDERS, Typing, runs, story, typed};
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::Text,
         rate: 30.0,
         ..challenge()
     };
-    let by_index = Specimen::built_in(NodeKind::Text, "--without origins", |settings| {
+    let by_index = TestNode::built_in(NodeKind::Text, "--without origins", |settings| {
         settings.without = Some(Remedy::Origins);
     });
-    let text = Specimen::plain(NodeKind::Text);
-    let mut contest = Contest::run(lab, &by_index, &text, &options, lab.seeds(40))?;
-    if let Some(shortest) = &mut contest.shortest {
-        in_latin([&mut shortest.failing, &mut shortest.remedy]);
+    let text = TestNode::plain(NodeKind::Text);
+    let mut comparison = Comparison::run(lab, &by_index, &text, &options, lab.seeds(40))?;
+    if let Some(shortest) = &mut comparison.shortest {
+        in_latin([&mut shortest.failing, &mut shortest.correct]);
     }
     let (table, rates) = interleaving(lab, lab.seeds(300));
+
     let mut failure = vec![Block::text(format!(
         "The first problem is an edit by index. Every node applies all edits in the same order, so all \
          nodes end up with the same text. But an edit may be applied to a different text than the one it \
          was made for. Test: {}.",
         described(&options)
     ))];
-    failure.extend(contest.failure_blocks());
+    failure.extend(comparison.failure_blocks());
     failure.extend([
         Block::text(
             "The second problem is interleaving. Two users each type a word at the same place at the same \
@@ -47,32 +48,35 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         Block::Story(story(0, Typing::Forward)),
         Block::Story(story(1, Typing::Backward)),
     ]);
-    let mut remedy = contest.remedy_blocks();
-    remedy.push(Block::Story(story(2, Typing::Backward)));
-    let whole = |order: usize| rates[order].iter().map(|rate| rate.hits).sum::<u64>();
-    let mut claims = contest.claims();
+
+    let mut fix = comparison.fix_blocks();
+    fix.push(Block::Story(story(2, Typing::Backward)));
+
+    let interleaved = |order: usize| rates[order].iter().map(|rate| rate.hits).sum::<u64>();
+    let mut claims = comparison.claims();
     claims.extend([
         Claim::happens(&rates[0][0]),
         Claim::never(&rates[1][0]),
         Claim::happens(&rates[1][1]),
         Claim::new(
             "Fugue never interleaves words, however they are typed",
-            whole(2) == 0,
+            interleaved(2) == 0,
         ),
     ]);
+
     Ok(Report {
         problem: problem(),
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
-        questions: questions(&contest, &rates),
+        questions: questions(&comparison, &rates),
         claims,
     })
 }
 
-fn questions(contest: &Contest, rates: &[Vec<Rate>]) -> Vec<Question> {
-    let whole = |order: usize| rates[order].iter().map(|rate| rate.hits).sum::<u64>();
+fn questions(comparison: &Comparison, rates: &[Vec<Rate>]) -> Vec<Question> {
+    let interleaved = |order: usize| rates[order].iter().map(|rate| rate.hits).sum::<u64>();
     let tried = |order: usize| rates[order].iter().map(|rate| rate.trials).sum::<u64>();
     let example = |order: usize, typing: Typing| {
         (0..100)
@@ -80,13 +84,14 @@ fn questions(contest: &Contest, rates: &[Vec<Rate>]) -> Vec<Question> {
             .find(|text| runs(text) > 2)
             .unwrap_or_default()
     };
+
     vec![
         Question::new(
             "All replicas converge to the same text. Is the algorithm correct?",
             format!(
                 "Not necessarily. Edits by index converge too, but {} of the tests ended with a text that \
                  no user had typed. RGA produced `{}` from two words that were typed backwards.",
-                contest.failing.rate.percent(),
+                comparison.failing.rate.percent(),
                 example(1, Typing::Backward)
             ),
         ),
@@ -98,9 +103,9 @@ fn questions(contest: &Contest, rates: &[Vec<Rate>]) -> Vec<Question> {
                  {}.",
                 rates[0][0].percent(),
                 example(0, Typing::Forward),
-                whole(1),
+                interleaved(1),
                 tried(1),
-                whole(2),
+                interleaved(2),
                 tried(2)
             ),
         ),
@@ -137,16 +142,17 @@ fn idea() -> Vec<String> {
 fn in_latin(stories: [&mut Story; 2]) {
     let mut names: BTreeMap<char, char> = BTreeMap::new();
     let mut rename = |text: &str| -> String {
-        let mut letter = |letter: char| {
-            if letter < '\u{3000}' {
-                return letter;
+        let mut ch = |ch: char| {
+            if ch < '\u{3000}' {
+                return ch;
             }
             let next = u8::try_from(names.len())
                 .map_or('?', |count| char::from(b'A'.saturating_add(count)));
-            *names.entry(letter).or_insert(next)
+            *names.entry(ch).or_insert(next)
         };
-        text.chars().map(&mut letter).collect()
+        text.chars().map(&mut ch).collect()
     };
+
     for story in stories {
         story.lines = story.lines.iter().map(|line| rename(line)).collect();
         story.picture = story.picture.as_deref().map(&mut rename);
@@ -172,9 +178,9 @@ fn interleaving(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
             .collect();
         table.row([
             name.into(),
-            rates[0].figures(),
-            rates[1].figures(),
-            rates[2].figures(),
+            rates[0].stats(),
+            rates[1].stats(),
+            rates[2].stats(),
         ]);
         all.push(rates);
     }

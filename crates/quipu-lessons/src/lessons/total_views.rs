@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use quipu_crdt::{Added, Lattice, NodeName, ReplicaId, WindowedCounter};
 use quipu_node::Rng;
 
-use crate::figures::{Rate, Table, percent};
+use crate::diagram::Diagram;
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report, Story};
-use crate::sketch::Sketch;
+use crate::stats::{Rate, Table, percent};
 
 /// Buckets of 10 s, windows of 6 of them, and events up to one bucket late.
 const WIDTH: u64 = 10;
@@ -40,15 +40,15 @@ struct Outcome {
     late_in_window: u128,
 }
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(300);
-    let mut total = (0.0, 0.0, 0.0, 0.0);
-    let mut broken = None;
+    let mut failure = None;
+
     let mut rate = |what: &str, wrong: fn(&Outcome) -> bool| -> Rate {
         lab.count(what, seeds, |seed| match stream(seed) {
             Ok(outcome) => wrong(&outcome),
             Err(error) => {
-                broken = Some(error);
+                failure = Some(error);
                 true
             }
         })
@@ -64,29 +64,37 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "counted once by event time, late views separately: wrong windows",
         |it| it.windowed + it.late_in_window != it.truth,
     );
-    if let Some(error) = broken {
+    if let Some(error) = failure {
         return Err(error);
     }
+
+    let mut arrival_error = 0.0;
+    let mut retried_error = 0.0;
+    let mut late_share = 0.0;
+    let mut windowed_error = 0.0;
     for seed in 0..seeds {
         let outcome = stream(seed)?;
-        total.0 += off(outcome.by_arrival, outcome.truth);
-        total.1 += off(outcome.retried, outcome.truth);
-        total.2 += outcome.late as f64 / EVENTS as f64;
-        total.3 += off(outcome.windowed + outcome.late_in_window, outcome.truth);
+        arrival_error += relative_error(outcome.by_arrival, outcome.truth);
+        retried_error += relative_error(outcome.retried, outcome.truth);
+        late_share += outcome.late as f64 / EVENTS as f64;
+        windowed_error += relative_error(outcome.windowed + outcome.late_in_window, outcome.truth);
     }
-    let means = [total.0, total.1, total.2].map(|sum| percent(sum / seeds.max(1) as f64));
+    let means =
+        [arrival_error, retried_error, late_share].map(|sum| percent(sum / seeds.max(1) as f64));
+
     let mut table = Table::new(["method", "wrong windows", "average error"]);
-    table.row(["on arrival".into(), arrival.figures(), means[0].clone()]);
+    table.row(["on arrival".into(), arrival.stats(), means[0].clone()]);
     table.row([
         "by event time, repeated reports too".into(),
-        retried.figures(),
+        retried.stats(),
         means[1].clone(),
     ]);
     table.row([
         "by event time, each view once".into(),
-        windowed.figures(),
-        percent(total.3),
+        windowed.stats(),
+        percent(windowed_error),
     ]);
+
     let (wrong_story, right_story) = stories()?;
     Ok(Report {
         problem: problem(),
@@ -100,7 +108,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Story(wrong_story),
         ],
         idea: idea(),
-        remedy: vec![
+        fix: vec![
             Block::text(
                 "The same reports, counted once each by the time of the view, and merged over all nodes:",
             ),
@@ -179,10 +187,8 @@ fn views(seed: u64) -> Vec<View> {
     let mut rng = Rng::new(seed);
     let mut views = Vec::new();
     for number in 0..EVENTS {
-        let (node, happened) = (
-            u16::try_from(rng.below(NODES.into())).unwrap_or(0),
-            rng.below(SPAN),
-        );
+        let node = u16::try_from(rng.below(NODES.into())).unwrap_or(0);
+        let happened = rng.below(SPAN);
         let arrives = happened + rng.below(30);
         views.push(View {
             node,
@@ -206,7 +212,6 @@ fn views(seed: u64) -> Vec<View> {
 /// Each node counts the views reported to it. At the end all nodes are joined, and the window that ends with the last
 /// bucket is read.
 fn stream(seed: u64) -> Result<Outcome, LessonError> {
-    let failed = |error: &dyn std::fmt::Display| LessonError(error.to_string());
     let end = SPAN - 1;
     let from = SPAN - WINDOW * WIDTH;
     let mut nodes: Vec<Windowed> = vec![Windowed::default(); NODES.into()];
@@ -219,6 +224,7 @@ fn stream(seed: u64) -> Result<Outcome, LessonError> {
         late: 0,
         late_in_window: 0,
     };
+
     for view in views(seed) {
         let in_window = u128::from(view.happened >= from);
         outcome.by_arrival += u128::from((from..SPAN).contains(&view.arrives));
@@ -227,49 +233,50 @@ fn stream(seed: u64) -> Result<Outcome, LessonError> {
             outcome.truth += in_window;
             let id = ReplicaId::new(NodeName::new(&format!("n{}", view.node)), 1);
             let added = nodes[usize::from(view.node)].add(id, view.happened, 1, view.arrives);
-            if let Added::Late(_) = added.map_err(|error| failed(&error))? {
+            if let Added::Late(_) = added? {
                 outcome.late_in_window += in_window;
             }
         }
     }
+
     let all = nodes.iter().fold(Windowed::default(), Lattice::joined);
-    outcome.windowed = all.value(end).map_err(|error| failed(&error))?;
+    outcome.windowed = all.value(end)?;
     outcome.late = all.late();
     Ok(outcome)
 }
 
 /// The relative error of a count.
-fn off(shown: u128, truth: u128) -> f64 {
+fn relative_error(shown: u128, truth: u128) -> f64 {
     shown.abs_diff(truth) as f64 / truth.max(1) as f64
 }
 
 /// One view that is reported late and twice.
 fn stories() -> Result<(Story, Story), LessonError> {
-    let failed = |error: &dyn std::fmt::Display| LessonError(error.to_string());
     let id = ReplicaId::new(NodeName::new("n0"), 1);
     let mut counter = Windowed::default();
-    let (mut wrong, mut right) = (Sketch::new(), Sketch::new());
+    let mut wrong = Diagram::new();
+    let mut right = Diagram::new();
+
     let mut shown = 0;
     for (index, happened) in [5, 5].into_iter().enumerate() {
         shown += 1;
-        wrong.asks(0, &format!("view at {happened} s"), &format!("ok: {shown}"));
+        wrong.request(0, &format!("view at {happened} s"), &format!("ok: {shown}"));
         if index == 0 {
-            let added = counter
-                .add(id, happened, 1, 60)
-                .map_err(|error| failed(&error))?;
+            let added = counter.add(id, happened, 1, 60)?;
             drop(added);
         }
-        let value = counter.value(happened).map_err(|error| failed(&error))?;
-        right.asks(
+        let value = counter.value(happened)?;
+        right.request(
             0,
             &format!("view #1 at {happened} s"),
             &format!("ok: {value}"),
         );
     }
-    let value = counter.value(5).map_err(|error| failed(&error))?;
+
+    let value = counter.value(5)?;
     let copy = Windowed::default().joined(&counter).joined(&counter);
-    let joined = copy.value(5).map_err(|error| failed(&error))?;
-    wrong.asks_wrongly(
+    let joined = copy.value(5)?;
+    wrong.wrong_request(
         0,
         "read",
         &shown.to_string(),
@@ -278,9 +285,10 @@ fn stories() -> Result<(Story, Story), LessonError> {
         shown"
         ),
     );
-    right.tells(0, 1, "buckets", &joined.to_string());
-    right.asks(1, "read", &joined.to_string());
-    right.note("Result: a repeated report and a repeated join count once.");
+
+    right.send(0, 1, "buckets", &joined.to_string());
+    right.request(1, "read", &joined.to_string());
+    right.conclude("a repeated report and a repeated join count once.");
     Ok((
         wrong.story("A report that is sent twice"),
         right.story("The same reports with numbers"),

@@ -3,11 +3,11 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::contest::{Contest, Measured, challenge, load};
-use crate::figures::{Rate, Table};
+use crate::comparison::{Comparison, Measured, challenge, load};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
-use crate::specimen::Specimen;
+use crate::stats::{Rate, Table};
+use crate::test_node::TestNode;
 
 /// Consistency models, from strong to weak.
 const MODELS: [&str; 3] = ["strict-serializable", "serializable", "read-committed"];
@@ -20,14 +20,13 @@ const NODES: [NodeKind; 4] = [
     NodeKind::DirtyTxn,
 ];
 
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = of_model("serializable");
-    let (local, central) = (
-        Specimen::plain(NodeKind::Txn),
-        Specimen::plain(NodeKind::LinTxn),
-    );
-    let contest = Contest::run(lab, &local, &central, &options, lab.seeds(30))?;
+    let local = TestNode::plain(NodeKind::Txn);
+    let central = TestNode::plain(NodeKind::LinTxn);
+    let comparison = Comparison::run(lab, &local, &central, &options, lab.seeds(30))?;
     let rates = rates(lab, lab.seeds(15))?;
+
     let mut failure = vec![Block::text(format!(
         "The node `txn` answers from its own copy of the registers, and tells the other nodes afterwards. A \
          transaction has up to {} reads and writes. Test: {}. A test fails if the transactions could not \
@@ -35,14 +34,17 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         options.max_txn_length,
         load(&options)
     ))];
-    failure.extend(contest.failure_blocks());
-    let mut remedy = contest.remedy_blocks();
-    remedy.push(Block::text(
+    failure.extend(comparison.failure_blocks());
+
+    let mut fix = comparison.fix_blocks();
+    fix.push(Block::text(
         "Not every program needs the strongest model. Failed tests of four nodes under three models:",
     ));
-    remedy.push(Block::Table(table(&rates)));
-    let mut claims = contest.claims();
+    fix.push(Block::Table(table(&rates)));
+
+    let mut claims = comparison.claims();
     claims.extend(models_differ(&rates));
+
     Ok(Report {
         problem: vec![
             "A transaction is a group of reads and writes that belong together, such as: read both \
@@ -53,9 +55,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         failure,
         idea: idea(),
-        remedy,
+        fix,
         extension: None,
-        questions: questions(&contest, &rates),
+        questions: questions(&comparison, &rates),
         claims,
     })
 }
@@ -73,7 +75,7 @@ fn of_model(model: &str) -> Options {
 /// The failed tests of each node under each model.
 fn rates(lab: &Lab<'_>, seeds: u64) -> Result<Vec<[Rate; 3]>, LessonError> {
     let of_node = |kind| {
-        let node = Specimen::plain(kind);
+        let node = TestNode::plain(kind);
         let rate =
             |model| Ok::<_, LessonError>(Measured::of(lab, &node, &of_model(model), seeds)?.rate);
         let [strict, serializable, committed] = MODELS;
@@ -119,7 +121,7 @@ fn models_differ(rates: &[[Rate; 3]]) -> Vec<Claim> {
     ]
     .into_iter()
     .enumerate()
-    .map(|(node, (says, expected))| Claim::new(says, fails(node) == Some(expected)))
+    .map(|(node, (text, expected))| Claim::new(text, fails(node) == Some(expected)))
     .collect()
 }
 
@@ -147,7 +149,7 @@ fn idea() -> Vec<String> {
 }
 
 /// The interview questions.
-fn questions(contest: &Contest, rates: &[[Rate; 3]]) -> Vec<Question> {
+fn questions(comparison: &Comparison, rates: &[[Rate; 3]]) -> Vec<Question> {
     let percent = |node: usize, model: usize| {
         rates
             .get(node)
@@ -166,8 +168,8 @@ fn questions(contest: &Contest, rates: &[[Rate; 3]]) -> Vec<Question> {
                 "Here it costs {} messages between servers instead of {}, plus a wait for the store, which \
                  must be reachable. The cheaper node answers at once, even if it is cut off from all \
                  others.",
-                messages(&contest.remedy.found),
-                messages(&contest.failing.found)
+                messages(&comparison.correct.found),
+                messages(&comparison.failing.found)
             ),
         ),
         Question::new(

@@ -3,10 +3,10 @@
 use quipu_crdt::{HyperLogLog, Lattice};
 use quipu_node::Rng;
 
-use crate::figures::{Table, percent};
+use crate::diagram::Diagram;
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Extension, Question, Report};
-use crate::sketch::Sketch;
+use crate::stats::{Table, percent};
 
 type Sketched = HyperLogLog<11>;
 
@@ -20,24 +20,24 @@ struct Day {
     summed: f64,
     joined: f64,
     /// True if joining twice and in another order gave the same state.
-    order_free: bool,
+    is_order_independent: bool,
 }
 
 #[expect(
     clippy::unnecessary_wraps,
     reason = "all lessons have this signature, and others can fail"
 )]
-pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
+pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(200);
     let mut errors: Vec<f64> = Vec::new();
-    let mut order_free = true;
+    let mut is_order_independent = true;
     let joined = lab.count(
         "sketches merged: error above three standard errors",
         seeds,
         |seed| {
             let day = day(seed, VIEWERS);
             errors.push(error(day.joined, VIEWERS));
-            order_free &= day.order_free;
+            is_order_independent &= day.is_order_independent;
             error(day.joined, VIEWERS).abs() > TOLERATED
         },
     );
@@ -46,6 +46,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         seeds,
         |seed| error(day(seed, VIEWERS).summed, VIEWERS).abs() > TOLERATED,
     );
+
     let spread =
         (errors.iter().map(|error| error * error).sum::<f64>() / errors.len().max(1) as f64).sqrt();
     let worst = errors
@@ -53,6 +54,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         .fold(0.0_f64, |worst, error| worst.max(error.abs()));
     let (table, within) = by_size((seeds / 4).max(5));
     let (wrong_story, right_story) = stories();
+
     Ok(Report {
         problem: problem(),
         failure: vec![
@@ -65,7 +67,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Story(wrong_story),
         ],
         idea: idea(),
-        remedy: vec![
+        fix: vec![
             Block::Rate(joined.clone()),
             Block::Table(table),
             Block::Story(right_story),
@@ -101,7 +103,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             ),
             Claim::new(
                 "merging twice and in another order changes nothing",
-                order_free,
+                is_order_independent,
             ),
             Claim::new(
                 "every measured deviation is below twice the predicted one",
@@ -170,7 +172,7 @@ fn extension() -> Extension {
         task: "The test has no workload for sketches, but it can check the union. Reduce your set to a \
                grow-only set, with `add {element}` and `read`."
             .into(),
-        judge: "-w g-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
+        test_args: "-w g-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis partition",
     }
 }
 
@@ -188,16 +190,17 @@ fn day(seed: u64, viewers: u64) -> Day {
             exact[node] += 1;
         }
     }
+
     let forwards = sketches.iter().fold(Sketched::default(), Lattice::joined);
     let backwards = sketches
         .iter()
         .rev()
         .fold(forwards.clone(), Lattice::joined);
-    let order_free = forwards == backwards;
+    let is_order_independent = forwards == backwards;
     Day {
         summed: exact.iter().sum::<u64>() as f64,
         joined: forwards.estimate(),
-        order_free,
+        is_order_independent,
     }
 }
 
@@ -208,31 +211,32 @@ fn error(estimate: f64, viewers: u64) -> f64 {
 /// Two viewers at two nodes, one of them at both.
 fn stories() -> (crate::report::Story, crate::report::Story) {
     let visits = [(0_u16, 1_u64), (0, 2), (1, 2)];
-    let told = |sketched: bool| {
-        let mut sketch = Sketch::new();
+    let story_for = |sketched: bool| {
+        let mut diagram = Diagram::new();
         let mut nodes = [Sketched::default(), Sketched::default()];
         for (node, viewer) in visits {
             let _delta = nodes[usize::from(node)].add_number(viewer);
-            sketch.asks(node, &format!("view by {viewer}"), "ok");
+            diagram.request(node, &format!("view by {viewer}"), "ok");
         }
+
         let counts = nodes.each_ref().map(HyperLogLog::value);
         let joined = nodes[1].clone().joined(&nodes[0]).value();
         let summed = counts[0] + counts[1];
         if sketched {
-            sketch.tells(0, 1, "registers", &joined.to_string());
-            sketch.asks(1, "read", &joined.to_string());
-            sketch.note("Result: a viewer who comes twice counts once.");
-            sketch.story("The same visits with merged sketches")
+            diagram.send(0, 1, "registers", &joined.to_string());
+            diagram.request(1, "read", &joined.to_string());
+            diagram.conclude("a viewer who comes twice counts once.");
+            diagram.story("The same visits with merged sketches")
         } else {
-            sketch.tells(0, 1, &counts[0].to_string(), &summed.to_string());
-            sketch.asks_wrongly(
+            diagram.send(0, 1, &counts[0].to_string(), &summed.to_string());
+            diagram.wrong_request(
                 1,
                 "read",
                 &summed.to_string(),
                 &format!("{joined} people came, but the sum is {summed}"),
             );
-            sketch.story("Counts added")
+            diagram.story("Counts added")
         }
     };
-    (told(false), told(true))
+    (story_for(false), story_for(true))
 }

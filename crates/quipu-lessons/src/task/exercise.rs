@@ -28,6 +28,7 @@ impl Exercise {
         let number: String = name
             .trim_start_matches("challenge")
             .replace(['#', '-', '_', ' '], "");
+
         let is_named = |known: &Challenge| {
             let id = known.to_string();
             id == number || id == format!("{number}a") || challenge::family(*known) == name

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use quipu_node::{Change, ChangeKind, Reply, Request, Value};
 
-use super::Rule;
+use super::Replica;
 
 /// The way in which two carts are merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Carts {
+pub(crate) enum CartMerge {
     /// The cart that was changed last replaces the other.
     Replaced,
     /// All lines of both.
@@ -18,32 +18,32 @@ pub(crate) enum Carts {
 
 /// Additions by name: product and quantity.
 pub(crate) struct ToyCart {
-    joined: Carts,
+    joined: CartMerge,
     me: Arc<str>,
-    made: u64,
+    next_id: u64,
     version: (i128, Arc<str>),
     lines: BTreeMap<Arc<str>, (Arc<str>, u64)>,
 }
 
 impl ToyCart {
-    pub(crate) fn new(joined: Carts) -> Self {
+    pub(crate) fn new(joined: CartMerge) -> Self {
         Self {
             joined,
             me: "".into(),
-            made: 0,
+            next_id: 0,
             version: (0, "".into()),
             lines: BTreeMap::new(),
         }
     }
 
     fn add(&mut self, product: Arc<str>, quantity: u64) -> Arc<str> {
-        self.made += 1;
-        let name: Arc<str> = format!("{}-{}", self.me, self.made).into();
+        self.next_id += 1;
+        let name: Arc<str> = format!("{}-{}", self.me, self.next_id).into();
         self.lines.insert(Arc::clone(&name), (product, quantity));
         name
     }
 
-    fn take(&mut self, product: Option<&str>) -> Vec<Arc<str>> {
+    fn remove(&mut self, product: Option<&str>) -> Vec<Arc<str>> {
         let matches = |line: &str| product.is_none_or(|product| product == line);
         let gone: Vec<_> = self
             .lines
@@ -64,7 +64,7 @@ impl ToyCart {
     }
 }
 
-impl Rule for ToyCart {
+impl Replica for ToyCart {
     fn start(&mut self, me: &str) {
         self.me = me.into();
     }
@@ -77,7 +77,7 @@ impl Rule for ToyCart {
                 vec![],
             ),
             Request::SetQuantity { product, quantity } => {
-                let removed = self.take(Some(&product));
+                let removed = self.remove(Some(&product));
                 (
                     ChangeKind::SetQuantity,
                     vec![self.add(product, quantity)],
@@ -85,12 +85,13 @@ impl Rule for ToyCart {
                 )
             }
             Request::RemoveItem(product) => {
-                (ChangeKind::RemoveItem, vec![], self.take(Some(&product)))
+                (ChangeKind::RemoveItem, vec![], self.remove(Some(&product)))
             }
-            Request::Checkout => (ChangeKind::Checkout, vec![], self.take(None)),
+            Request::Checkout => (ChangeKind::Checkout, vec![], self.remove(None)),
             Request::Read => return self.read(),
             other => return Reply::not_served(&other),
         };
+
         self.version = (self.version.0 + 1, Arc::clone(&self.me));
         Reply::Changed(Change {
             kind,
@@ -99,7 +100,7 @@ impl Rule for ToyCart {
         })
     }
 
-    fn tell(&self) -> Value {
+    fn state(&self) -> Value {
         let line = |(name, (product, quantity)): (&Arc<str>, &(Arc<str>, u64))| {
             let line = [Value::text(Arc::clone(product)), Value::from(*quantity)];
             (Arc::clone(name), Value::List(line.into()))
@@ -114,23 +115,25 @@ impl Rule for ToyCart {
         ])
     }
 
-    fn hear(&mut self, told: &Value) {
+    fn merge(&mut self, state: &Value) {
         let (Some(Value::List(version)), Some(Value::Map(lines))) =
-            (told.get("version"), told.get("lines"))
+            (state.get("version"), state.get("lines"))
         else {
             return;
         };
         let [Value::Int(number), Value::Text(author)] = &**version else {
             return;
         };
+
         let version = (*number, Arc::clone(author));
-        if self.joined == Carts::Replaced {
+        if self.joined == CartMerge::Replaced {
             if version <= self.version {
                 return;
             }
             self.lines.clear();
         }
         self.version = self.version.clone().max(version);
+
         for (name, line) in lines.iter() {
             if let Value::List(line) = line
                 && let [Value::Text(product), quantity] = &**line

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use quipu_node::{Reply, Request, Value};
 
-use super::Rule;
+use super::Replica;
 
 /// One number for all nodes, merged by maximum. Wrong: of two concurrent adds, one is lost.
 #[derive(Default)]
 pub(crate) struct OneNumber(i128);
 
-impl Rule for OneNumber {
+impl Replica for OneNumber {
     fn start(&mut self, _: &str) {}
 
     fn request(&mut self, request: Request) -> Reply {
@@ -25,12 +25,12 @@ impl Rule for OneNumber {
         }
     }
 
-    fn tell(&self) -> Value {
+    fn state(&self) -> Value {
         Value::Int(self.0)
     }
 
-    fn hear(&mut self, told: &Value) {
-        self.0 = self.0.max(told.as_int().unwrap_or(0));
+    fn merge(&mut self, state: &Value) {
+        self.0 = self.0.max(state.as_int().unwrap_or(0));
     }
 }
 
@@ -42,16 +42,19 @@ pub(crate) struct PerNode {
 }
 
 impl PerNode {
-    /// True if everything in `told` is known here.
-    pub(crate) fn knows(&self, told: &Value) -> bool {
-        let Value::Map(told) = told else { return false };
+    /// True if everything in `state` is known here.
+    pub(crate) fn knows(&self, state: &Value) -> bool {
+        let Value::Map(state) = state else {
+            return false;
+        };
         let known = |node| self.counts.get(node).copied().unwrap_or(0);
-        told.iter()
+        state
+            .iter()
             .all(|(node, count)| count.as_int().is_some_and(|count| count <= known(node)))
     }
 }
 
-impl Rule for PerNode {
+impl Replica for PerNode {
     fn start(&mut self, me: &str) {
         self.me = me.into();
     }
@@ -68,7 +71,7 @@ impl Rule for PerNode {
         }
     }
 
-    fn tell(&self) -> Value {
+    fn state(&self) -> Value {
         Value::map(
             self.counts
                 .iter()
@@ -76,8 +79,8 @@ impl Rule for PerNode {
         )
     }
 
-    fn hear(&mut self, told: &Value) {
-        join(&mut self.counts, told);
+    fn merge(&mut self, state: &Value) {
+        join(&mut self.counts, state);
     }
 }
 
@@ -99,7 +102,7 @@ impl Halves {
     }
 }
 
-impl Rule for Halves {
+impl Replica for Halves {
     fn start(&mut self, me: &str) {
         self.up.start(me);
         self.down.start(me);
@@ -117,23 +120,25 @@ impl Rule for Halves {
         }
     }
 
-    fn tell(&self) -> Value {
-        Value::map([("up", self.up.tell()), ("down", self.down.tell())])
+    fn state(&self) -> Value {
+        Value::map([("up", self.up.state()), ("down", self.down.state())])
     }
 
-    fn hear(&mut self, told: &Value) {
-        if let Some(up) = told.get("up") {
-            self.up.hear(up);
+    fn merge(&mut self, state: &Value) {
+        if let Some(up) = state.get("up") {
+            self.up.merge(up);
         }
-        if let Some(down) = told.get("down").filter(|_| self.joins_down) {
-            self.down.hear(down);
+        if self.joins_down
+            && let Some(down) = state.get("down")
+        {
+            self.down.merge(down);
         }
     }
 }
 
-fn join(counts: &mut BTreeMap<Arc<str>, i128>, told: &Value) {
-    let Value::Map(told) = told else { return };
-    for (node, count) in told.iter() {
+fn join(counts: &mut BTreeMap<Arc<str>, i128>, state: &Value) {
+    let Value::Map(state) = state else { return };
+    for (node, count) in state.iter() {
         let own = counts.entry(Arc::clone(node)).or_default();
         *own = (*own).max(count.as_int().unwrap_or(0));
     }

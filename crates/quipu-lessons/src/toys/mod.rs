@@ -1,6 +1,6 @@
 //! Small nodes on a minimal gossip: some have one deliberate error, the others are the simplest correct version.
 //!
-//! A [`Rule`] is a state, its answers to clients, and its merge with another state. [`Told`] sends the whole state to
+//! A [`Replica`] is a state, its answers to clients, and its merge with another state. [`Gossiping`] sends the whole state to
 //! all peers, in each round and optionally after each change. There are no acknowledgements, and every message is
 //! complete. This costs bytes but needs no protocol.
 
@@ -14,17 +14,17 @@ use std::time::Duration;
 
 use quipu_node::{Cx, Event, Node, PeerMessage, Reply, Request, Timer, Value};
 
-pub(crate) use cart::{Carts, ToyCart};
+pub(crate) use cart::{CartMerge, ToyCart};
 pub(crate) use counters::{Halves, OneNumber, PerNode};
 pub(crate) use deltas::DeltasOnce;
 pub(crate) use register::LastWriter;
-pub(crate) use session::{READ_AFTER, Sync, Waiting};
+pub(crate) use session::{READ_AFTER, Synchronous, Waiting};
 
 /// The default time between two rounds.
 pub(crate) const ROUND: Duration = Duration::from_millis(200);
 
 /// A replicated state in its simplest form.
-pub(crate) trait Rule: Send {
+pub(crate) trait Replica: Send {
     /// Starts the node under this name.
     fn start(&mut self, me: &str);
 
@@ -32,20 +32,20 @@ pub(crate) trait Rule: Send {
     fn request(&mut self, request: Request) -> Reply;
 
     /// The whole state, for a peer.
-    fn tell(&self) -> Value;
+    fn state(&self) -> Value;
 
-    /// Merges a peer's state. Ignores content that [`Rule::tell`] does not produce.
-    fn hear(&mut self, told: &Value);
+    /// Merges a peer's state. Ignores content that [`Replica::state`] does not produce.
+    fn merge(&mut self, state: &Value);
 }
 
 /// A node that sends its state to all peers.
-pub(crate) struct Told<R> {
+pub(crate) struct Gossiping<R> {
     rule: R,
     round: Duration,
     at_once: bool,
 }
 
-impl<R: Rule> Told<R> {
+impl<R: Replica> Gossiping<R> {
     /// Creates a node that sends in rounds only.
     pub(crate) fn in_rounds(rule: R, round: Duration) -> Self {
         Self {
@@ -64,8 +64,8 @@ impl<R: Rule> Told<R> {
         }
     }
 
-    fn tell(&self, cx: &mut Cx<'_>) {
-        let content = self.rule.tell();
+    fn broadcast(&self, cx: &mut Cx<'_>) {
+        let content = self.rule.state();
         for peer in cx.peers().cloned().collect::<Vec<_>>() {
             cx.send(
                 &peer,
@@ -77,7 +77,7 @@ impl<R: Rule> Told<R> {
     }
 }
 
-impl<R: Rule> Node for Told<R> {
+impl<R: Replica> Node for Gossiping<R> {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { .. } => {
@@ -87,7 +87,7 @@ impl<R: Rule> Node for Told<R> {
                 cx.set_timer(first, Timer::Round(0));
             }
             Event::Timer(timer) => {
-                self.tell(cx);
+                self.broadcast(cx);
                 cx.set_timer(self.round, timer);
             }
             Event::Request { from, request } => {
@@ -95,13 +95,13 @@ impl<R: Rule> Node for Told<R> {
                 let reply = self.rule.request(request);
                 cx.reply(from, reply);
                 if self.at_once && changes {
-                    self.tell(cx);
+                    self.broadcast(cx);
                 }
             }
             Event::Peer {
                 message: PeerMessage::Custom { content },
                 ..
-            } => self.rule.hear(&content),
+            } => self.rule.merge(&content),
             Event::Peer { .. } | Event::Answer { .. } | Event::Durable { .. } => {}
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quipu_node::{Change, ChangeKind, Reply, Request, Value};
 
-use super::Rule;
+use super::Replica;
 
 /// Keeps one of two concurrent writes, even if no client has read the other.
 #[derive(Default)]
@@ -21,7 +21,7 @@ impl LastWriter {
     }
 }
 
-impl Rule for LastWriter {
+impl Replica for LastWriter {
     fn start(&mut self, me: &str) {
         self.me = me.into();
     }
@@ -47,7 +47,7 @@ impl Rule for LastWriter {
         }
     }
 
-    fn tell(&self) -> Value {
+    fn state(&self) -> Value {
         let value = self.value.clone().unwrap_or(Value::Bool(false));
         Value::List(
             [
@@ -59,8 +59,8 @@ impl Rule for LastWriter {
         )
     }
 
-    fn hear(&mut self, told: &Value) {
-        let Value::List(parts) = told else { return };
+    fn merge(&mut self, state: &Value) {
+        let Value::List(parts) = state else { return };
         if let [Value::Int(number), Value::Text(author), value] = &**parts
             && (*number, author) > (self.number, &self.author)
         {

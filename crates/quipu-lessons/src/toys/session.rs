@@ -8,10 +8,10 @@ use quipu_node::{
 };
 
 use super::counters::PerNode;
-use super::{ROUND, Rule};
+use super::{ROUND, Replica};
 
 /// The longest time that a request is delayed.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The type of the read that carries a token.
 pub(crate) const READ_AFTER: &str = "read_after";
@@ -25,8 +25,8 @@ pub(crate) struct Waiting {
 }
 
 impl Waiting {
-    fn tell(&self, cx: &mut Cx<'_>) {
-        let content = self.counts.tell();
+    fn broadcast(&self, cx: &mut Cx<'_>) {
+        let content = self.counts.state();
         for peer in cx.peers().cloned().collect::<Vec<_>>() {
             cx.send(
                 &peer,
@@ -41,7 +41,7 @@ impl Waiting {
         match request {
             Request::Add(delta) => {
                 self.counts.request(Request::Add(delta));
-                let token = self.counts.tell();
+                let token = self.counts.state();
                 cx.reply(
                     from,
                     Reply::Custom {
@@ -49,11 +49,11 @@ impl Waiting {
                         fields: token,
                     },
                 );
-                self.tell(cx);
+                self.broadcast(cx);
             }
             Request::Custom { kind, fields } if &*kind == READ_AFTER => {
-                self.waiting.push((from, fields, cx.now() + PATIENCE));
-                cx.set_timer(PATIENCE, Timer::Deadline(0));
+                self.waiting.push((from, fields, cx.now() + TIMEOUT));
+                cx.set_timer(TIMEOUT, Timer::Deadline(0));
             }
             other => {
                 let reply = self.counts.request(other);
@@ -64,15 +64,15 @@ impl Waiting {
 
     /// Answers the reads whose writes are known here, and refuses those that have waited too long.
     fn serve(&mut self, cx: &mut Cx<'_>) {
-        for (from, token, give_up) in std::mem::take(&mut self.waiting) {
+        for (from, token, deadline) in std::mem::take(&mut self.waiting) {
             if self.counts.knows(&token) {
                 let reply = self.counts.request(Request::Read);
                 cx.reply(from, reply);
-            } else if cx.now() >= give_up {
+            } else if cx.now() >= deadline {
                 let text = "this node has not received your last write yet";
                 cx.reply(from, Reply::error(ErrorKind::TemporarilyUnavailable, text));
             } else {
-                self.waiting.push((from, token, give_up));
+                self.waiting.push((from, token, deadline));
             }
         }
     }
@@ -86,14 +86,14 @@ impl Node for Waiting {
                 cx.set_timer(ROUND, Timer::Round(0));
             }
             Event::Timer(timer @ Timer::Round(_)) => {
-                self.tell(cx);
+                self.broadcast(cx);
                 cx.set_timer(ROUND, timer);
             }
             Event::Request { from, request } => self.request(cx, from, request),
             Event::Peer {
                 message: PeerMessage::Custom { content },
                 ..
-            } => self.counts.hear(&content),
+            } => self.counts.merge(&content),
             _ => {}
         }
         self.serve(cx);
@@ -102,17 +102,17 @@ impl Node for Waiting {
 
 /// Acknowledges an add once every node has it. Answers a read at once.
 #[derive(Default)]
-pub(crate) struct Sync {
+pub(crate) struct Synchronous {
     counts: PerNode,
     number: u64,
     /// Open adds by number: the client, and the nodes that have not acknowledged.
-    open: BTreeMap<u64, (ReplyTo, BTreeSet<NodeId>)>,
+    pending: BTreeMap<u64, (ReplyTo, BTreeSet<NodeId>)>,
 }
 
-impl Sync {
-    fn tell(&self, cx: &mut Cx<'_>, number: u64) {
+impl Synchronous {
+    fn broadcast(&self, cx: &mut Cx<'_>, number: u64) {
         let content = Value::map([
-            ("counts", self.counts.tell()),
+            ("counts", self.counts.state()),
             ("number", Value::from(number)),
         ]);
         for peer in cx.peers().cloned().collect::<Vec<_>>() {
@@ -128,15 +128,15 @@ impl Sync {
     fn add(&mut self, cx: &mut Cx<'_>, from: ReplyTo, delta: i64) {
         self.counts.request(Request::Add(delta));
         self.number += 1;
-        self.open
+        self.pending
             .insert(self.number, (from, cx.peers().cloned().collect()));
-        self.tell(cx, self.number);
-        cx.set_timer(PATIENCE, Timer::Deadline(self.number));
+        self.broadcast(cx, self.number);
+        cx.set_timer(TIMEOUT, Timer::Deadline(self.number));
     }
 
-    fn heard(&mut self, cx: &mut Cx<'_>, from: &NodeId, content: &Value) {
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: &NodeId, content: &Value) {
         if let Some(counts) = content.get("counts") {
-            self.counts.hear(counts);
+            self.counts.merge(counts);
             if let Some(number) = content
                 .get("number")
                 .filter(|number| number.as_int() > Some(0))
@@ -145,16 +145,17 @@ impl Sync {
                 cx.send(from, PeerMessage::Custom { content });
             }
         }
+
         let number = content
             .get("has")
             .and_then(Value::as_int)
             .and_then(|number| u64::try_from(number).ok());
         if let Some(number) = number
-            && let Some((_, missing)) = self.open.get_mut(&number)
+            && let Some((_, missing)) = self.pending.get_mut(&number)
         {
             missing.remove(from);
             if missing.is_empty()
-                && let Some((client, _)) = self.open.remove(&number)
+                && let Some((client, _)) = self.pending.remove(&number)
             {
                 cx.reply(client, Reply::AddOk);
             }
@@ -162,7 +163,7 @@ impl Sync {
     }
 }
 
-impl Node for Sync {
+impl Node for Synchronous {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { .. } => {
@@ -170,11 +171,11 @@ impl Node for Sync {
                 cx.set_timer(ROUND, Timer::Round(0));
             }
             Event::Timer(timer @ Timer::Round(_)) => {
-                self.tell(cx, 0);
+                self.broadcast(cx, 0);
                 cx.set_timer(ROUND, timer);
             }
             Event::Timer(Timer::Deadline(number)) => {
-                if let Some((client, _)) = self.open.remove(&number) {
+                if let Some((client, _)) = self.pending.remove(&number) {
                     cx.reply(
                         client,
                         Reply::error(ErrorKind::Timeout, "not every node has the add yet"),
@@ -192,7 +193,7 @@ impl Node for Sync {
             Event::Peer {
                 from,
                 message: PeerMessage::Custom { content },
-            } => self.heard(cx, &from, &content),
+            } => self.on_message(cx, &from, &content),
             _ => {}
         }
     }

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use quipu_harness::history::Workload;
 use quipu_sim::Endpoint;
 
+use crate::grade::SubjectError;
 use crate::grade::scene::{Action, Message, Recording};
 use crate::grade::stage::{LATENCY, Stage, add, amount, amounts_in};
-use crate::grade::subject::{Broken, Cluster};
+use crate::grade::subject::Cluster;
 
 /// The length of a replication scene in milliseconds: two rounds of the slowest tick in the course.
 const TWO_TICKS: f64 = 21_000.0;
@@ -36,7 +37,7 @@ const fn totals(node: u16) -> (i64, i64) {
 }
 
 /// Adds on two nodes, far enough apart that no batch combines them, followed by an idle period.
-fn replicate(stage: &Stage<'_>, seed: u64) -> Result<Recording, Broken> {
+fn replicate(stage: &Stage<'_>, seed: u64) -> Result<Recording, SubjectError> {
     let scene = stage.play(
         Cluster {
             seed,
@@ -66,7 +67,7 @@ fn replicate(stage: &Stage<'_>, seed: u64) -> Result<Recording, Broken> {
     Ok(scene?.1)
 }
 
-fn replication<'a>(stage: &'a Stage<'_>) -> Result<&'a Recording, Broken> {
+fn replication<'a>(stage: &'a Stage<'_>) -> Result<&'a Recording, SubjectError> {
     stage
         .replication
         .get_or_init(|| replicate(stage, 1))
@@ -86,14 +87,14 @@ fn amounts_sent_by(recording: &Recording, node: u16) -> BTreeSet<i64> {
         .collect()
 }
 
-pub(super) fn sends_integers(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(super) fn sends_integers(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(replication(stage)?
         .between_nodes()
         .any(|message| !amounts_in(&message.body).is_empty()))
 }
 
 /// True if each node sends the total of its own adds.
-pub(in crate::grade) fn sends_totals(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(in crate::grade) fn sends_totals(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let recording = replication(stage)?;
     Ok(WRITERS
         .into_iter()
@@ -101,10 +102,11 @@ pub(in crate::grade) fn sends_totals(stage: &Stage<'_>) -> Result<bool, Broken> 
 }
 
 /// True if each node sends two growing totals. Any two of these will do: its increments, its decrements, and both.
-pub(in crate::grade) fn sends_halves(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(in crate::grade) fn sends_halves(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let recording = replication(stage)?;
     Ok(WRITERS.into_iter().all(|node| {
-        let (sent, (up, down)) = (amounts_sent_by(recording, node), totals(node));
+        let sent = amounts_sent_by(recording, node);
+        let (up, down) = totals(node);
         [up, down, up + down]
             .iter()
             .filter(|total| sent.contains(total))
@@ -113,20 +115,23 @@ pub(in crate::grade) fn sends_halves(stage: &Stage<'_>) -> Result<bool, Broken> 
     }))
 }
 
-pub(super) fn is_g_counter(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(super) fn is_g_counter(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(stage.options.workload == Workload::GCounter
         && sends_totals(stage)?
         && merges_by_maximum(stage, 1)?)
 }
 
-pub(super) fn is_pn_counter(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(super) fn is_pn_counter(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(sends_halves(stage)? && merges_by_maximum(stage, 1)? && merges_by_maximum(stage, -1)?)
 }
 
 /// True if a receiver keeps the larger count. After a real message, it gets a copy with three times the count, and the
 /// real one again. `sign` selects the increments or the decrements.
-fn merges_by_maximum(stage: &Stage<'_>, sign: i64) -> Result<bool, Broken> {
-    let (real, forged, at) = (amount(0), 3 * amount(0), TWO_TICKS / 2.0);
+fn merges_by_maximum(stage: &Stage<'_>, sign: i64) -> Result<bool, SubjectError> {
+    let real = amount(0);
+    let forged = 3 * real;
+    let at = TWO_TICKS / 2.0;
+
     let (keeps_forged, _) = stage.play(stage.cluster(LATENCY), |player| {
         player.request(100.0, 0, add(sign * real));
         let recording = player.run_until(at);
@@ -154,6 +159,7 @@ fn merges_by_maximum(stage: &Stage<'_>, sign: i64) -> Result<bool, Broken> {
                 body: message.text,
             },
         );
+
         let reads = stage.read_all(player, at + 3.0 * ROUND);
         let recording = player.run_until(at + 200.0);
         Some(
@@ -166,7 +172,7 @@ fn merges_by_maximum(stage: &Stage<'_>, sign: i64) -> Result<bool, Broken> {
 }
 
 /// The time of the last message in which a node passes on the total of another one.
-fn last_relay(stage: &Stage<'_>) -> Result<Option<f64>, Broken> {
+fn last_relay(stage: &Stage<'_>) -> Result<Option<f64>, SubjectError> {
     let relays = |message: &&Message| {
         let amounts = amounts_in(&message.body);
         WRITERS
@@ -179,17 +185,18 @@ fn last_relay(stage: &Stage<'_>) -> Result<Option<f64>, Broken> {
         .map(|message| message.sent))
 }
 
-pub(super) fn relays_when_idle(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(super) fn relays_when_idle(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(last_relay(stage)?.is_some_and(|sent| sent > TWO_TICKS / 2.0))
 }
 
-pub(super) fn gossips(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(super) fn gossips(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(last_relay(stage)?.is_some() && fan_out(stage)? == 1 && chooses_at_random(stage)?)
 }
 
 /// True if a node sends to all others at the moment at which an add arrives.
-pub(super) fn pushes_eagerly(stage: &Stage<'_>) -> Result<bool, Broken> {
-    let (recording, peers) = (replication(stage)?, stage.nodes().len() - 1);
+pub(super) fn pushes_eagerly(stage: &Stage<'_>) -> Result<bool, SubjectError> {
+    let recording = replication(stage)?;
+    let peers = stage.nodes().len() - 1;
     let is_pushed = |request: &Message| {
         let is_caused = |message: &&Message| {
             message.from == request.to
@@ -205,6 +212,7 @@ pub(super) fn pushes_eagerly(stage: &Stage<'_>) -> Result<bool, Broken> {
             .len()
             == peers
     };
+
     Ok(peers > 0
         && recording
             .messages
@@ -215,9 +223,9 @@ pub(super) fn pushes_eagerly(stage: &Stage<'_>) -> Result<bool, Broken> {
 
 /// The largest number of peers that a node contacts at once, on its own initiative or for one message. Answers to the
 /// sender of a message do not count.
-pub(in crate::grade) fn fan_out(stage: &Stage<'_>) -> Result<usize, Broken> {
+pub(in crate::grade) fn fan_out(stage: &Stage<'_>) -> Result<usize, SubjectError> {
     let recording = replication(stage)?;
-    let mut most = 0;
+    let mut max_peers = 0;
     for node in stage.nodes() {
         let received = recording
             .between_nodes()
@@ -236,6 +244,7 @@ pub(in crate::grade) fn fan_out(stage: &Stage<'_>) -> Result<usize, Broken> {
         let own: Vec<_> = sent_by(recording, node)
             .filter(|message| !is_answer(message))
             .collect();
+
         for (index, first) in own.iter().enumerate() {
             let span = if first.sent > TWO_TICKS / 2.0 {
                 ROUND
@@ -247,15 +256,16 @@ pub(in crate::grade) fn fan_out(stage: &Stage<'_>) -> Result<usize, Broken> {
                 .take(stage.nodes().len())
                 .filter(|later| later.sent - first.sent < span);
             let peers: BTreeSet<_> = round.map(|message| message.to).collect();
-            most = most.max(peers.len().div_ceil(causes(first).len().max(1)));
+            max_peers = max_peers.max(peers.len().div_ceil(causes(first).len().max(1)));
         }
     }
-    Ok(most)
+    Ok(max_peers)
 }
 
 /// True if each node sends to several peers, in an order that depends on the seed.
-pub(in crate::grade) fn chooses_at_random(stage: &Stage<'_>) -> Result<bool, Broken> {
-    let (one, other) = (replication(stage)?, replicate(stage, 2)?);
+pub(in crate::grade) fn chooses_at_random(stage: &Stage<'_>) -> Result<bool, SubjectError> {
+    let one = replication(stage)?;
+    let other = replicate(stage, 2)?;
     Ok(stage.nodes().all(|node| {
         let peers: BTreeSet<_> = sent_by(one, node).map(|message| message.to).collect();
         peers.len() > 1

@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_node::Service;
 
+use crate::grade::SubjectError;
 use crate::grade::scene::Recording;
 use crate::grade::stage::{
     Call, PRECONDITION_FAILED, Stage, add, amount, amounts_in, calls, contains, read,
 };
-use crate::grade::subject::Broken;
 
 /// The time at which the reads of [`contention`] begin, and the time between them.
 const READS_FROM: f64 = 3000.0;
 const READ_EVERY: f64 = 500.0;
 
 /// Four simultaneous adds on each of up to three nodes. Later, one read on each node, whose clients are returned.
-fn contention<'a>(stage: &'a Stage<'_>) -> Result<&'a (Vec<u32>, Recording), Broken> {
+fn contention<'a>(stage: &'a Stage<'_>) -> Result<&'a (Vec<u32>, Recording), SubjectError> {
     let play = || {
         stage.play(stage.cluster(5.0), |player| {
             let mut reads = Vec::new();
@@ -52,7 +52,7 @@ impl Call<'_> {
         self.stored().iter().any(|sum| !before.contains(sum))
     }
 
-    fn is_refused(&self) -> bool {
+    fn is_rejected(&self) -> bool {
         self.answer["code"] == PRECONDITION_FAILED
     }
 
@@ -72,7 +72,7 @@ fn writers(calls: &[Call<'_>]) -> usize {
 }
 
 /// The calls that change a sum, grouped by key.
-fn changes_by_key<'a>(stage: &'a Stage<'_>) -> Result<Vec<Vec<Call<'a>>>, Broken> {
+fn changes_by_key<'a>(stage: &'a Stage<'_>) -> Result<Vec<Vec<Call<'a>>>, SubjectError> {
     let mut keys: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for call in calls(&contention(stage)?.1)
         .into_iter()
@@ -85,21 +85,21 @@ fn changes_by_key<'a>(stage: &'a Stage<'_>) -> Result<Vec<Vec<Call<'a>>>, Broken
     Ok(keys.into_values().collect())
 }
 
-pub(super) fn counts_in_memory(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(super) fn counts_in_memory(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(stage.nodes().len() == 1 && calls(&contention(stage)?.1).is_empty())
 }
 
 /// True if a sum changes by compare-and-swap alone, and the store refuses outdated swaps.
-pub(in crate::grade) fn swaps_sum(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(in crate::grade) fn swaps_sum(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let keys = changes_by_key(stage)?;
-    Ok(keys
-        .iter()
-        .any(|calls| calls.iter().any(Call::is_refused) && calls.iter().all(|call| call.is("cas"))))
+    Ok(keys.iter().any(|calls| {
+        calls.iter().any(Call::is_rejected) && calls.iter().all(|call| call.is("cas"))
+    }))
 }
 
 /// True if several nodes take turns to change one sum: each change builds on the previous one, none is refused, and the
 /// nodes coordinate through other writes or messages.
-pub(in crate::grade) fn locks_sum(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(in crate::grade) fn locks_sum(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let (_, recording) = contention(stage)?;
     let coordinates = recording.between_nodes().next().is_some()
         || calls(recording)
@@ -111,12 +111,12 @@ pub(in crate::grade) fn locks_sum(stage: &Stage<'_>) -> Result<bool, Broken> {
             .filter_map(|call| call.stored().into_iter().max())
             .collect();
         let is_serial = sums.is_sorted_by(|earlier, later| contains(*later, *earlier));
-        writers(changes) > 1 && is_serial && !changes.iter().any(Call::is_refused)
+        writers(changes) > 1 && is_serial && !changes.iter().any(Call::is_rejected)
     };
     Ok(coordinates && changes_by_key(stage)?.iter().any(takes_turns))
 }
 
-pub(super) fn keeps_key_per_node(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(super) fn keeps_key_per_node(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let keys = changes_by_key(stage)?;
     Ok(keys.len() > 1
         && keys.len() == stage.nodes().len()
@@ -124,7 +124,7 @@ pub(super) fn keeps_key_per_node(stage: &Stage<'_>) -> Result<bool, Broken> {
 }
 
 /// True if `holds` for the successful calls to `seq-kv` that each read causes.
-fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool, Broken> {
+fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool, SubjectError> {
     let (reads, recording) = contention(stage)?;
     let calls = calls(recording);
     Ok(stage.nodes().zip(reads).all(|(node, client)| {
@@ -132,6 +132,7 @@ fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool
         else {
             return false;
         };
+
         let during = calls
             .iter()
             .filter(|call| call.node == node && (request.sent..reply.sent).contains(&call.at));
@@ -144,7 +145,7 @@ fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool
 }
 
 /// True if each read changes the store before it reads from it.
-pub(super) fn fences_reads(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(super) fn fences_reads(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     every_read(stage, |calls| {
         calls
             .iter()
@@ -154,7 +155,7 @@ pub(super) fn fences_reads(stage: &Stage<'_>) -> Result<bool, Broken> {
 }
 
 /// True if adds are swaps, and each read ends with a swap that changes the value.
-pub(super) fn swaps_for_reads(stage: &Stage<'_>) -> Result<bool, Broken> {
+pub(super) fn swaps_for_reads(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let ends_with_change = |calls: &[&Call<'_>]| {
         calls
             .last()

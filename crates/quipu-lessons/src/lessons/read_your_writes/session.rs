@@ -13,7 +13,7 @@ use quipu_sim::{
 
 use crate::lab::story_of;
 use crate::report::Story;
-use crate::toys::{READ_AFTER, Sync, Waiting};
+use crate::toys::{READ_AFTER, Synchronous, Waiting};
 
 /// The latency between nodes, and between node and store.
 pub(super) const LATENCY: Duration = Duration::from_millis(20);
@@ -23,7 +23,7 @@ const NODES: u16 = 3;
 
 /// The method by which a session reads its own writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum Method {
     AnyNode,
     Sticky,
     Token,
@@ -31,7 +31,7 @@ pub(super) enum Way {
     Linearizable,
 }
 
-impl Way {
+impl Method {
     pub(super) const ALL: [Self; 5] = [
         Self::AnyNode,
         Self::Sticky,
@@ -54,7 +54,7 @@ impl Way {
         match self {
             Self::AnyNode | Self::Sticky => NodeKind::Gossip.build(&Settings::default()),
             Self::Token => Box::new(Waiting::default()),
-            Self::Synchronous => Box::new(Sync::default()),
+            Self::Synchronous => Box::new(Synchronous::default()),
             Self::Linearizable => NodeKind::Chain.build(&Settings::default()),
         }
     }
@@ -72,7 +72,7 @@ pub(super) struct Session {
 
 impl Session {
     /// Adds and reads in turn, each at a random node or always at the same one.
-    pub(super) fn run(way: Way, cut_off: bool, seed: u64) -> Self {
+    pub(super) fn run(method: Method, cut_off: bool, seed: u64) -> Self {
         let latency = Latency {
             mean: LATENCY,
             distribution: Distribution::Uniform,
@@ -86,15 +86,18 @@ impl Session {
             network,
             ..SimConfig::default()
         };
-        let mut sim = Sim::new(config, seed, Box::new(move || way.node()));
+        let mut sim = Sim::new(config, seed, Box::new(move || method.node()));
         let mut rng = Rng::new(seed ^ 0x5345_5353);
         if cut_off {
             sim.inject(&Fault::Partition(Partition::isolating(&[NODES - 1], NODES)));
         }
+
         let mut session = Self::default();
-        let (home, mut own, mut token) = (rng.below(NODES.into()), 0, None);
+        let home = rng.below(NODES.into());
+        let mut own_adds = 0;
+        let mut token = None;
         for number in 0..2 * OPERATIONS {
-            let node = if way == Way::Sticky {
+            let node = if method == Method::Sticky {
                 home
             } else {
                 rng.below(NODES.into())
@@ -107,16 +110,17 @@ impl Session {
                 },
                 _ => Request::Read,
             };
+
             session.asked += 1;
-            let (reply, millis) = ask(&mut sim, node, number, request);
+            let (reply, millis) = request_and_wait(&mut sim, node, number, request);
             match reply {
-                Some(Reply::AddOk) => own += 1,
+                Some(Reply::AddOk) => own_adds += 1,
                 Some(Reply::Custom { fields, .. }) => {
-                    own += 1;
+                    own_adds += 1;
                     token = Some(joined(token.as_ref(), &fields));
                 }
                 Some(Reply::Counter(shown)) => {
-                    session.violations += u64::from(shown < own);
+                    session.violations += u64::from(shown < own_adds);
                     session.read_millis.push(millis);
                     session.answered += 1;
                     continue;
@@ -146,7 +150,7 @@ fn joined(one: Option<&Value>, other: &Value) -> Value {
 
 /// One add at n1 and, after its acknowledgement, a read at n2, as a story. Changes spread through n0, so n2
 /// receives them last.
-pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
+pub(super) fn add_then_read(method: Method, title: &str) -> (Story, Option<i128>) {
     let options = Options {
         node_count: NODES,
         concurrency: NODES.into(),
@@ -167,11 +171,13 @@ pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
         trace: true,
         ..SimConfig::default()
     };
-    let mut sim = Sim::new(config, 1, Box::new(move || way.node()));
+    let mut sim = Sim::new(config, 1, Box::new(move || method.node()));
+
     // The initial messages between nodes are over by then.
     let began = Time::from_millis(1000);
     let idle = sim.run_until(began);
     debug_assert!(idle.is_none(), "no client has sent a request yet");
+
     let mut history = Vec::new();
     let mut token = None;
     for (worker, action) in [(1, Action::Add(1)), (2, Action::Read)] {
@@ -183,8 +189,9 @@ pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
             },
             _ => Request::Read,
         };
+
         let invoked = sim.now();
-        let (reply, _) = ask_as(&mut sim, worker, u64::from(worker), 1, request);
+        let (reply, _) = request_as(&mut sim, worker, u64::from(worker), 1, request);
         let answer = reply.as_ref().map_or(Answer::Missing, Answer::of);
         let outcome = match reply {
             Some(Reply::Custom { fields, .. }) => {
@@ -194,6 +201,7 @@ pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
             Some(reply @ (Reply::AddOk | Reply::Counter(_))) => Outcome::Ok(reply),
             other => Outcome::Info(format!("{other:?}")),
         };
+
         let node = if worker == 1 { 1 } else { 2 };
         let completed = sim.now();
         history.push(Operation {
@@ -208,6 +216,7 @@ pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
             outcome,
         });
     }
+
     let shown = history.last().and_then(Operation::counter);
     let ended = sim.now();
     let trace = sim
@@ -225,6 +234,7 @@ pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
         trace,
         ..Run::default()
     };
+
     let checked = check(&options, &run.history, &run.faults);
     let wrong = shown.filter(|shown| *shown < 1).map(|shown| {
         (
@@ -233,17 +243,22 @@ pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
         )
     });
     (
-        story_of(way.name(), &options, &run, &checked, title, wrong),
+        story_of(method.name(), &options, &run, &checked, title, wrong),
         shown,
     )
 }
 
 /// Sends a request and waits, at most as long as clients do. Returns the reply and its delay in milliseconds.
-fn ask(sim: &mut Sim, node: u64, number: u64, request: Request) -> (Option<Reply>, f64) {
-    ask_as(sim, 0, node, number, request)
+fn request_and_wait(
+    sim: &mut Sim,
+    node: u64,
+    number: u64,
+    request: Request,
+) -> (Option<Reply>, f64) {
+    request_as(sim, 0, node, number, request)
 }
 
-fn ask_as(
+fn request_as(
     sim: &mut Sim,
     client: u32,
     node: u64,
@@ -253,6 +268,7 @@ fn ask_as(
     let began = sim.now();
     let number = i64::try_from(number).unwrap_or(i64::MAX);
     sim.request(client, u16::try_from(node).unwrap_or(0), number, request);
+
     let until = began + Duration::from_secs(5);
     while let Some(ClientReply { msg_id, reply, .. }) = sim.run_until(until) {
         if msg_id == number {

@@ -1,4 +1,4 @@
-//! Measured rates, and tables of figures.
+//! Measured rates, and tables of results.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// A rate measured.
+    /// Creates a rate.
     pub fn new(what: impl Into<String>, hits: u64, trials: u64) -> Self {
         Self {
             what: what.into(),
@@ -49,8 +49,8 @@ impl Rate {
         percent(self.share())
     }
 
-    /// The figures without the name.
-    pub fn figures(&self) -> String {
+    /// The counts, the share and its interval, without the name.
+    pub fn stats(&self) -> String {
         let (low, high) = self.interval();
         format!(
             "{} of {} = {:.2} %  (95 % interval: {:.2} to {:.2} %)",
@@ -65,7 +65,7 @@ impl Rate {
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.what, self.figures())
+        write!(f, "{}: {}", self.what, self.stats())
     }
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn percent(share: f64) -> String {
     }
 }
 
-/// Figures in rows and columns.
+/// A table of results.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Table {
     /// The columns' names.

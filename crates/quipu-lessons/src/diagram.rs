@@ -11,16 +11,16 @@ use crate::report::Story;
 /// Virtual nanoseconds between two steps.
 const STEP: u64 = 10_000_000;
 /// The duration of a message or an operation.
-const TAKES: u64 = 2_000_000;
+const LATENCY: u64 = 2_000_000;
 
 /// A picture under construction.
-pub(crate) struct Sketch {
+pub(crate) struct Diagram {
     data: PageData,
     lines: Vec<String>,
     now: u64,
 }
 
-impl Sketch {
+impl Diagram {
     pub(crate) fn new() -> Self {
         let data = PageData {
             virtual_time: true,
@@ -34,24 +34,27 @@ impl Sketch {
     }
 
     /// Records a client's request to a node, and the answer.
-    pub(crate) fn asks(&mut self, node: u16, ask: &str, answer: &str) {
-        self.operation(node, ask, answer, None);
+    pub(crate) fn request(&mut self, node: u16, request: &str, answer: &str) {
+        self.operation(node, request, answer, None);
     }
 
     /// Records a request with a wrong answer, and the reason.
-    pub(crate) fn asks_wrongly(&mut self, node: u16, ask: &str, answer: &str, why: &str) {
-        self.operation(node, ask, answer, Some(why));
+    pub(crate) fn wrong_request(&mut self, node: u16, request: &str, answer: &str, why: &str) {
+        self.operation(node, request, answer, Some(why));
     }
 
-    fn operation(&mut self, node: u16, ask: &str, answer: &str, wrong: Option<&str>) {
-        let (client, name) = (format!("c{node}"), format!("n{node}"));
-        let step = self.say(&format!(
-            "{client} asks {name}: {ask}; the answer is {answer}"
+    fn operation(&mut self, node: u16, request: &str, answer: &str, wrong: Option<&str>) {
+        let client = format!("c{node}");
+        let name = format!("n{node}");
+        let step = self.add_step(&format!(
+            "{client} asks {name}: {request}; the answer is {answer}"
         ));
-        let (begin, end) = (self.now, self.now + 2 * TAKES);
-        self.message(&client, &name, ask, (begin, begin + TAKES), step);
-        self.message(&name, &client, answer, (begin + TAKES, end), step);
-        let (function, argument) = ask.split_once(' ').unwrap_or((ask, ""));
+        let begin = self.now;
+        let end = begin + 2 * LATENCY;
+        self.message(&client, &name, request, (begin, begin + LATENCY), step);
+        self.message(&name, &client, answer, (begin + LATENCY, end), step);
+
+        let (function, argument) = request.split_once(' ').unwrap_or((request, ""));
         self.data.operations.push(PageOperation {
             worker: u32::from(node),
             process: u32::from(node),
@@ -65,41 +68,46 @@ impl Sketch {
             is_final: false,
             wrong: wrong.map(str::to_owned),
         });
+
         if let Some(why) = wrong {
-            self.lines.push(format!("Result: {why}."));
+            self.lines.push(format!("{}: {why}.", Story::CONCLUSION));
         }
         self.now += STEP;
     }
 
     /// Records a message from one node to another, and its effect there.
-    pub(crate) fn tells(&mut self, from: u16, to: u16, what: &str, then: &str) {
-        let (from, to) = (format!("n{from}"), format!("n{to}"));
+    pub(crate) fn send(&mut self, from: u16, to: u16, what: &str, then: &str) {
+        let from = format!("n{from}");
+        let to = format!("n{to}");
         let after = if then.is_empty() {
             String::new()
         } else {
             format!("; {to} then shows {then}")
         };
-        let step = self.say(&format!("{from} sends {to}: {what}{after}"));
-        self.message(&from, &to, what, (self.now, self.now + TAKES), step);
+        let step = self.add_step(&format!("{from} sends {to}: {what}{after}"));
+        self.message(&from, &to, what, (self.now, self.now + LATENCY), step);
         self.now += STEP;
     }
 
     /// Records two nodes that send each other their states at the same time.
-    pub(crate) fn cross(&mut self, (one, of_one): (u16, &str), (two, of_two): (u16, &str)) {
-        let (one, two) = (format!("n{one}"), format!("n{two}"));
-        let step = self.say(&format!(
+    pub(crate) fn exchange(&mut self, (one, of_one): (u16, &str), (two, of_two): (u16, &str)) {
+        let one = format!("n{one}");
+        let two = format!("n{two}");
+        let step = self.add_step(&format!(
             "{one} sends {two}: {of_one}; at the same time, {two} sends {one}: {of_two}"
         ));
-        self.message(&one, &two, of_one, (self.now, self.now + 3 * TAKES), step);
-        self.message(&two, &one, of_two, (self.now, self.now + 3 * TAKES), step);
+        self.message(&one, &two, of_one, (self.now, self.now + 3 * LATENCY), step);
+        self.message(&two, &one, of_two, (self.now, self.now + 3 * LATENCY), step);
         self.now += STEP;
     }
 
     /// Records that a node dies and restarts.
-    pub(crate) fn restarts(&mut self, node: u16, text: &str) {
+    pub(crate) fn restart(&mut self, node: u16, text: &str) {
         let place = format!("n{node}");
-        self.say(&format!("{place} {text}"));
-        let (down, up) = (self.now, self.now + 2 * TAKES);
+        self.add_step(&format!("{place} {text}"));
+
+        let down = self.now;
+        let up = down + 2 * LATENCY;
         for (at, kind) in [
             (down, PageEventKind::Crashed),
             (up, PageEventKind::Restarted),
@@ -114,9 +122,9 @@ impl Sketch {
         self.now += STEP;
     }
 
-    /// Records a sentence that belongs to no message.
-    pub(crate) fn note(&mut self, text: &str) {
-        self.lines.push(text.to_owned());
+    /// Records the outcome of a story in which nothing goes wrong.
+    pub(crate) fn conclude(&mut self, text: &str) {
+        self.lines.push(format!("{}: {text}", Story::CONCLUSION));
     }
 
     pub(crate) fn story(mut self, title: &str) -> Story {
@@ -130,7 +138,7 @@ impl Sketch {
     }
 
     /// Appends a numbered sentence; returns its number.
-    fn say(&mut self, text: &str) -> u32 {
+    fn add_step(&mut self, text: &str) -> u32 {
         let number = self
             .lines
             .iter()

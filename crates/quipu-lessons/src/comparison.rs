@@ -7,10 +7,10 @@ use quipu_harness::run::explore::Exploration;
 use quipu_harness::run::shrink::Failing;
 use quipu_harness::words::counted;
 
-use crate::figures::Rate;
-use crate::lab::{Lab, LessonError, tell};
+use crate::lab::{Lab, LessonError, replay};
 use crate::report::{Block, Claim, Story};
-use crate::specimen::Specimen;
+use crate::stats::Rate;
+use crate::test_node::TestNode;
 
 /// The challenge's test, with half its load: 3 nodes, 100 operations a second for 10 s, then 10 s without requests.
 pub(crate) fn challenge() -> Options {
@@ -23,7 +23,7 @@ pub(crate) fn challenge() -> Options {
     }
 }
 
-/// The test in words, for the middle of a sentence.
+/// A description of the test, for the middle of a sentence.
 pub(crate) fn described(options: &Options) -> String {
     format!(
         "{}, then {} s without requests",
@@ -53,7 +53,7 @@ pub(crate) struct Measured {
 impl Measured {
     pub(crate) fn of(
         lab: &Lab<'_>,
-        node: &Specimen,
+        node: &TestNode,
         options: &Options,
         seeds: u64,
     ) -> Result<Self, LessonError> {
@@ -70,7 +70,7 @@ impl Measured {
         })
     }
 
-    /// The rate, the kinds of failure, and the command that measures the same.
+    /// Returns the rate, the kinds of failure, and the command that measures the same.
     pub(crate) fn blocks(&self) -> Vec<Block> {
         let mut blocks = vec![Block::Rate(self.rate.clone())];
         if !self.found.kinds.is_empty() {
@@ -84,6 +84,7 @@ impl Measured {
                 kinds.collect::<Vec<_>>().join("; ")
             )));
         }
+
         blocks.extend(self.command.clone().map(Block::Command));
         blocks
     }
@@ -96,18 +97,19 @@ impl Measured {
 }
 
 /// A failing node and a correct one.
-pub(crate) struct Contest {
+pub(crate) struct Comparison {
     pub(crate) failing: Measured,
-    pub(crate) remedy: Measured,
+    pub(crate) correct: Measured,
     /// Both nodes on the shortest failing schedule.
     pub(crate) shortest: Option<Shortest>,
 }
 
+/// The shortest failing schedule, and the runs of both nodes on it.
 pub(crate) struct Shortest {
     pub(crate) schedule: Failing,
     pub(crate) failing: Story,
-    pub(crate) remedy: Story,
-    pub(crate) remedy_verdict: Validity,
+    pub(crate) correct: Story,
+    pub(crate) correct_verdict: Validity,
 }
 
 impl Shortest {
@@ -117,27 +119,28 @@ impl Shortest {
     }
 }
 
-impl Contest {
+impl Comparison {
     /// Measures both on the same seeds, and shrinks the first failure.
     pub(crate) fn run(
         lab: &Lab<'_>,
-        failing: &Specimen,
-        remedy: &Specimen,
+        failing: &TestNode,
+        correct: &TestNode,
         options: &Options,
         seeds: u64,
     ) -> Result<Self, LessonError> {
         let measured = Measured::of(lab, failing, options, seeds)?;
-        let remedied = Measured::of(lab, remedy, options, seeds)?;
+        let measured_correct = Measured::of(lab, correct, options, seeds)?;
+
         let schedule = match measured.found.first_failure {
             Some(seed) => lab.shortest(failing, options, seed)?,
             None => None,
         };
         let shortest = schedule
-            .map(|schedule| both(failing, remedy, schedule))
+            .map(|schedule| run_both(failing, correct, schedule))
             .transpose()?;
         Ok(Self {
             failing: measured,
-            remedy: remedied,
+            correct: measured_correct,
             shortest,
         })
     }
@@ -154,12 +157,12 @@ impl Contest {
     }
 
     /// The correct node: its rate on the same seeds, and its story on the same schedule.
-    pub(crate) fn remedy_blocks(&self) -> Vec<Block> {
-        let mut blocks = self.remedy.blocks();
+    pub(crate) fn fix_blocks(&self) -> Vec<Block> {
+        let mut blocks = self.correct.blocks();
         blocks.extend(
             self.shortest
                 .as_ref()
-                .map(|shortest| Block::Story(shortest.remedy.clone())),
+                .map(|shortest| Block::Story(shortest.correct.clone())),
         );
         blocks
     }
@@ -169,10 +172,10 @@ impl Contest {
         let differ = self
             .shortest
             .as_ref()
-            .is_some_and(|it| it.remedy_verdict != Validity::Invalid);
+            .is_some_and(|it| it.correct_verdict != Validity::Invalid);
         vec![
             Claim::happens(&self.failing.rate),
-            Claim::never(&self.remedy.rate),
+            Claim::never(&self.correct.rate),
             Claim::new(
                 "the correct node passes on the shortest failing schedule",
                 differ,
@@ -188,38 +191,45 @@ impl Contest {
     }
 }
 
-fn both(failing: &Specimen, remedy: &Specimen, schedule: Failing) -> Result<Shortest, LessonError> {
+fn run_both(
+    failing: &TestNode,
+    correct: &TestNode,
+    schedule: Failing,
+) -> Result<Shortest, LessonError> {
     let title = format!(
         "The shortest failing run found for `{}` ({})",
         failing.label, schedule.kind
     );
-    let (told, _) = tell(failing, &schedule, &title)?;
-    let title = format!("The same schedule with `{}`", remedy.label);
-    let (told_remedy, checked) = tell(remedy, &schedule, &title)?;
+    let (failing_story, _) = replay(failing, &schedule, &title)?;
+
+    let title = format!("The same schedule with `{}`", correct.label);
+    let (correct_story, checked) = replay(correct, &schedule, &title)?;
+
     Ok(Shortest {
         schedule,
-        failing: told,
-        remedy: told_remedy,
-        remedy_verdict: checked.verdict,
+        failing: failing_story,
+        correct: correct_story,
+        correct_verdict: checked.verdict,
     })
 }
 
 /// The command that measures a built-in node in the same way.
-fn command(node: &Specimen, options: &Options, seeds: u64) -> Option<String> {
-    let mut words = format!(
+fn command(node: &TestNode, options: &Options, seeds: u64) -> Option<String> {
+    let mut args = format!(
         "quipu explore -w {} {} --seeds {seeds} --node-count {} --rate {} --time-limit {}",
         options.workload,
-        node.words.as_ref()?,
+        node.args.as_ref()?,
         options.node_count,
         options.rate,
         options.time_limit
     );
-    let mut add = |given: bool, word: String| {
-        if given {
-            words.push(' ');
-            words.push_str(&word);
+    let mut add = |is_needed: bool, flag: String| {
+        if is_needed {
+            args.push(' ');
+            args.push_str(&flag);
         }
     };
+
     let kinds: Vec<String> = options.nemesis.iter().map(ToString::to_string).collect();
     add(!kinds.is_empty(), format!("--nemesis {}", kinds.join(",")));
     add(
@@ -233,6 +243,7 @@ fn command(node: &Specimen, options: &Options, seeds: u64) -> Option<String> {
         differ(options.quiet_time, Options::default().quiet_time),
         format!("--quiet-time {}", options.quiet_time),
     );
+
     let models = &options.consistency_models;
     add(
         *models != Options::default().consistency_models,
@@ -256,7 +267,8 @@ fn command(node: &Specimen, options: &Options, seeds: u64) -> Option<String> {
         options.concurrency != Concurrency::by_default(options.strict).workers(options.node_count),
         format!("--concurrency {}", options.concurrency),
     );
-    Some(words)
+
+    Some(args)
 }
 
 fn differ(one: f64, other: f64) -> bool {

@@ -7,21 +7,21 @@ use quipu_harness::world::MakeNode;
 use quipu_node::Node;
 use quipu_node::nodes::{NodeKind, Settings};
 
-use crate::toys::{Rule, Told};
+use crate::toys::{Gossiping, Replica};
 
 /// A node under study.
 #[derive(Clone)]
-pub struct Specimen {
-    /// The name in figures and pictures.
+pub struct TestNode {
+    /// The name in results and pictures.
     pub label: String,
     /// The options that select it on the command line. None for a node that exists only in a lesson.
-    pub words: Option<String>,
+    pub args: Option<String>,
     /// True if it repeats its messages and only the first copy matters.
     pub(crate) repeats: bool,
     pub(crate) make: MakeNode,
 }
 
-impl fmt::Debug for Specimen {
+impl fmt::Debug for TestNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Specimen")
             .field("label", &self.label)
@@ -29,7 +29,7 @@ impl fmt::Debug for Specimen {
     }
 }
 
-impl Specimen {
+impl TestNode {
     /// A built-in node with changed settings. `flags` are the command-line options for them.
     pub(crate) fn built_in(
         kind: NodeKind,
@@ -44,10 +44,10 @@ impl Specimen {
     /// The part of [`Self::built_in`] that is not generic, so that it is compiled only once.
     fn with_settings(kind: NodeKind, flags: &str, settings: Settings) -> Self {
         let label = format!("{kind} {flags}").trim_end().to_owned();
-        let words = Some(format!("--node {label}"));
+        let args = Some(format!("--node {label}"));
         Self {
             label,
-            words,
+            args,
             repeats: false,
             make: Arc::new(move || kind.build(&settings)),
         }
@@ -59,9 +59,9 @@ impl Specimen {
     }
 
     /// A node that exists only in a lesson and repeatedly sends its whole state.
-    pub(crate) fn telling<R: Rule + 'static>(
+    pub(crate) fn gossiping<R: Replica + 'static>(
         label: &str,
-        make: impl Fn() -> Told<R> + Send + Sync + 'static,
+        make: impl Fn() -> Gossiping<R> + Send + Sync + 'static,
     ) -> Self {
         Self {
             repeats: true,
@@ -76,7 +76,7 @@ impl Specimen {
     ) -> Self {
         Self {
             label: label.to_owned(),
-            words: None,
+            args: None,
             repeats: false,
             make: Arc::new(move || Box::new(make())),
         }
