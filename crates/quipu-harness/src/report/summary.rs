@@ -14,6 +14,12 @@ use crate::history::{Action, Options, Run, StderrTail};
 use crate::statistics::quantile;
 use crate::words::{counted, printable};
 
+/// The label that begins a line about a node's protocol mistake.
+pub const MISTAKE_LABEL: &str = "mistake";
+
+/// The label that begins the last part of a summary, a node's log.
+pub const STDERR_LABEL: &str = "stderr";
+
 /// The summary, one fact per line, without the closing sentence about the verdict.
 pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     let mut lines = Vec::new();
@@ -46,7 +52,7 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     lines.extend(
         run.mistakes
             .iter()
-            .map(|mistake| format!("mistake      {mistake}")),
+            .map(|mistake| format!("{MISTAKE_LABEL}      {mistake}")),
     );
     lines.extend(
         cause::lines(&checked.causes)
@@ -125,10 +131,10 @@ fn log(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     };
     if lines.is_empty() {
         return vec![format!(
-            "stderr       {node} wrote nothing; the logs of the other nodes are in node-logs/"
+            "{STDERR_LABEL}       {node} wrote nothing; the logs of the other nodes are in node-logs/"
         )];
     }
-    let heading = format!("stderr       the last lines of {node}'s log:");
+    let heading = format!("{STDERR_LABEL}       the last lines of {node}'s log:");
     [heading]
         .into_iter()
         .chain(lines.iter().map(|line| format!("    {line}")))

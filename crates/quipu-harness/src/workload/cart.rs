@@ -20,8 +20,10 @@ use crate::history::{Action, Operation, Outcome};
 
 const PRODUCTS: [&str; 4] = ["apples", "bread", "cheese", "dates"];
 
-const LOST: &str = "an acknowledged addition is lost";
-const RESURRECTED: &str = "a removed line came back, or counts twice";
+/// The kind of failure of a cart that lacks an acknowledged addition.
+pub const LOST: &str = "an acknowledged addition is lost";
+/// The kind of failure of a cart that shows a removed line.
+pub const RESURRECTED: &str = "a removed line came back, or counts twice";
 const BETWEEN: &str = "a quantity matches no sum of additions";
 const NEVER_ADDED: &str = "a read shows a product that was never added";
 

@@ -24,6 +24,16 @@ const STALE_OR_TWICE: &str =
     "stale or counted twice: a final read is wrong, which either would explain";
 const INVENTED: &str = "a final read shows a sum that neither lost nor repeated adds explain";
 
+/// True if this kind of failure of a counter can mean that adds are lost for good.
+pub fn is_lost_add(kind: &str) -> bool {
+    matches!(kind, LOST | LOST_OR_TWICE)
+}
+
+/// True if this kind of failure of a counter can mean that a final read is stale.
+pub fn is_stale_read(kind: &str) -> bool {
+    matches!(kind, STALE | STALE_OR_TWICE)
+}
+
 /// A counter.
 pub(super) struct Counter {
     /// True if clients also subtract.

@@ -33,7 +33,9 @@ mod verdict;
 
 use quipu_node::MicroKind;
 
+pub use cart::{LOST as CART_ADDITION_LOST, RESURRECTED as CART_LINE_RESURRECTED};
 pub(crate) use counter::acceptable_sums;
+pub use counter::{is_lost_add, is_stale_read};
 pub use counters::Counted;
 pub(crate) use generator::{Generator, element_of, other_type, with_other_type};
 pub use goals::check_goals;

@@ -1,5 +1,6 @@
 //! The result of grading a task, and its text for a terminal.
 
+use quipu_harness::report::summary::{MISTAKE_LABEL, STDERR_LABEL};
 use quipu_harness::words::counted;
 
 use super::SubjectError;
@@ -102,8 +103,8 @@ fn failure_lines(failure: &Failure) -> Vec<String> {
     }
 
     let summary = || failure.summary.iter().cloned();
-    lines.extend(summary().filter(|line| line.starts_with("mistake")));
-    lines.extend(summary().skip_while(|line| !line.starts_with("stderr")));
+    lines.extend(summary().filter(|line| line.starts_with(MISTAKE_LABEL)));
+    lines.extend(summary().skip_while(|line| !line.starts_with(STDERR_LABEL)));
     lines
 }
 

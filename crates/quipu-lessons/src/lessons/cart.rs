@@ -8,6 +8,7 @@ use quipu_harness::history::{
 };
 use quipu_harness::run::shrink::Failing;
 use quipu_harness::run::{simulate, world_seed};
+use quipu_harness::workload::{CART_ADDITION_LOST, CART_LINE_RESURRECTED};
 use quipu_node::nodes::NodeKind;
 use quipu_sim::{Fault, Partition};
 
@@ -61,19 +62,18 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let [replaced, united, right] = &measured[..] else {
         unreachable!("three carts are measured");
     };
-    let fails_as =
-        |index: usize, word: &str| verdicts[index].kinds.iter().any(|kind| kind.contains(word));
+    let fails_as = |index: usize, kind| verdicts[index].kinds.contains(&kind);
     let claims = vec![
         Claim::happens(&replaced.rate),
         Claim::happens(&united.rate),
         Claim::never(&right.rate),
         Claim::new(
             "on this schedule, `newer cart wins` loses an addition",
-            fails_as(0, "lost"),
+            fails_as(0, CART_ADDITION_LOST),
         ),
         Claim::new(
             "on this schedule, the union restores a removed item",
-            fails_as(1, "came back"),
+            fails_as(1, CART_LINE_RESURRECTED),
         ),
         Claim::new(
             "on this schedule, the library's cart is correct",

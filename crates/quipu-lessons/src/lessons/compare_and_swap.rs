@@ -1,5 +1,6 @@
 //! Compare-and-swap loses no update, but the last read can still be stale.
 
+use quipu_harness::workload::is_lost_add;
 use quipu_node::nodes::{Fence, NodeKind};
 
 use crate::comparison::{Comparison, Measured, challenge, described};
@@ -26,7 +27,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             .found
             .kinds
             .iter()
-            .filter(|(kind, _)| kind.starts_with("lost"))
+            .filter(|(kind, _)| is_lost_add(kind))
             .map(|(_, count)| *count)
             .sum::<u64>()
     };

@@ -1,5 +1,6 @@
 //! One key per node: no contention, but stale reads. A swap makes the next read current.
 
+use quipu_harness::workload::is_stale_read;
 use quipu_node::nodes::NodeKind;
 
 use crate::comparison::{Comparison, Measured, challenge, described};
@@ -38,7 +39,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 .found
                 .kinds
                 .keys()
-                .all(|kind| kind.starts_with("stale"))
+                .all(|kind| is_stale_read(kind))
         },
     ));
 

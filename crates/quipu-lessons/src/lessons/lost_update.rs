@@ -1,5 +1,6 @@
 //! Two servers read the same sum, and one add is lost.
 
+use quipu_harness::workload::is_lost_add;
 use quipu_node::nodes::{Fence, NodeKind};
 
 use crate::comparison::{Comparison, Measured, challenge, described};
@@ -41,7 +42,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let kinds = &comparison.failing.found.kinds;
     claims.push(Claim::new(
         "with current reads, every failure is a lost update",
-        !kinds.is_empty() && kinds.keys().all(|kind| kind.starts_with("lost")),
+        !kinds.is_empty() && kinds.keys().all(|kind| is_lost_add(kind)),
     ));
 
     Ok(Report {
