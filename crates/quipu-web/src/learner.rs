@@ -153,7 +153,7 @@ impl Node for Learner {
             }
             Event::Timer(Timer::Retry(number)) => timer(self.number, now, saturate_u32(number)),
             Event::Answer { question, result } => {
-                self.answer(now, saturate_u32(question.0), &result)
+                self.answer(now, saturate_u32(question.0), &result);
             }
             Event::Peer { .. } | Event::Timer(_) | Event::Durable { .. } => return,
         }
