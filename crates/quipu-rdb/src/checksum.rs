@@ -9,14 +9,15 @@ impl Checksum {
         let (words, rest) = bytes.as_chunks();
         for word in words {
             let word = (u64::from_le_bytes(*word) ^ self.0).to_le_bytes();
-            // The first byte has the longest way.
+            // Slicing-by-8: the first byte is followed by seven others, so it uses the last table.
             self.0 = word
                 .iter()
-                .zip(SUMS.iter().rev())
-                .fold(0, |sum, (byte, sums)| sum ^ sums[usize::from(*byte)]);
+                .zip(TABLES.iter().rev())
+                .fold(0, |sum, (byte, table)| sum ^ table[usize::from(*byte)]);
         }
+
         for byte in rest {
-            self.0 = (self.0 >> 8) ^ SUMS[0][usize::from(self.0.to_le_bytes()[0] ^ byte)];
+            self.0 = (self.0 >> 8) ^ TABLES[0][usize::from(self.0.to_le_bytes()[0] ^ byte)];
         }
     }
 }
@@ -29,20 +30,22 @@ pub(crate) fn checksum(bytes: &[u8]) -> u64 {
 }
 
 /// The checksum of each byte, when 0 to 7 zeros follow it.
-static SUMS: [[u64; 256]; 8] = {
-    let (mut sums, mut byte) = ([[0; 256]; 8], 0);
+static TABLES: [[u64; 256]; 8] = {
+    let mut table = [[0; 256]; 8];
+    let mut byte = 0;
     while byte < 256 {
-        let (mut sum, mut bit) = (byte as u64, 0);
+        let mut sum = byte as u64;
+        let mut bit = 0;
         while bit < 64 {
             sum = (sum >> 1) ^ ((sum & 1) * 0x95ac_9329_ac4b_c9b5);
             bit += 1;
             if bit % 8 == 0 {
-                sums[bit / 8 - 1][byte] = sum;
+                table[bit / 8 - 1][byte] = sum;
             }
         }
         byte += 1;
     }
-    sums
+    table
 };
 
 #[cfg(test)]

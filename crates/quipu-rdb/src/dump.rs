@@ -1,7 +1,7 @@
 //! The replies of `DUMP` and `FUNCTION DUMP`: a value or libraries, then a version and a checksum.
 
 use crate::checksum::checksum;
-use crate::reader::code;
+use crate::reader::opcode;
 use crate::text::Cursor;
 use crate::write::{REDIS_7_0, put_library};
 
@@ -20,7 +20,7 @@ pub fn open_dump(dump: &[u8]) -> Option<(&[u8], u32)> {
         .then_some((content, u16::from_le_bytes(*version).into()))
 }
 
-/// Writes the codes of libraries.
+/// Encodes the source code of function libraries, as `FUNCTION DUMP` does.
 pub fn seal_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for code in codes {
@@ -29,13 +29,14 @@ pub fn seal_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     seal_dump(bytes, REDIS_7_0)
 }
 
-/// Reads the codes of libraries. Returns `None` if the bytes are damaged.
+/// Decodes the source code of function libraries. Returns `None` if the bytes are corrupt.
 pub fn libraries(dump: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let (mut rest, mut codes) = (Cursor(open_dump(dump)?.0), Vec::new());
+    let mut rest = Cursor(open_dump(dump)?.0);
+    let mut codes = Vec::new();
     loop {
         match rest.byte() {
             None => return Some(codes),
-            Some(code::LIBRARY) => codes.push(rest.text()?.into_owned()),
+            Some(opcode::LIBRARY) => codes.push(rest.text()?.into_owned()),
             Some(_) => return None,
         }
     }
@@ -49,7 +50,7 @@ mod tests {
     const OF_REDIS: &[u8] = include_bytes!("dump_of_redis.bin");
 
     #[test]
-    fn libraries_of_redis_are_read_and_damaged_ones_refused() {
+    fn libraries_of_redis_are_read_and_corrupt_ones_rejected() {
         let codes = libraries(OF_REDIS).unwrap();
         assert!(
             codes.len() == 1
@@ -61,9 +62,9 @@ mod tests {
             Some(codes)
         );
         for at in 0..OF_REDIS.len() {
-            let mut damaged = OF_REDIS.to_vec();
-            damaged[at] ^= 1;
-            assert_eq!(libraries(&damaged), None);
+            let mut corrupt = OF_REDIS.to_vec();
+            corrupt[at] ^= 1;
+            assert_eq!(libraries(&corrupt), None);
             assert_eq!(libraries(&OF_REDIS[..at]), None);
         }
     }

@@ -1,19 +1,19 @@
 //! `HyperLogLog`s, which Redis stores as strings.
 //!
-//! There are 16,384 registers with a rank of up to 51. Either all are stored, with 6 bits each, or runs of equal ones.
+//! There are 16,384 registers with a rank of up to 51. The dense encoding has 6 bits for each, the sparse one has runs of equal ranks.
 
 /// The number of registers.
 pub const REGISTERS: usize = 1 << 14;
 
-const HEAD: &[u8] = b"HYLL";
-/// Size of the bytes before the registers: the head, the form, three zeros, and the last estimate.
-const BEGIN: usize = 16;
-const ALL: u8 = 0;
-const RUNS: u8 = 1;
-const BITS: usize = 6;
-const HIGHEST: u8 = 51;
-/// Longest form as runs, as in Redis with its default settings.
-const MOST: usize = 3000;
+const MAGIC: &[u8] = b"HYLL";
+/// The size of the header: the magic bytes, the encoding, three zeros, and the cached estimate.
+const HEADER_SIZE: usize = 16;
+const DENSE: u8 = 0;
+const SPARSE: u8 = 1;
+const REGISTER_BITS: usize = 6;
+const MAX_RANK: u8 = 51;
+/// The maximum size of the sparse encoding, as in Redis with its default settings.
+const MAX_SPARSE_SIZE: usize = 3000;
 
 /// Returns the hash of an element: the first 14 bits select the register, and the position of the first 1 in the others is the rank.
 pub fn hash_for_hll(element: &[u8]) -> u64 {
@@ -29,6 +29,7 @@ fn murmur(text: &[u8]) -> u64 {
         let word = word.wrapping_mul(FACTOR);
         (word ^ word >> 47).wrapping_mul(FACTOR)
     };
+
     let (words, rest) = text.as_chunks();
     let seed = 0xadc8_3b19 ^ (text.len() as u64).wrapping_mul(FACTOR);
     let mut hash = words.iter().fold(seed, |hash, word| {
@@ -41,18 +42,20 @@ fn murmur(text: &[u8]) -> u64 {
             .fold(0, |rest, byte| rest << 8 | u64::from(*byte));
         hash = (hash ^ rest).wrapping_mul(FACTOR);
     }
+
     hash = (hash ^ hash >> 47).wrapping_mul(FACTOR);
     hash ^ hash >> 47
 }
 
-/// Reads the ranks of all registers. Returns `None` if the string is no HLL.
+/// Reads the ranks of all registers. Returns `None` if the string is not an HLL.
 pub fn read_hll(string: &[u8]) -> Option<Vec<u8>> {
-    let (begin, registers) = string.split_at_checked(BEGIN)?;
-    let form = begin.strip_prefix(HEAD)?[0];
-    let ranks = match form {
-        ALL if registers.len() == REGISTERS * BITS / 8 => {
+    let (header, registers) = string.split_at_checked(HEADER_SIZE)?;
+    let encoding = header.strip_prefix(MAGIC)?[0];
+    let ranks = match encoding {
+        DENSE if registers.len() == REGISTERS * REGISTER_BITS / 8 => {
             let rank = |at: usize| {
-                let (byte, shift) = (at * BITS / 8, at * BITS % 8);
+                let byte = at * REGISTER_BITS / 8;
+                let shift = at * REGISTER_BITS % 8;
                 let pair = [
                     registers[byte],
                     registers.get(byte + 1).copied().unwrap_or(0),
@@ -61,13 +64,13 @@ pub fn read_hll(string: &[u8]) -> Option<Vec<u8>> {
             };
             (0..REGISTERS).map(rank).collect()
         }
-        RUNS => read_runs(registers)?,
+        SPARSE => read_sparse(registers)?,
         _ => return None,
     };
-    ranks.iter().all(|rank| *rank <= HIGHEST).then_some(ranks)
+    ranks.iter().all(|rank| *rank <= MAX_RANK).then_some(ranks)
 }
 
-fn read_runs(mut runs: &[u8]) -> Option<Vec<u8>> {
+fn read_sparse(mut runs: &[u8]) -> Option<Vec<u8>> {
     let mut ranks = Vec::with_capacity(REGISTERS);
     while let Some((first, mut rest)) = runs.split_first() {
         let (rank, length) = match first {
@@ -90,15 +93,17 @@ fn read_runs(mut runs: &[u8]) -> Option<Vec<u8>> {
 
 /// Writes the ranks of all registers as Redis does.
 pub fn write_hll(ranks: &[u8]) -> Vec<u8> {
-    let mut string = [HEAD, &[RUNS, 0, 0, 0], &[0; 7]].concat();
+    let mut string = [MAGIC, &[SPARSE, 0, 0, 0], &[0; 7]].concat();
     // There is no valid estimate yet.
     string.push(0x80);
-    if !write_runs(ranks, &mut string) {
-        string.truncate(BEGIN);
-        string[HEAD.len()] = ALL;
-        string.resize(BEGIN + REGISTERS * BITS / 8, 0);
+
+    if !write_sparse(ranks, &mut string) {
+        string.truncate(HEADER_SIZE);
+        string[MAGIC.len()] = DENSE;
+        string.resize(HEADER_SIZE + REGISTERS * REGISTER_BITS / 8, 0);
         for (at, rank) in ranks.iter().enumerate() {
-            let (byte, shift) = (BEGIN + at * BITS / 8, at * BITS % 8);
+            let byte = HEADER_SIZE + at * REGISTER_BITS / 8;
+            let shift = at * REGISTER_BITS % 8;
             let [low, high] = (u16::from(*rank) << shift).to_le_bytes();
             string[byte] |= low;
             if high > 0 {
@@ -109,10 +114,10 @@ pub fn write_hll(ranks: &[u8]) -> Vec<u8> {
     string
 }
 
-/// Returns false if the runs take too long, or a rank is too high for them.
-fn write_runs(ranks: &[u8], string: &mut Vec<u8>) -> bool {
+/// Returns false if the sparse encoding is too large, or cannot represent a rank.
+fn write_sparse(ranks: &[u8], string: &mut Vec<u8>) -> bool {
     for run in ranks.chunk_by(|one, next| one == next) {
-        if run[0] > 32 || string.len() > MOST {
+        if run[0] > 32 || string.len() > MAX_SPARSE_SIZE {
             return false;
         }
         if run[0] == 0 {
@@ -136,14 +141,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_forms_are_read_back() {
+    fn both_encodings_round_trip() {
         let mut ranks = vec![0; REGISTERS];
-        for (step, form) in [(5000, RUNS), (1, ALL)] {
+        for (step, encoding) in [(5000, SPARSE), (1, DENSE)] {
             for (at, rank) in ranks.iter_mut().enumerate().step_by(step) {
                 *rank = (at / step % 40).to_le_bytes()[0] + 1;
             }
             let string = write_hll(&ranks);
-            assert_eq!(string[HEAD.len()], form);
+            assert_eq!(string[MAGIC.len()], encoding);
             assert_eq!(read_hll(&string).unwrap(), ranks);
             assert_eq!(read_hll(&string[..string.len() - 1]), None);
         }

@@ -7,23 +7,68 @@ use crate::checksum::Checksum;
 use crate::text::{Cursor, Length};
 use crate::value::Texts;
 
-/// Least number of bytes that are requested from the source at once.
-const READ: usize = 64 << 10;
+/// The minimum number of bytes that are requested from the source at once.
+const MIN_READ: usize = 64 << 10;
 
-/// Longest line between the texts of a command.
-const LINE: usize = 4 << 10;
+/// The maximum length of a header line in a command.
+const MAX_LINE: usize = 4 << 10;
 
 /// The reason for which reading has ended.
 #[derive(Debug)]
 pub enum Error {
     /// The source cannot be read.
     Source(io::Error),
-    /// The source has ended within an item that begins here.
+    /// The source has ended within the item that begins at this offset.
     Incomplete(u64),
-    /// The bytes at this place are not what a server writes.
-    Damaged(u64, &'static str),
-    /// There is something at this place that a newer server has written.
+    /// The bytes at this offset are invalid.
+    Corrupt(u64, Corruption),
+    /// The type byte at this offset is unknown. A newer server or a module has written it.
     Unknown(u64, u8),
+}
+
+/// The kind of invalid data in an [`Error::Corrupt`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Corruption {
+    /// The file does not begin with `REDIS` or `VALKEY` and a version.
+    Header,
+    /// The checksum at the end of the file does not match.
+    Checksum,
+    /// A length has an unknown encoding.
+    Length,
+    /// A string stands where a number is expected.
+    Number,
+    /// A string is not valid LZF.
+    Compression,
+    /// A module's value has an unknown opcode.
+    ModuleValue,
+    /// A line of a command exceeds the limit.
+    LongLine,
+    /// A line does not begin a command.
+    Command,
+    /// A command's number of arguments is invalid.
+    ArgumentCount,
+    /// An argument's length is invalid.
+    ArgumentLength,
+    /// An argument does not end with CRLF.
+    ArgumentTerminator,
+}
+
+impl fmt::Display for Corruption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Header => "this is not an RDB file",
+            Self::Checksum => "the checksum of the file is wrong",
+            Self::Length => "there is no such length",
+            Self::Number => "a string instead of a number",
+            Self::Compression => "a string cannot be decompressed",
+            Self::ModuleValue => "a value of a module cannot be skipped",
+            Self::LongLine => "a line is too long",
+            Self::Command => "there is no command",
+            Self::ArgumentCount => "a command without its number of arguments",
+            Self::ArgumentLength => "an argument without its length",
+            Self::ArgumentTerminator => "an argument without its terminator",
+        })
+    }
 }
 
 impl fmt::Display for Error {
@@ -34,7 +79,7 @@ impl fmt::Display for Error {
                 f,
                 "the end is missing: what begins at byte {at} is incomplete"
             ),
-            Self::Damaged(at, problem) => write!(f, "damaged at byte {at}: {problem}"),
+            Self::Corrupt(at, corruption) => write!(f, "damaged at byte {at}: {corruption}"),
             Self::Unknown(at, mark) => {
                 write!(
                     f,
@@ -57,13 +102,14 @@ impl From<io::Error> for Error {
 pub struct Input<R> {
     source: R,
     buffer: Vec<u8>,
-    /// The place of the buffer in the source.
+    /// The offset of the buffer in the source.
     offset: u64,
-    /// The beginning of the current item in the buffer, and the place up to which it is read.
+    /// The start of the current item in the buffer.
     begin: usize,
+    /// The read position in the buffer.
     at: usize,
     sum: Checksum,
-    /// The place in the buffer up to which the sum goes.
+    /// The position in the buffer up to which `sum` is computed.
     summed: usize,
 }
 
@@ -113,12 +159,13 @@ impl<R: Read> Input<R> {
 
     /// Begins a new checksum.
     pub(crate) const fn begin_checksum(&mut self) {
-        (self.sum, self.summed) = (Checksum(0), self.at);
+        self.sum = Checksum(0);
+        self.summed = self.at;
     }
 
     /// Returns the checksum of everything that was read since its beginning.
     pub(crate) fn checksum(&mut self) -> u64 {
-        // Commands have none, and can be read twice.
+        // After `rewind`, `at` is before `summed`. Only commands are rewound, and they have no checksum.
         self.sum
             .add(self.buffer.get(self.summed..self.at).unwrap_or_default());
         self.summed = self.at;
@@ -130,11 +177,14 @@ impl<R: Read> Input<R> {
         self.checksum();
         self.buffer.drain(..self.begin);
         self.offset += self.begin as u64;
-        (self.at, self.summed, self.begin) = (self.at - self.begin, self.summed - self.begin, 0);
+        self.at -= self.begin;
+        self.summed -= self.begin;
+        self.begin = 0;
+
         let length = self.buffer.len();
-        // A wrong length in a damaged item takes no memory: the buffer grows with what has arrived.
+        // A wrong length in a corrupt item takes no memory: the buffer grows with what has arrived.
         self.buffer
-            .resize(length + wanted.clamp(READ, length.max(READ)), 0);
+            .resize(length + wanted.clamp(MIN_READ, length.max(MIN_READ)), 0);
         let read = loop {
             match self.source.read(&mut self.buffer[length..]) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -156,7 +206,7 @@ impl<R: Read> Input<R> {
         Ok(self.buffer[self.at..].starts_with(begin))
     }
 
-    /// Reads bytes.
+    /// Reads exactly `length` bytes.
     pub fn take(&mut self, length: usize) -> Result<&[u8], Error> {
         while self.buffer.len() - self.at < length {
             if !self.fill(length - (self.buffer.len() - self.at))? {
@@ -173,8 +223,8 @@ impl<R: Read> Input<R> {
         Ok(bytes)
     }
 
-    pub(crate) fn damaged<T>(&self, problem: &'static str) -> Result<T, Error> {
-        Err(Error::Damaged(self.place(), problem))
+    pub(crate) fn corrupt<T>(&self, corruption: Corruption) -> Result<T, Error> {
+        Err(Error::Corrupt(self.place(), corruption))
     }
 
     fn length(&mut self) -> Result<Length, Error> {
@@ -183,26 +233,26 @@ impl<R: Read> Input<R> {
         self.take(more)?;
         match Length::read(&self.buffer[self.at - more - 1..self.at]) {
             Some(length) => Ok(length),
-            None => self.damaged("there is no such length"),
+            None => self.corrupt(Corruption::Length),
         }
     }
 
     pub(crate) fn number(&mut self) -> Result<u64, Error> {
         match self.length()? {
             Length::Plain(number) => Ok(number),
-            _ => self.damaged("a string instead of a number"),
+            _ => self.corrupt(Corruption::Number),
         }
     }
 
-    /// Goes over a text.
+    /// Skips a string.
     pub(crate) fn skip_text(&mut self) -> Result<(), Error> {
         let length = match self.length()? {
             Length::Plain(length) => length,
             Length::Integer(size) => size as u64,
-            Length::Packed => {
-                let packed = self.number()?;
+            Length::Compressed => {
+                let compressed = self.number()?;
                 self.number()?;
-                packed
+                compressed
             }
         };
         self.take(usize::try_from(length).unwrap_or(usize::MAX / 2))
@@ -214,7 +264,7 @@ impl<R: Read> Input<R> {
         self.skip_text()?;
         match Cursor(&self.item()[from..]).text() {
             Some(text) => Ok(text.into_owned()),
-            None => self.damaged("a string cannot be decompressed"),
+            None => self.corrupt(Corruption::Compression),
         }
     }
 
@@ -235,9 +285,10 @@ impl<R: Read> Input<R> {
                 let line = &self.buffer[line];
                 return Ok(Some(line.strip_suffix(b"\r").unwrap_or(line)));
             }
+
             length = rest.len();
-            if length > LINE {
-                return self.damaged("a line is too long");
+            if length > MAX_LINE {
+                return self.corrupt(Corruption::LongLine);
             }
             if !self.fill(1)? {
                 return if length == 0 {
@@ -249,22 +300,23 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// Reads a command, as it is in an append-only file and on a replica's connection. It has at least one word. Returns `None` at
+    /// Reads a command, as it is in an append-only file and on a replica's connection. It has at least a name. Returns `None` at
     /// the end of the source.
     pub fn command(&mut self) -> Result<Option<Texts>, Error> {
         let count = loop {
             match self.line()? {
                 None => return Ok(None),
-                // A sign of life, or the time of what follows.
+                // A keepalive, or a timestamp annotation.
                 Some([] | [b'#', ..]) => {}
                 Some([b'*', count @ ..]) => break parse(count),
-                Some(_) => return self.damaged("there is no command"),
+                Some(_) => return self.corrupt(Corruption::Command),
             }
         };
         let Some(count) = count.filter(|count| *count > 0) else {
-            return self.damaged("a command without its number of arguments");
+            return self.corrupt(Corruption::ArgumentCount);
         };
-        let mut words = Texts::default();
+
+        let mut args = Texts::default();
         for _ in 0..count {
             let length = match self.next_line()? {
                 Some([b'$', length @ ..]) => parse(length),
@@ -272,15 +324,16 @@ impl<R: Read> Input<R> {
                 None => return Err(Error::Incomplete(self.offset + self.begin as u64)),
             };
             let Some(length) = length else {
-                return self.damaged("an argument without its length");
+                return self.corrupt(Corruption::ArgumentLength);
             };
-            let word = self.take(length.saturating_add(2))?;
-            let Some(word) = word.strip_suffix(b"\r\n") else {
-                return self.damaged("an argument without its terminator");
+
+            let arg = self.take(length.saturating_add(2))?;
+            let Some(arg) = arg.strip_suffix(b"\r\n") else {
+                return self.corrupt(Corruption::ArgumentTerminator);
             };
-            words.push(word);
+            args.push(arg);
         }
-        Ok(Some(words))
+        Ok(Some(args))
     }
 }
 
@@ -297,7 +350,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_damaged_command_is_an_error() {
+    fn a_corrupt_command_is_an_error() {
         for bytes in [
             "*0\r\n",
             "*-1\r\n",
@@ -310,7 +363,7 @@ mod tests {
             assert!(
                 matches!(
                     Input::new(bytes.as_bytes()).command(),
-                    Err(Error::Damaged(..))
+                    Err(Error::Corrupt(..))
                 ),
                 "{bytes:?}"
             );
@@ -325,7 +378,7 @@ mod tests {
             assert_eq!(line, b"+OK");
         }
         assert!(
-            input.buffer.capacity() <= 4 * READ,
+            input.buffer.capacity() <= 4 * MIN_READ,
             "{}",
             input.buffer.capacity()
         );

@@ -2,12 +2,12 @@
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 
-use crate::reader::code;
+use crate::reader::opcode;
 use crate::text::{Cursor, Length};
 use crate::write::{REDIS_7_0, Writer, put_library};
 
-/// The size of the mark and the checksum at the end of a file.
-const END: u64 = 9;
+/// The size of the end marker and the checksum at the end of a file.
+const TRAILER_SIZE: u64 = 9;
 
 /// Writes the keys of all files, and the libraries of the first one. No key may be in two files.
 ///
@@ -24,6 +24,7 @@ pub fn join<W: Write>(files: Vec<impl Read + Seek>, out: W) -> io::Result<W> {
         .map(|(version, _)| *version)
         .max()
         .unwrap_or(REDIS_7_0);
+
     let mut writer = Writer::with_version(out, version)?;
     writer.add(heads.first().map_or(&[], |(_, libraries)| libraries))?;
 
@@ -31,7 +32,7 @@ pub fn join<W: Write>(files: Vec<impl Read + Seek>, out: W) -> io::Result<W> {
         let begin = file.stream_position()?;
         let length = file
             .seek(SeekFrom::End(0))?
-            .checked_sub(begin + END)
+            .checked_sub(begin + TRAILER_SIZE)
             .ok_or(ErrorKind::InvalidData)?;
         file.seek(SeekFrom::Start(begin))?;
         let mut keys = file.take(length);
@@ -52,11 +53,12 @@ fn read_head(file: &mut impl BufRead) -> io::Result<(u16, Vec<u8>)> {
         .strip_prefix(b"REDIS")
         .and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
     let version = version.ok_or(ErrorKind::InvalidData)?;
+
     let mut libraries = Vec::new();
-    while let Some(&mark @ (code::NOTE | code::LIBRARY)) = file.fill_buf()?.first() {
+    while let Some(&mark @ (opcode::AUX | opcode::LIBRARY)) = file.fill_buf()?.first() {
         file.consume(1);
         let text = read_text(file)?;
-        if mark == code::LIBRARY {
+        if mark == opcode::LIBRARY {
             put_library(&mut libraries, &text);
         } else {
             read_text(file)?;
@@ -65,7 +67,7 @@ fn read_head(file: &mut impl BufRead) -> io::Result<(u16, Vec<u8>)> {
     Ok((version, libraries))
 }
 
-/// Reads a text that is neither a number nor packed.
+/// Reads a text that is neither integer-encoded nor compressed.
 fn read_text(file: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0];
     file.read_exact(&mut bytes)?;

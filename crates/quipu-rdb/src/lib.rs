@@ -3,7 +3,7 @@
 //! This crate is internal to Quipu: its items may change in any release.
 //!
 //! It reads what Redis 6.2 to 8.8 and Valkey 7.2 to 9.1 write, and writes what Redis 7.0 reads. It uses no files or sockets of its
-//! own. Lengths in damaged bytes are not believed: memory grows with what has been read.
+//! own. Lengths in the input are not trusted: memory grows with what has been read.
 //!
 //! ```
 //! use quipu_rdb::{Value, open_dump};
@@ -17,7 +17,7 @@
 //!
 //! # Code map
 //! - `dump.rs`: what `DUMP` returns: a value, or libraries. `checksum.rs`: its checksum.
-//! - `value.rs`, `stream.rs`, `hll.rs`: the value of a key. `packs.rs`: the compact forms of small collections. `write.rs`:
+//! - `value.rs`, `stream.rs`, `hll.rs`: the value of a key. `packs.rs`: the compact encodings of small collections. `write.rs`:
 //!   writing files and streams.
 //! - `text.rs`: lengths and texts.
 //! - `input.rs`: files and connections, and the commands in them. `reader.rs`: RDB files. `join.rs`: one file from several.
@@ -36,7 +36,7 @@ mod write;
 
 pub use dump::{libraries, open_dump, seal_dump, seal_libraries};
 pub use hll::{REGISTERS, hash_for_hll, read_hll, write_hll};
-pub use input::{Error, Input};
+pub use input::{Corruption, Error, Input};
 pub use join::join;
 pub use reader::{Item, Piece, Reader};
 pub use stream::{Group, Id, Pending, Stream};

@@ -1,4 +1,4 @@
-//! The compact forms of small collections: listpack, ziplist (until Redis 6.2) and intset.
+//! The compact encodings of small collections: listpack, ziplist (until Redis 6.2) and intset.
 
 use crate::text::{Cursor, integer};
 
@@ -29,7 +29,7 @@ impl Element<'_> {
     }
 }
 
-/// Reads a listpack. Returns `None` if it is damaged.
+/// Reads a listpack. Returns `None` if it is corrupt.
 pub(crate) fn listpack(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
     let mut rest = Cursor(bytes);
     if u32::from_le_bytes(rest.array()?) as usize != bytes.len() {
@@ -37,6 +37,7 @@ pub(crate) fn listpack(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
     }
     // The number of elements is a hint only.
     rest.take(2)?;
+
     let mut elements = Vec::new();
     loop {
         let before = rest.0.len();
@@ -82,14 +83,15 @@ pub(crate) const fn back_size(length: usize) -> usize {
     }
 }
 
-/// Reads a ziplist. Returns `None` if it is damaged.
+/// Reads a ziplist. Returns `None` if it is corrupt.
 pub(crate) fn ziplist(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
     let mut rest = Cursor(bytes);
     if u32::from_le_bytes(rest.array()?) as usize != bytes.len() {
         return None;
     }
-    // The place of the last element, and the number of elements, which is a hint only.
+    // The offset of the last element, and the number of elements, which is a hint only.
     rest.take(6)?;
+
     let mut elements = Vec::new();
     loop {
         match rest.byte()? {
@@ -119,7 +121,7 @@ pub(crate) fn ziplist(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
     }
 }
 
-/// Reads an intset. Returns `None` if it is damaged.
+/// Reads an intset. Returns `None` if it is corrupt.
 pub(crate) fn intset(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
     let mut rest = Cursor(bytes);
     let size = u32::from_le_bytes(rest.array()?) as usize;

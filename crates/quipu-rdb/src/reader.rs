@@ -5,22 +5,22 @@
 
 use std::io::Read;
 
-use crate::input::{Error, Input};
+use crate::input::{Corruption, Error, Input};
 use crate::text::put_number;
 use crate::value::{VALKEY, mark};
 
 /// Size of a piece of a large collection, in bytes.
-const PIECE: usize = 1 << 20;
+const PIECE_SIZE: usize = 1 << 20;
 
-/// Marks between the keys.
-pub(crate) mod code {
+/// The opcodes between keys.
+pub(crate) mod opcode {
     pub(crate) const SLOT: u8 = 244;
     pub(crate) const LIBRARY: u8 = 245;
     pub(crate) const MODULE: u8 = 247;
     pub(crate) const IDLE: u8 = 248;
     pub(crate) const FREQUENCY: u8 = 249;
-    pub(crate) const NOTE: u8 = 250;
-    pub(crate) const SIZES: u8 = 251;
+    pub(crate) const AUX: u8 = 250;
+    pub(crate) const RESIZE_DB: u8 = 251;
     pub(crate) const EXPIRY: u8 = 252;
     pub(crate) const EXPIRY_IN_SECONDS: u8 = 253;
     pub(crate) const DATABASE: u8 = 254;
@@ -63,12 +63,12 @@ pub struct Piece {
 }
 
 /// The elements of a collection that are still to be read.
-struct Open {
+struct PartialCollection {
     kind: u8,
     /// The bytes before the number of elements.
     head: Vec<u8>,
     element: &'static [Part],
-    left: u64,
+    remaining: u64,
 }
 
 /// A part of an element.
@@ -87,7 +87,7 @@ pub struct Reader<R> {
     precedes_commands: bool,
     stream_database: u64,
     next: Piece,
-    open: Option<Open>,
+    partial: Option<PartialCollection>,
 }
 
 impl<R: Read> Reader<R> {
@@ -101,15 +101,16 @@ impl<R: Read> Reader<R> {
             .or_else(|| head.strip_prefix(b"VALKEY"));
         let version = version.and_then(|version| std::str::from_utf8(version).ok()?.parse().ok());
         let Some(version) = version else {
-            return Err(Error::Damaged(0, "this is not an RDB file"));
+            return Err(Error::Corrupt(0, Corruption::Header));
         };
+
         Ok(Self {
             input,
             version,
             precedes_commands: false,
             stream_database: 0,
             next: Piece::default(),
-            open: None,
+            partial: None,
         })
     }
 
@@ -140,24 +141,28 @@ impl<R: Read> Reader<R> {
 
     /// Returns the next part, or `None` at the end.
     pub fn next_item(&mut self) -> Result<Option<Item>, Error> {
-        if let Some(open) = self.open.take() {
+        if let Some(partial) = self.partial.take() {
             self.next.continues = true;
-            return self.read_elements(open).map(Some);
+            return self.read_elements(partial).map(Some);
         }
+
         loop {
             self.input.begin();
             match self.input.array()? {
-                [code::END] => return self.end().map(|()| None),
-                [code::DATABASE] => self.next.database = self.input.number()?,
-                [code::EXPIRY] => self.next.expiry = Some(u64::from_le_bytes(self.input.array()?)),
-                [code::EXPIRY_IN_SECONDS] => {
+                [opcode::END] => return self.end().map(|()| None),
+                [opcode::DATABASE] => self.next.database = self.input.number()?,
+                [opcode::EXPIRY] => {
+                    self.next.expiry = Some(u64::from_le_bytes(self.input.array()?));
+                }
+                [opcode::EXPIRY_IN_SECONDS] => {
                     self.next.expiry =
                         Some(u64::from(u32::from_le_bytes(self.input.array()?)) * 1000);
                 }
-                [code::SIZES] => self.skip(&[Number, Number])?,
-                [code::SLOT] => self.skip(&[Number, Number, Number])?,
-                [code::NOTE] => {
-                    let (name, value) = (self.input.text()?, self.input.text()?);
+                [opcode::RESIZE_DB] => self.skip(&[Number, Number])?,
+                [opcode::SLOT] => self.skip(&[Number, Number, Number])?,
+                [opcode::AUX] => {
+                    let name = self.input.text()?;
+                    let value = self.input.text()?;
                     self.precedes_commands |=
                         (name == b"aof-preamble" || name == b"aof-base") && value == b"1";
                     if name == b"repl-stream-db" {
@@ -165,11 +170,11 @@ impl<R: Read> Reader<R> {
                         self.stream_database = String::from_utf8_lossy(&value).parse().unwrap_or(0);
                     }
                 }
-                [code::FREQUENCY] => self.skip(&[Bytes(1)])?,
-                [code::IDLE] => self.skip(&[Number])?,
-                [code::LIBRARY] => return Ok(Some(Item::Library(self.input.text()?))),
-                [code::MODULE] => {
-                    let name = module(self.input.number()?);
+                [opcode::FREQUENCY] => self.skip(&[Bytes(1)])?,
+                [opcode::IDLE] => self.skip(&[Number])?,
+                [opcode::LIBRARY] => return Ok(Some(Item::Library(self.input.text()?))),
+                [opcode::MODULE] => {
+                    let name = module_name(self.input.number()?);
                     self.skip_module()?;
                     return Ok(Some(Item::Foreign {
                         key: None,
@@ -181,21 +186,23 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    /// Checks the checksum. 0 stands for none.
+    /// Checks the checksum. 0 means that the file has none.
     fn end(&mut self) -> Result<(), Error> {
         let sum = self.input.checksum();
         let written = u64::from_le_bytes(self.input.array()?);
         if written == 0 || written == sum {
             Ok(())
         } else {
-            self.input.damaged("the checksum of the file is wrong")
+            self.input.corrupt(Corruption::Checksum)
         }
     }
 
     fn read_value(&mut self, kind: u8) -> Result<Item, Error> {
-        let place = self.input.place() - 1;
+        let offset = self.input.place() - 1;
         self.next.key = self.input.text()?;
-        (self.next.continues, self.next.has_producers) = (false, false);
+        self.next.continues = false;
+        self.next.has_producers = false;
+
         self.input.begin();
         let (head, element): (_, &'static [Part]) = match kind {
             mark::LIST | mark::SET | mark::LIST_OF_ZIPLISTS => (0, &[Text]),
@@ -204,37 +211,39 @@ impl<R: Read> Reader<R> {
             mark::LIST_OF_LISTPACKS => (0, &[Number, Text]),
             mark::HASH_OF_VALKEY if self.version >= VALKEY => (0, &[Text, Text, Bytes(8)]),
             mark::HASH_WITH_EXPIRIES => (8, &[Number, Text, Text]),
-            _ => return self.read_whole(kind, place),
+            _ => return self.read_whole(kind, offset),
         };
+
         let head = self.input.take(head)?.to_vec();
-        let left = self.input.number()?;
-        self.read_elements(Open {
+        let remaining = self.input.number()?;
+        self.read_elements(PartialCollection {
             kind,
             head,
             element,
-            left,
+            remaining,
         })
     }
 
     /// Reads elements until the piece is large enough.
-    fn read_elements(&mut self, mut open: Open) -> Result<Item, Error> {
+    fn read_elements(&mut self, mut partial: PartialCollection) -> Result<Item, Error> {
         self.input.begin();
         let mut count = 0;
-        while open.left > 0 && self.input.item().len() < PIECE {
-            self.skip(open.element)?;
-            open.left -= 1;
+        while partial.remaining > 0 && self.input.item().len() < PIECE_SIZE {
+            self.skip(partial.element)?;
+            partial.remaining -= 1;
             count += 1;
         }
-        let mut content = vec![open.kind];
-        content.extend_from_slice(&open.head);
+
+        let mut content = vec![partial.kind];
+        content.extend_from_slice(&partial.head);
         put_number(&mut content, count);
         content.extend_from_slice(self.input.item());
-        self.open = (open.left > 0).then_some(open);
+        self.partial = (partial.remaining > 0).then_some(partial);
         Ok(self.piece(content))
     }
 
     /// Reads a value that is not divided.
-    fn read_whole(&mut self, kind: u8, place: u64) -> Result<Item, Error> {
+    fn read_whole(&mut self, kind: u8, offset: u64) -> Result<Item, Error> {
         match kind {
             mark::STRING
             | mark::SET_OF_INTEGERS..=mark::HASH_AS_ZIPLIST
@@ -246,7 +255,7 @@ impl<R: Read> Reader<R> {
                 self.skip_stream(kind)?;
             }
             mark::MODULE => {
-                let name = module(self.input.number()?);
+                let name = module_name(self.input.number()?);
                 self.skip_module()?;
                 return Ok(self.foreign(format!("type of the module {name}")));
             }
@@ -254,8 +263,9 @@ impl<R: Read> Reader<R> {
                 self.skip_array()?;
                 return Ok(self.foreign("array".to_owned()));
             }
-            _ => return Err(Error::Unknown(place, kind)),
+            _ => return Err(Error::Unknown(offset, kind)),
         }
+
         let content = [&[kind], self.input.item()].concat();
         Ok(self.piece(content))
     }
@@ -263,7 +273,7 @@ impl<R: Read> Reader<R> {
     fn piece(&mut self, content: Vec<u8>) -> Item {
         let piece = Piece {
             content,
-            has_more: self.open.is_some(),
+            has_more: self.partial.is_some(),
             ..self.next.clone()
         };
         if !piece.has_more {
@@ -298,8 +308,11 @@ impl<R: Read> Reader<R> {
 
     fn skip_stream(&mut self, kind: u8) -> Result<(), Error> {
         let has_history = kind >= mark::STREAM_2;
+        // The listpacks, then the length, the last ID and the history.
         self.skip_all(&[Text, Text])?;
         self.skip(&[Number; 8][..if has_history { 8 } else { 3 }])?;
+
+        // The groups, each with its pending entries and its consumers.
         for _ in 0..self.input.number()? {
             self.skip(&[Text, Number, Number, Number][..if has_history { 4 } else { 3 }])?;
             self.skip_all(&[Bytes(24), Number])?;
@@ -311,6 +324,8 @@ impl<R: Read> Reader<R> {
                 self.skip_all(&[Bytes(16)])?;
             }
         }
+
+        // The producers, with the IDs that deduplicate `XADD`.
         if kind >= mark::STREAM_4 {
             self.skip(&[Number, Number])?;
             for _ in 0..self.input.number()? {
@@ -345,16 +360,16 @@ impl<R: Read> Reader<R> {
                 3 => self.skip(&[Bytes(4)])?,
                 4 => self.skip(&[Bytes(8)])?,
                 5 => self.skip(&[Text])?,
-                _ => return self.input.damaged("a value of a module cannot be skipped"),
+                _ => return self.input.corrupt(Corruption::ModuleValue),
             }
         }
     }
 }
 
 /// Returns the name of a module's type. It consists of nine characters of six bits.
-fn module(id: u64) -> String {
-    let letters = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+fn module_name(id: u64) -> String {
+    let alphabet = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     (0..9)
-        .map(|at| char::from(letters[(id >> (58 - 6 * at) & 63) as usize]))
+        .map(|at| char::from(alphabet[(id >> (58 - 6 * at) & 63) as usize]))
         .collect()
 }

@@ -20,15 +20,15 @@ const SAME_NAMES: i64 = 2;
 /// The content of a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stream {
-    /// The ids of the entries, each with the number of its texts: names and values by turns.
+    /// The ids of the entries, each with the number of its texts: names and values alternating.
     pub entries: Vec<(Id, usize)>,
     /// The texts of all entries.
     pub texts: Texts,
-    /// The highest id that was ever given.
+    /// The highest id that was ever assigned.
     pub last: Id,
     /// The number of entries that were ever added.
     pub added: u64,
-    /// The highest id that was removed by itself.
+    /// The highest id that was removed by `XDEL`.
     pub removed: Id,
     /// The consumer groups.
     pub groups: Vec<Group>,
@@ -43,7 +43,7 @@ pub struct Group {
     pub last: Id,
     /// The number of entries that were ever added up to this one, if it is known.
     pub read: Option<u64>,
-    /// The consumers, each with the time at which it was there last.
+    /// The consumers, each with the time at which it was last seen.
     pub consumers: Vec<(Vec<u8>, u64)>,
     /// The entries that are not acknowledged.
     pub pending: Vec<Pending>,
@@ -54,7 +54,7 @@ pub struct Group {
 pub struct Pending {
     /// The id.
     pub id: Id,
-    /// The consumer's place in the list. An entry that was given back has none.
+    /// The consumer's index in [`Group::consumers`]. A released entry has none.
     pub consumer: Option<usize>,
     /// The time of the last delivery in milliseconds.
     pub time: u64,
@@ -66,9 +66,11 @@ impl Stream {
     pub(crate) fn read(rest: &mut Cursor<'_>, kind: u8) -> Option<Self> {
         let mut stream = Self::default();
         for _ in 0..rest.count()? {
-            let (first, pack) = (rest.text()?, rest.text()?);
+            let first = rest.text()?;
+            let pack = rest.text()?;
             stream.read_entries(raw_id(&mut Cursor(&first))?, &listpack(&pack)?)?;
         }
+
         // The number of entries.
         rest.number()?;
         stream.last = id(rest)?;
@@ -76,16 +78,19 @@ impl Stream {
         if kind >= mark::STREAM_2 {
             // The first id.
             id(rest)?;
-            (stream.removed, stream.added) = (id(rest)?, rest.number()?);
+            stream.removed = id(rest)?;
+            stream.added = rest.number()?;
         }
+
         for _ in 0..rest.count()? {
             stream.groups.push(Group::read(rest, kind)?);
         }
         if kind >= mark::STREAM_4 {
             skip_producers(rest)?;
         }
-        let is_sound = |(id, texts): &(Id, usize)| *id > (0, 0) && *id <= stream.last && *texts > 0;
-        stream.entries.iter().all(is_sound).then_some(stream)
+
+        let is_valid = |(id, texts): &(Id, usize)| *id > (0, 0) && *id <= stream.last && *texts > 0;
+        stream.entries.iter().all(is_valid).then_some(stream)
     }
 
     fn read_entries(&mut self, first: Id, elements: &[Element<'_>]) -> Option<()> {
@@ -96,26 +101,29 @@ impl Stream {
         let names = elements.as_slice().get(..count)?;
         // A zero ends the names.
         elements.nth(count)?;
+
         while let Some(flags) = elements.next() {
             let flags = flags.integer()?;
-            let (ms, number) = (elements.next()?.integer()?, elements.next()?.integer()?);
+            let ms = elements.next()?.integer()?;
+            let number = elements.next()?.integer()?;
             let id = (
                 first.0.checked_add_signed(ms)?,
                 first.1.checked_add_signed(number)?,
             );
+
             let has_names = flags & SAME_NAMES == 0;
             let count = if has_names {
                 usize::try_from(elements.next()?.integer()?).ok()?
             } else {
                 count
             };
-            let texts = elements.as_slice().get(
-                ..if has_names {
-                    count.checked_mul(2)?
-                } else {
-                    count
-                },
-            )?;
+            let text_count = if has_names {
+                count.checked_mul(2)?
+            } else {
+                count
+            };
+            let texts = elements.as_slice().get(..text_count)?;
+
             if flags & REMOVED == 0 {
                 self.entries.push((id, count * 2));
                 if has_names {
@@ -145,9 +153,11 @@ impl Group {
             // The highest number stands for an unknown one.
             group.read = Some(rest.number()?).filter(|read| *read <= i64::MAX.cast_unsigned());
         }
+
         let mut pending = BTreeMap::new();
         for _ in 0..rest.count()? {
-            let (id, time) = (raw_id(rest)?, u64::from_le_bytes(rest.array()?));
+            let id = raw_id(rest)?;
+            let time = u64::from_le_bytes(rest.array()?);
             pending.insert(
                 id,
                 Pending {
@@ -158,12 +168,13 @@ impl Group {
                 },
             );
         }
+
         for at in 0..rest.count()? {
             group
                 .consumers
                 .push((rest.text()?.into_owned(), u64::from_le_bytes(rest.array()?)));
             if kind >= mark::STREAM_3 {
-                // The time at which it received something last.
+                // The time at which it last received an entry.
                 rest.take(8)?;
             }
             for _ in 0..rest.count()? {
@@ -171,17 +182,18 @@ impl Group {
             }
         }
         if kind >= mark::STREAM_5 {
-            // Entries that were given back.
+            // Entries that consumers have released.
             for _ in 0..rest.count()? {
                 raw_id(rest)?;
             }
         }
+
         group.pending = pending.into_values().collect();
         Some(group)
     }
 }
 
-/// Skips what is known of producers: the ids with which they avoid to add an entry twice.
+/// Skips the producers, with the IDs that deduplicate their entries.
 fn skip_producers(rest: &mut Cursor<'_>) -> Option<()> {
     // Two limits.
     id(rest)?;

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-/// Longest text after unpacking, in bytes, as in Redis.
-const LONGEST: usize = 512 << 20;
+/// The maximum length of a decompressed string, in bytes, as in Redis.
+const MAX_DECOMPRESSED: usize = 512 << 20;
 
 /// The beginning of a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,8 +12,8 @@ pub(crate) enum Length {
     Plain(u64),
     /// An integer of 1, 2 or 4 bytes.
     Integer(usize),
-    /// A packed text: its length, the length of the text, and the packed bytes follow.
-    Packed,
+    /// An LZF-compressed string. The compressed length, the original length and the compressed bytes follow.
+    Compressed,
 }
 
 impl Length {
@@ -38,13 +38,13 @@ impl Length {
             (0x80, _) => Self::Plain(u32::from_be_bytes(rest.try_into().ok()?).into()),
             (0x81, _) => Self::Plain(u64::from_be_bytes(rest.try_into().ok()?)),
             (0xc0..0xc3, _) => Self::Integer(1 << (first & 3)),
-            (0xc3, _) => Self::Packed,
+            (0xc3, _) => Self::Compressed,
             _ => return None,
         })
     }
 }
 
-/// Bytes that are read from the front. All methods return `None` if they do not have what is asked for.
+/// Bytes that are read from the front. All methods return `None` if the input is too short or invalid.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor<'a>(pub(crate) &'a [u8]);
 
@@ -88,10 +88,11 @@ impl<'a> Cursor<'a> {
             Length::Integer(size) => {
                 integer(self.take(size)?).map(|number| number.to_string().into_bytes().into())
             }
-            Length::Packed => {
-                let (packed, length) = (self.number()?, self.number()?);
-                unpack(
-                    self.take(usize::try_from(packed).ok()?)?,
+            Length::Compressed => {
+                let compressed = self.number()?;
+                let length = self.number()?;
+                decompress(
+                    self.take(usize::try_from(compressed).ok()?)?,
                     usize::try_from(length).ok()?,
                 )
                 .map(Cow::Owned)
@@ -108,9 +109,10 @@ pub(crate) fn integer(bytes: &[u8]) -> Option<i64> {
     Some(i64::from_le_bytes(all))
 }
 
-/// Unpacks the LZF format: runs of literal bytes, and copies of earlier ones.
-fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
-    let (mut text, mut rest) = (Vec::new(), Cursor(packed));
+/// Decompresses the LZF format: runs of literal bytes, and copies of earlier ones.
+fn decompress(compressed: &[u8], length: usize) -> Option<Vec<u8>> {
+    let mut text = Vec::new();
+    let mut rest = Cursor(compressed);
     while let Some(control) = rest.byte() {
         let control = usize::from(control);
         if control < 32 {
@@ -118,18 +120,18 @@ fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
         } else {
             let more = if control >> 5 == 7 { rest.byte()? } else { 0 };
             let distance = ((control & 0x1f) << 8) + usize::from(rest.byte()?) + 1;
-            let (from, size) = (
-                text.len().checked_sub(distance)?,
-                (control >> 5) + usize::from(more) + 2,
-            );
+            let from = text.len().checked_sub(distance)?;
+            let size = (control >> 5) + usize::from(more) + 2;
             if size <= distance {
                 text.extend_from_within(from..from + size);
             } else {
-                // The copy repeats itself.
-                (from..from + size).for_each(|at| text.push(text[at]));
+                // The source overlaps the destination.
+                for at in from..from + size {
+                    text.push(text[at]);
+                }
             }
         }
-        if text.len() > length.min(LONGEST) {
+        if text.len() > length.min(MAX_DECOMPRESSED) {
             return None;
         }
     }
@@ -188,13 +190,13 @@ mod tests {
     }
 
     #[test]
-    fn a_packed_text_can_repeat_itself() {
+    fn a_back_reference_may_overlap_its_output() {
         // "ab", and then 8 bytes beginning 2 bytes earlier.
         assert_eq!(
-            unpack(&[1, b'a', b'b', 0xc0, 1], 10).unwrap(),
+            decompress(&[1, b'a', b'b', 0xc0, 1], 10).unwrap(),
             b"ababababab"
         );
-        assert_eq!(unpack(&[1, b'a', b'b', 0xc0, 2], 10), None);
-        assert_eq!(unpack(&[1, b'a', b'b', 0xc0, 1], 11), None);
+        assert_eq!(decompress(&[1, b'a', b'b', 0xc0, 2], 10), None);
+        assert_eq!(decompress(&[1, b'a', b'b', 0xc0, 1], 11), None);
     }
 }

@@ -6,7 +6,7 @@ use crate::packs::{Element, intset, listpack, ziplist};
 use crate::stream::Stream;
 use crate::text::Cursor;
 
-/// The marks of the types. Valkey and Redis use the number 22 for different ones.
+/// The type bytes of values. Valkey and Redis use the number 22 for different ones.
 pub mod mark {
     /// A string.
     pub const STRING: u8 = 0;
@@ -40,17 +40,17 @@ pub mod mark {
     pub const STREAM_2: u8 = 19;
     /// A small set.
     pub const SET_AS_LISTPACK: u8 = 20;
-    /// The same, and consumers have two times.
+    /// A stream whose consumers also have the time of their last delivery.
     pub const STREAM_3: u8 = 21;
     /// A hash of Valkey, each field with its expiry.
     pub const HASH_OF_VALKEY: u8 = 22;
     /// A hash of Redis, each field after its expiry.
     pub const HASH_WITH_EXPIRIES: u8 = 24;
-    /// The same for a small hash.
+    /// A small hash of Redis, each field with its expiry.
     pub const HASH_WITH_EXPIRIES_AS_LISTPACK: u8 = 25;
-    /// The same, with the ids that producers have given.
+    /// A stream that also has the IDs of its producers.
     pub const STREAM_4: u8 = 26;
-    /// The same, with the entries that consumers have given back.
+    /// A stream that also has the entries that consumers have released.
     pub const STREAM_5: u8 = 27;
     /// An array, a type of Redis 8.8.
     pub const ARRAY: u8 = 28;
@@ -59,7 +59,7 @@ pub mod mark {
 /// The first version of Valkey's own format.
 pub const VALKEY: u32 = 80;
 
-/// A list of texts in one piece of memory.
+/// A list of texts in one buffer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Texts {
     bytes: Vec<u8>,
@@ -98,10 +98,10 @@ impl Texts {
 
     /// Returns the texts in order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &[u8]> {
-        self.ends
-            .iter()
-            .enumerate()
-            .map(|(at, end)| &self.bytes[if at == 0 { 0 } else { self.ends[at - 1] }..*end])
+        self.ends.iter().enumerate().map(|(index, end)| {
+            let start = if index == 0 { 0 } else { self.ends[index - 1] };
+            &self.bytes[start..*end]
+        })
     }
 }
 
@@ -125,7 +125,7 @@ pub enum Value {
 
 impl Value {
     /// Reads the content of a [dump](crate::open_dump). `now` is the time in milliseconds since 1970: fields that have expired are
-    /// left out. Returns `None` if the bytes are damaged, or if the type is unknown.
+    /// left out. Returns `None` if the bytes are corrupt, or if the type is unknown.
     pub fn read(content: &[u8], version: u32, now: u64) -> Option<Self> {
         let (&kind, rest) = content.split_first()?;
         let mut rest = Cursor(rest);
@@ -135,18 +135,24 @@ impl Value {
             mark::SET => Self::Set(texts(&mut rest, 1)?),
             mark::HASH => Self::Hash(texts(&mut rest, 2)?, Vec::new()),
             mark::SCORES => {
-                let (mut members, mut scores) = (Texts::default(), Vec::new());
+                let mut members = Texts::default();
+                let mut scores = Vec::new();
                 for _ in 0..rest.count()? {
                     members.push(&rest.text()?);
                     scores.push(f64::from_le_bytes(rest.array()?));
                 }
-                let is_sound = !scores.iter().any(|score| score.is_nan());
-                is_sound.then_some(Self::SortedSet(members, scores))?
+                if scores.iter().any(|score| score.is_nan()) {
+                    return None;
+                }
+                Self::SortedSet(members, scores)
             }
-            mark::LIST_OF_ZIPLISTS | mark::LIST_OF_LISTPACKS => Self::List(nodes(&mut rest, kind)?),
+            mark::LIST_OF_ZIPLISTS | mark::LIST_OF_LISTPACKS => {
+                Self::List(quicklist(&mut rest, kind)?)
+            }
             mark::HASH_OF_VALKEY if version >= VALKEY => {
-                fields_that_live(&mut rest, now, |rest| {
-                    let (name, value) = (rest.text()?, rest.text()?);
+                unexpired_fields(&mut rest, now, |rest| {
+                    let name = rest.text()?;
+                    let value = rest.text()?;
                     // -1 stands for no expiry.
                     let expiry = u64::try_from(i64::from_le_bytes(rest.array()?)).unwrap_or(0);
                     Some((expiry, name, value))
@@ -154,7 +160,7 @@ impl Value {
             }
             mark::HASH_WITH_EXPIRIES => {
                 let first = u64::from_le_bytes(rest.array()?);
-                fields_that_live(&mut rest, now, |rest| {
+                unexpired_fields(&mut rest, now, |rest| {
                     let after = rest.number()?;
                     let expiry = if after == 0 {
                         0
@@ -182,7 +188,7 @@ fn texts(rest: &mut Cursor<'_>, each: usize) -> Option<Texts> {
 }
 
 /// Reads a list that consists of packs.
-fn nodes(rest: &mut Cursor<'_>, kind: u8) -> Option<Texts> {
+fn quicklist(rest: &mut Cursor<'_>, kind: u8) -> Option<Texts> {
     let mut texts = Texts::default();
     for _ in 0..rest.count()? {
         // A large element is not in a pack.
@@ -203,12 +209,13 @@ fn nodes(rest: &mut Cursor<'_>, kind: u8) -> Option<Texts> {
 }
 
 /// Reads fields, each with its expiry or 0, and leaves out those that have expired.
-fn fields_that_live<'a>(
+fn unexpired_fields<'a>(
     rest: &mut Cursor<'a>,
     now: u64,
     read: impl Fn(&mut Cursor<'a>) -> Option<(u64, Cow<'a, [u8]>, Cow<'a, [u8]>)>,
 ) -> Option<Value> {
-    let (mut fields, mut expiries) = (Texts::default(), Vec::new());
+    let mut fields = Texts::default();
+    let mut expiries = Vec::new();
     for _ in 0..rest.count()? {
         let (expiry, name, value) = read(rest)?;
         if expiry == 0 || expiry > now {
@@ -232,6 +239,7 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
         mark::SCORES_AS_ZIPLIST | mark::HASH_AS_ZIPLIST => ziplist(&pack)?,
         _ => listpack(&pack)?,
     };
+
     let mut texts = Texts::default();
     if kind == mark::HASH_WITH_EXPIRIES_AS_LISTPACK {
         let (fields, []) = elements.as_chunks() else {
@@ -248,6 +256,7 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
         }
         return Some(Value::Hash(texts, expiries));
     }
+
     if let mark::SCORES_AS_ZIPLIST | mark::SCORES_AS_LISTPACK = kind {
         let (members, []) = elements.as_chunks() else {
             return None;
@@ -261,11 +270,12 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
         }
         return Some(Value::SortedSet(texts, scores));
     }
-    let is_whole = elements.len().is_multiple_of(2);
+
+    let has_whole_pairs = elements.len().is_multiple_of(2);
     texts.push_all(&elements);
     match kind {
         mark::SET_OF_INTEGERS | mark::SET_AS_LISTPACK => Some(Value::Set(texts)),
-        mark::HASH_AS_ZIPLIST | mark::HASH_AS_LISTPACK if is_whole => {
+        mark::HASH_AS_ZIPLIST | mark::HASH_AS_LISTPACK if has_whole_pairs => {
             Some(Value::Hash(texts, Vec::new()))
         }
         _ => None,

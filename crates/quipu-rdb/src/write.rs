@@ -1,10 +1,10 @@
-//! RDB files and streams in the form of Redis 7.0, or in that of Redis 7.4 if fields of hashes have expiries.
+//! RDB files and streams in the format of Redis 7.0, or in that of Redis 7.4 if fields of hashes have expiries.
 
 use std::io::{self, Write};
 
 use crate::checksum::Checksum;
 use crate::packs::back_size;
-use crate::reader::code;
+use crate::reader::opcode;
 use crate::stream::{Group, Id, Stream};
 use crate::text::{put_number, put_text};
 
@@ -21,11 +21,13 @@ pub struct Writer<W> {
     sum: Checksum,
 }
 
-/// Returns true if the beginning of a file is that of Redis or Valkey. They note its time, and a [`Writer`] does not.
+/// Returns true if the beginning of a file is that of Redis or Valkey. They record its creation time, and a [`Writer`] does not.
 pub fn is_from_redis(head: &[u8]) -> bool {
-    let mut note = vec![code::NOTE];
-    put_text(&mut note, b"ctime");
-    head.windows(note.len()).take(64).any(|bytes| bytes == note)
+    let mut field = vec![opcode::AUX];
+    put_text(&mut field, b"ctime");
+    head.windows(field.len())
+        .take(64)
+        .any(|bytes| bytes == field)
 }
 
 impl<W: Write> Writer<W> {
@@ -40,6 +42,7 @@ impl<W: Write> Writer<W> {
             file,
             sum: Checksum::default(),
         };
+
         let mut head = format!("REDIS{version:04}").into_bytes();
         let release = if version < REDIS_7_4 {
             "7.0.15"
@@ -47,7 +50,7 @@ impl<W: Write> Writer<W> {
             "7.4.0"
         };
         for (name, value) in [("redis-ver", release), ("redis-bits", "64")] {
-            head.push(code::NOTE);
+            head.push(opcode::AUX);
             put_text(&mut head, name.as_bytes());
             put_text(&mut head, value.as_bytes());
         }
@@ -63,35 +66,35 @@ impl<W: Write> Writer<W> {
 
     /// Writes the end.
     pub fn finish(mut self) -> io::Result<W> {
-        self.add(&[code::END])?;
+        self.add(&[opcode::END])?;
         self.file.write_all(&self.sum.0.to_le_bytes())?;
         Ok(self.file)
     }
 }
 
-/// Says in which database the next keys are.
+/// Selects the database of the following keys.
 pub fn put_database(bytes: &mut Vec<u8>, database: u64) {
-    bytes.push(code::DATABASE);
+    bytes.push(opcode::DATABASE);
     put_number(bytes, database);
 }
 
-/// Says when the next key expires, in milliseconds since 1970.
+/// Sets the expiry of the next key, in milliseconds since 1970.
 pub fn put_expiry(bytes: &mut Vec<u8>, expiry: u64) {
-    bytes.push(code::EXPIRY);
+    bytes.push(opcode::EXPIRY);
     bytes.extend(expiry.to_le_bytes());
 }
 
 /// Adds the code of a library of functions.
 pub fn put_library(bytes: &mut Vec<u8>, library: &[u8]) {
-    bytes.push(code::LIBRARY);
+    bytes.push(opcode::LIBRARY);
     put_text(bytes, library);
 }
 
-/// Most entries in a listpack, as in Redis with its default settings.
-const NODE: usize = 100;
+/// The maximum number of entries in a listpack, as in Redis with its default settings.
+const MAX_NODE_ENTRIES: usize = 100;
 
-/// Largest listpack after which a new one begins, in bytes.
-const LARGE: usize = 4096;
+/// The size from which a listpack takes no more entries, in bytes.
+const MAX_NODE_BYTES: usize = 4096;
 
 impl Stream {
     /// Adds the stream after its mark, [`STREAM_2`](crate::mark::STREAM_2).
@@ -100,26 +103,28 @@ impl Stream {
         let mut texts = self.texts.iter();
         for (id, count) in &self.entries {
             let texts: Vec<&[u8]> = texts.by_ref().take(*count).collect();
-            if nodes
-                .last()
-                .is_none_or(|(_, pack)| pack.entries >= NODE || pack.bytes.len() >= LARGE)
-            {
+            if nodes.last().is_none_or(|(_, pack)| {
+                pack.entries >= MAX_NODE_ENTRIES || pack.bytes.len() >= MAX_NODE_BYTES
+            }) {
                 nodes.push((*id, Pack::default()));
             }
             if let Some((first, pack)) = nodes.last_mut() {
                 pack.add(*first, *id, &texts);
             }
         }
+
         put_number(bytes, nodes.len() as u64);
         for (id, pack) in nodes {
             put_text(bytes, &raw(id));
             put_text(bytes, &pack.finish());
         }
+
         put_number(bytes, self.entries.len() as u64);
         put_id(bytes, self.last);
         put_id(bytes, self.entries.first().map_or((0, 0), |(id, _)| *id));
         put_id(bytes, self.removed);
         put_number(bytes, self.added);
+
         put_number(bytes, self.groups.len() as u64);
         self.groups.iter().for_each(|group| group.write_to(bytes));
     }
@@ -130,12 +135,14 @@ impl Group {
         put_text(bytes, &self.name);
         put_id(bytes, self.last);
         put_number(bytes, self.read.unwrap_or(u64::MAX));
+
         put_number(bytes, self.pending.len() as u64);
         for pending in &self.pending {
             bytes.extend(raw(pending.id));
             bytes.extend(pending.time.to_le_bytes());
             put_number(bytes, pending.count);
         }
+
         put_number(bytes, self.consumers.len() as u64);
         let mut owned = vec![Vec::new(); self.consumers.len()];
         for pending in &self.pending {
@@ -177,17 +184,16 @@ impl Pack {
             self.names = texts.iter().step_by(2).map(|name| name.to_vec()).collect();
         }
         self.entries += 1;
+
         let is_same = texts.iter().step_by(2).eq(&self.names);
         let before = self.elements;
         self.integer(if is_same { 2 } else { 0 });
         self.integer(ms.wrapping_sub(first.0).cast_signed());
         self.integer(count.wrapping_sub(first.1).cast_signed());
         if is_same {
-            texts
-                .iter()
-                .skip(1)
-                .step_by(2)
-                .for_each(|value| self.text(value));
+            for value in texts.iter().skip(1).step_by(2) {
+                self.text(value);
+            }
         } else {
             self.integer((texts.len() / 2).cast_signed() as i64);
             for text in texts {
@@ -247,6 +253,7 @@ impl Pack {
         head.integer(self.names.len().cast_signed() as i64);
         self.names.iter().for_each(|name| head.text(name));
         head.integer(0);
+
         let length = 6 + head.bytes.len() + self.bytes.len() + 1;
         let elements = u16::try_from(head.elements + self.elements).unwrap_or(u16::MAX);
         let length = u32::try_from(length).unwrap_or(u32::MAX);

@@ -1,4 +1,4 @@
-//! Files of Redis and Valkey, whole and damaged.
+//! Files of Redis and Valkey, whole and corrupt.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -116,10 +116,10 @@ fn damage_is_found() {
     let mut rng = fastrand::Rng::with_seed(1);
     for (name, file) in samples() {
         for at in (0..file.len()).step_by(7) {
-            let mut damaged = file.clone();
-            damaged[at] ^= 1 << rng.u8(..8);
+            let mut corrupt = file.clone();
+            corrupt[at] ^= 1 << rng.u8(..8);
             // The versions of the format at the beginning can differ.
-            assert!(read(&damaged).is_err() || at < 9, "{name}: byte {at}");
+            assert!(read(&corrupt).is_err() || at < 9, "{name}: byte {at}");
             assert!(
                 matches!(read(&file[..at]), Err(Error::Incomplete(_))),
                 "{name}: the first {at} bytes"
@@ -220,7 +220,7 @@ fn commands_are_read_between_notes() {
     assert!(cut.command().is_ok() && matches!(cut.command(), Err(Error::Incomplete(40))));
     assert!(matches!(
         Input::new(&b"GET / HTTP/1.1\r\n"[..]).command(),
-        Err(Error::Damaged(..))
+        Err(Error::Corrupt(..))
     ));
 }
 
