@@ -12,8 +12,8 @@ use quipu_engines::launch::{LaunchError, Launched, ensure_installed};
 use quipu_engines::{EngineKind, block_on};
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let named: Result<Vec<EngineKind>, _> = words.iter().map(|word| word.parse()).collect();
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let named: Result<Vec<EngineKind>, _> = args.iter().map(|arg| arg.parse()).collect();
     let kinds = match named {
         Ok(kinds) if kinds.is_empty() => EngineKind::REAL.to_vec(),
         Ok(kinds) => kinds,
@@ -35,7 +35,8 @@ fn main() -> ExitCode {
 /// Runs all cases on these engines, and returns the number of failures.
 fn check(kinds: &[EngineKind]) -> Result<u32, LaunchError> {
     ensure_installed(kinds, &mut |line| println!("{line}"))?;
-    let (mut passed, mut failed) = (0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
     for kind in kinds {
         let begin = now();
         let launched = Launched::start(*kind, true)?;
@@ -52,10 +53,11 @@ fn check(kinds: &[EngineKind]) -> Result<u32, LaunchError> {
                 Ok(()) => passed += 1,
                 Err(_) => failed += 1,
             }
-            let says = outcome
-                .err()
-                .map_or_else(|| "ok".to_owned(), |breach| format!("FAILED: {breach}"));
-            println!("{kind}: {} ... {says} ({seconds:.1} s)", case.name());
+            let result = outcome.err().map_or_else(
+                || "ok".to_owned(),
+                |violation| format!("FAILED: {violation}"),
+            );
+            println!("{kind}: {} ... {result} ({seconds:.1} s)", case.name());
         }
     }
     println!("{passed} passed, {failed} failed");

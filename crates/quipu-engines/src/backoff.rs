@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quipu_node::Rng;
 
-const FIRST: Duration = Duration::from_micros(500);
-const DOUBLINGS_MOST: u32 = 6;
+const INITIAL_MEAN: Duration = Duration::from_micros(500);
+const MAX_DOUBLINGS: u32 = 6;
 
 /// The pauses of one operation.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ impl<'a> Backoff<'a> {
 
     /// The next pause. It is uniformly distributed around a mean of 0.5 ms that doubles up to 32 ms.
     pub(crate) fn next(&mut self) -> Duration {
-        let mean = FIRST * (1 << self.attempts.min(DOUBLINGS_MOST));
+        let mean = INITIAL_MEAN * (1 << self.attempts.min(MAX_DOUBLINGS));
         self.attempts += 1;
         self.rng.uniform(mean)
     }
@@ -40,7 +40,7 @@ mod tests {
         };
         let pauses = draw();
         assert_eq!(pauses, draw());
-        assert!(pauses[0] < FIRST * 2);
+        assert!(pauses[0] < INITIAL_MEAN * 2);
         assert!(
             pauses
                 .iter()

@@ -1,7 +1,7 @@
 //! Values as text.
 //!
 //! The text is JSON with sorted map keys. Equal values have equal texts, so an engine can compare values by comparing
-//! texts. Other programs that write these keys must use the same form. An integer beyond 64 bits, which many readers
+//! texts. Other programs that write these keys must use the same encoding. An integer beyond 64 bits, which many readers
 //! would round, is stored as a map with its digits.
 
 use quipu_node::{KvError, Value};
@@ -11,7 +11,7 @@ pub(crate) fn encode(value: &Value) -> Result<String, KvError> {
     let refused = || KvError::Refused(format!("{value} cannot be stored without loss").into());
     let text = serde_json::to_string(value).map_err(|_| refused())?;
     match decode(text.as_bytes()) {
-        Ok(back) if back == *value => Ok(text),
+        Ok(decoded) if decoded == *value => Ok(text),
         _ => Err(refused()),
     }
 }
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_not_come_back_the_same_is_refused() {
+    fn values_that_do_not_round_trip_are_rejected() {
         for value in [Value::Float(f64::NAN), Value::Float(f64::INFINITY)] {
             assert!(
                 matches!(encode(&value), Err(KvError::Refused(_))),
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_json_is_malformed() {
+    fn invalid_json_is_malformed() {
         assert!(matches!(decode(b"{"), Err(KvError::Malformed(_))));
         assert!(matches!(decode(&[0xff; 200]), Err(KvError::Malformed(_))));
         assert!(matches!(decode_int(b"1.0"), Err(KvError::Malformed(_))));

@@ -1,7 +1,7 @@
 //! A conformance suite for the key-value port, for the engines of this crate and for yours.
 //!
 //! An engine under test is a [`Subject`]: it opens clients, may lose replies, and may be restarted. [`run`] tries each
-//! [`Case`] on its own keys and returns success or the first broken promise.
+//! [`Case`] on its own keys and returns success or the first violation.
 //!
 //! Only the cases about deadlines and leases depend on time. Effects that need several servers of one engine, such as
 //! reads from a delayed replica, are not tested.
@@ -27,6 +27,7 @@ mod restart;
 mod semantics;
 mod swaps;
 
+use std::error::Error;
 use std::future::Future;
 use std::time::Duration;
 
@@ -55,8 +56,8 @@ pub trait Subject {
         deadline: Duration,
     ) -> impl Future<Output = Result<Self::Engine, KvError>>;
 
-    /// Kills the engine and starts it again at the same place. It may not be ready yet when this returns.
-    fn restart(&self) -> impl Future<Output = Result<(), String>>;
+    /// Kills the engine and starts it again at the same address. It may not be ready yet when this returns.
+    fn restart(&self) -> impl Future<Output = Result<(), Box<dyn Error + Send + Sync>>>;
 
     /// True if acknowledged changes survive a restart.
     fn survives_restart(&self) -> bool;
@@ -103,8 +104,70 @@ impl Case {
     }
 }
 
+/// The reason why an engine has failed a case.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Violation {
+    /// An operation returned another result than the required one.
+    #[error("{step}: expected {expected}, got {actual}")]
+    WrongResult {
+        /// The step of the case.
+        step: String,
+        /// The required result, in its `Debug` format.
+        expected: String,
+        /// The returned result, in the same format.
+        actual: String,
+    },
+    /// An operation that must succeed has failed.
+    #[error("{step}: {error}")]
+    Failed {
+        /// The step of the case.
+        step: String,
+        /// The engine's error.
+        error: KvError,
+    },
+    /// A property of several operations does not hold.
+    #[error("{description}")]
+    Property {
+        /// The observed behaviour.
+        description: String,
+    },
+    /// The case could not continue, because a restart failed or a client task panicked.
+    #[error("{reason}")]
+    Aborted {
+        /// The message of the failure.
+        reason: String,
+    },
+    /// A violation while replies were lost.
+    #[error("{fault}: {violation}")]
+    UnderFault {
+        /// The operation and the reply that was lost.
+        fault: String,
+        /// The violation that followed.
+        violation: Box<Self>,
+    },
+}
+
+impl Violation {
+    const fn property(description: String) -> Self {
+        Self::Property { description }
+    }
+
+    fn aborted(reason: impl std::fmt::Display) -> Self {
+        Self::Aborted {
+            reason: reason.to_string(),
+        }
+    }
+
+    fn under_fault(self, fault: &str) -> Self {
+        Self::UnderFault {
+            fault: fault.to_owned(),
+            violation: Box::new(self),
+        }
+    }
+}
+
 /// Tries every case. `run` is part of every key, so runs with different names do not interfere.
-pub async fn run<S: Subject>(subject: &S, run: &str) -> Vec<(Case, Result<(), String>)> {
+pub async fn run<S: Subject>(subject: &S, run: &str) -> Vec<(Case, Result<(), Violation>)> {
     let mut outcomes = Vec::new();
     for case in Case::ALL {
         outcomes.push((case, try_case(subject, case, run).await));
@@ -112,8 +175,8 @@ pub async fn run<S: Subject>(subject: &S, run: &str) -> Vec<(Case, Result<(), St
     outcomes
 }
 
-/// Tries one case. The error describes the first broken promise.
-pub async fn try_case<S: Subject>(subject: &S, case: Case, run: &str) -> Result<(), String> {
+/// Tries one case. The error describes the first violation.
+pub async fn try_case<S: Subject>(subject: &S, case: Case, run: &str) -> Result<(), Violation> {
     let keys = Keys {
         prefix: format!("{run}-{}", case.name()),
     };
@@ -128,7 +191,7 @@ pub async fn try_case<S: Subject>(subject: &S, case: Case, run: &str) -> Result<
 }
 
 /// The deadline of calls that should succeed.
-const PATIENT: Duration = Duration::from_secs(5);
+const GENEROUS_DEADLINE: Duration = Duration::from_secs(5);
 
 /// The keys of one case.
 struct Keys {
@@ -141,19 +204,35 @@ impl Keys {
     }
 }
 
-/// Fails with the description of the broken promise unless `holds`.
-fn ensure(holds: bool, breach: impl FnOnce() -> String) -> Result<(), String> {
-    if holds { Ok(()) } else { Err(breach()) }
+/// Fails with the description of the violation unless `holds`.
+fn ensure(holds: bool, describe: impl FnOnce() -> String) -> Result<(), Violation> {
+    if holds {
+        Ok(())
+    } else {
+        Err(Violation::property(describe()))
+    }
 }
 
 /// Fails unless an operation had the expected result.
-fn expect<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, got: &T) -> Result<(), String> {
-    ensure(expected == got, || {
-        format!("{what}: expected {expected:?}, got {got:?}")
+fn expect<T: PartialEq + std::fmt::Debug>(
+    step: &str,
+    expected: &T,
+    actual: &T,
+) -> Result<(), Violation> {
+    if expected == actual {
+        return Ok(());
+    }
+    Err(Violation::WrongResult {
+        step: step.to_owned(),
+        expected: format!("{expected:?}"),
+        actual: format!("{actual:?}"),
     })
 }
 
 /// Describes an unexpected failure.
-fn unexpected(what: &str) -> impl FnOnce(KvError) -> String {
-    move |error| format!("{what}: {error}")
+fn unexpected(step: &str) -> impl FnOnce(KvError) -> Violation {
+    move |error| Violation::Failed {
+        step: step.to_owned(),
+        error,
+    }
 }

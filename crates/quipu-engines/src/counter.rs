@@ -24,18 +24,18 @@ pub struct Counter {
     rng: Rng,
     /// The total of this writer, if it has its own key and knows the value.
     total: Option<i64>,
-    patience: Duration,
+    retry_timeout: Duration,
 }
 
 /// The result of an addition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Added {
-    /// The number of refusals, caused by other writers, before the success.
+    /// The number of conflicts with other writers before the success.
     pub retries: u32,
 }
 
 /// The time during which conflicts are retried.
-const PATIENCE: Duration = Duration::from_secs(5);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Counter {
     /// The counter under `key`, for writer number `writer`. Two writers with the same number may lose counts. Pauses
@@ -47,22 +47,23 @@ impl Counter {
             writer,
             rng: Rng::new(seed),
             total: None,
-            patience: PATIENCE,
+            retry_timeout: RETRY_TIMEOUT,
         }
     }
 
     /// Changes the time during which conflicts are retried.
-    pub const fn with_patience(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    pub const fn with_retry_timeout(mut self, retry_timeout: Duration) -> Self {
+        self.retry_timeout = retry_timeout;
         self
     }
 
     /// Adds `delta`. After a definite error it was not added; after any other error the outcome is unknown.
     pub async fn add<E: Mechanisms>(&mut self, engine: &E, delta: i64) -> Result<Added, KvError> {
-        let give_up = Instant::now() + self.patience;
+        let give_up_at = Instant::now() + self.retry_timeout;
         let mut rng = self.rng.fork();
         let mut backoff = Backoff::new(&mut rng);
         let mut retries = 0;
+
         loop {
             let pause = match self.attempt(engine, delta).await {
                 Ok(()) => return Ok(Added { retries }),
@@ -70,7 +71,7 @@ impl Counter {
                 Err(_) if self.pauses() => backoff.next(),
                 Err(_) => Duration::ZERO,
             };
-            if Instant::now() + pause >= give_up {
+            if Instant::now() + pause >= give_up_at {
                 return Err(KvError::Refused(
                     format!("timed out because of conflicts (retries: {retries})").into(),
                 ));
@@ -102,9 +103,10 @@ impl Counter {
                     .write(&self.key, codec::sum(sum, delta)?.into())
                     .await
             }
-            Mechanism::Swap | Mechanism::PatientSwap => {
+            Mechanism::Swap | Mechanism::SwapWithBackoff => {
                 let (sum, is_new) = self.sum(engine).await?;
-                let (from, to) = (sum.into(), codec::sum(sum, delta)?.into());
+                let from = sum.into();
+                let to = codec::sum(sum, delta)?.into();
                 engine.compare_and_swap(&self.key, from, to, is_new).await
             }
             Mechanism::KeyPerWriter => self.write_own(engine, delta).await,
@@ -128,6 +130,7 @@ impl Counter {
             None => engine.read_int_or(&key, 0).await.map_err(before_change)?,
         };
         let increased = codec::sum(total, delta)?;
+
         // Until an answer arrives, either value may be stored.
         self.total = None;
         let written = engine.write(&key, increased.into()).await;
@@ -146,7 +149,7 @@ impl Counter {
     const fn pauses(&self) -> bool {
         matches!(
             self.mechanism,
-            Mechanism::PatientSwap | Mechanism::Own(Own::Optimistic | Own::Lease)
+            Mechanism::SwapWithBackoff | Mechanism::Own(Own::Optimistic | Own::Lease)
         )
     }
 }

@@ -11,9 +11,9 @@ use tokio::time::{Instant, timeout_at};
 pub(crate) struct Deadline(Instant);
 
 impl Deadline {
-    /// A deadline after `span`, from now on.
-    pub(crate) fn after(span: Duration) -> Self {
-        Self(Instant::now() + span)
+    /// A deadline after `duration`, from now on.
+    pub(crate) fn after(duration: Duration) -> Self {
+        Self(Instant::now() + duration)
     }
 
     /// Runs a step before any change is sent. After a timeout here, the call did not happen.
@@ -21,10 +21,10 @@ impl Deadline {
         self,
         step: impl Future<Output = Result<T, KvError>>,
     ) -> Result<T, KvError> {
-        let over = || KvError::Refused("timed out before the change was sent".into());
+        let timed_out = || KvError::Refused("timed out before the change was sent".into());
         timeout_at(self.0, step)
             .await
-            .unwrap_or_else(|_| Err(over()))
+            .unwrap_or_else(|_| Err(timed_out()))
     }
 
     /// Runs a step that sends a change or waits for a read. After a timeout here, the outcome is unknown.
@@ -32,15 +32,15 @@ impl Deadline {
         self,
         step: impl Future<Output = Result<T, KvError>>,
     ) -> Result<T, KvError> {
-        let over = || KvError::Unknown("timed out while waiting for the answer".into());
+        let timed_out = || KvError::Unknown("timed out while waiting for the answer".into());
         timeout_at(self.0, step)
             .await
-            .unwrap_or_else(|_| Err(over()))
+            .unwrap_or_else(|_| Err(timed_out()))
     }
 
     /// True if a wait of this length would still end in time.
-    pub(crate) fn allows(self, span: Duration) -> bool {
-        Instant::now() + span < self.0
+    pub(crate) fn allows(self, duration: Duration) -> bool {
+        Instant::now() + duration < self.0
     }
 
     /// Waits until the deadline has passed.

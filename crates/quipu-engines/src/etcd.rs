@@ -32,7 +32,7 @@ use self::wire::{
 use crate::codec;
 use crate::deadline::Deadline;
 use crate::engine::EngineKind;
-use crate::failure::described;
+use crate::failure::describe;
 use crate::lease::{self, Token, before_change};
 use crate::mechanism::{Mechanisms, Own, not_offered};
 use crate::sessions::{Borrowed, Sessions};
@@ -70,7 +70,7 @@ impl Etcd {
     /// Connects to the server at `etcd://HOST:PORT`.
     ///
     /// # Errors
-    /// [`KvError::Refused`] if `url` has another form, or if no server answers there within the deadline. Nothing was
+    /// [`KvError::Refused`] if `url` is not such a URL, or if no server answers there within the deadline. Nothing was
     /// changed.
     pub async fn connect(url: &str, settings: &Settings) -> Result<Self, KvError> {
         let refused = |error: &dyn std::fmt::Display| {
@@ -82,6 +82,7 @@ impl Etcd {
         let endpoint = Endpoint::from_shared(format!("http://{}", address.trim_end_matches('/')))
             .map_err(|error| refused(&error))?
             .tcp_nodelay(true);
+
         let shared = Shared {
             endpoint,
             sessions: Sessions::new(settings.connections),
@@ -93,6 +94,7 @@ impl Etcd {
         let this = Self {
             shared: Arc::new(shared),
         };
+
         // A connection alone proves little, because a starting server listens before it serves.
         match this.get(b"quipu/kv/").await {
             Ok(_) => Ok(this),
@@ -109,7 +111,7 @@ impl Etcd {
             let channel = self.shared.endpoint.connect().await;
             channel
                 .map(Grpc::new)
-                .map_err(|error| KvError::Refused(described(&error).into()))
+                .map_err(|error| KvError::Refused(describe(&error).into()))
         });
         deadline
             .unsent(self.shared.sessions.take(|_| true, open))
@@ -127,12 +129,13 @@ impl Etcd {
         let mut request = tonic::Request::new(request);
         // The server stops at the same time, so it never starts a request after the deadline.
         request.set_timeout(self.shared.deadline);
+
         // Boxed, because the client library's future is large and several calls may be nested.
         let answer = deadline.sent(Box::pin(async {
             session
                 .ready()
                 .await
-                .map_err(|error| KvError::Refused(described(&error).into()))?;
+                .map_err(|error| KvError::Refused(describe(&error).into()))?;
             let codec = ProstCodec::<Q, A>::default();
             let answer = session
                 .unary(request, PathAndQuery::from_static(path), codec)
@@ -155,15 +158,16 @@ impl Etcd {
 
     /// Reads, then writes on condition that the key has not changed since.
     async fn add_at_revision(&self, key: &str, delta: i64) -> Result<(), KvError> {
-        let key = data(key);
-        let there = self.get(&key).await.map_err(before_change)?;
-        let (sum, revision) = match &there {
-            Some(there) => (
-                codec::decode_int(&there.value).map_err(before_change)?,
-                there.mod_revision,
+        let key = data_key(key);
+        let stored = self.get(&key).await.map_err(before_change)?;
+        let (sum, revision) = match &stored {
+            Some(stored) => (
+                codec::decode_int(&stored.value).map_err(before_change)?,
+                stored.mod_revision,
             ),
             None => (0, 0),
         };
+
         let value = codec::encode(&codec::sum(sum, delta)?.into())?.into_bytes();
         let condition = Compare::mod_revision(&key, revision);
         let put = Request::Put(PutRequest {
@@ -171,7 +175,7 @@ impl Etcd {
             value,
             lease: 0,
         });
-        held(&self.transact(TxnRequest::when(condition, put)).await?)
+        check_succeeded(&self.transact(TxnRequest::when(condition, put)).await?)
     }
 
     /// An etcd lease with at least half its time left.
@@ -185,6 +189,7 @@ impl Etcd {
         if let Some(granted) = granted.filter(|granted| granted.fresh_until > now) {
             return Ok(granted.id);
         }
+
         // etcd counts in seconds.
         let seconds = self.shared.lease.as_secs_f64().ceil().max(1.0);
         #[expect(
@@ -193,6 +198,7 @@ impl Etcd {
         )]
         let ttl = seconds as i64;
         let answer: LeaseGrantResponse = self.call(LEASE_GRANT, LeaseGrantRequest { ttl }).await?;
+
         let fresh_until = now + self.shared.lease / 2;
         let granted = Granted {
             id: answer.id,
@@ -209,8 +215,8 @@ impl Etcd {
 
 impl Kv for Etcd {
     async fn read(&self, key: &str) -> Result<Value, KvError> {
-        let there = self.get(&data(key)).await?;
-        codec::decode(&there.ok_or(KvError::KeyDoesNotExist)?.value)
+        let stored = self.get(&data_key(key)).await?;
+        codec::decode(&stored.ok_or(KvError::KeyDoesNotExist)?.value)
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
@@ -218,7 +224,7 @@ impl Kv for Etcd {
         self.call::<_, PutResponse>(
             PUT,
             PutRequest {
-                key: data(key),
+                key: data_key(key),
                 value,
                 lease: 0,
             },
@@ -236,19 +242,21 @@ impl Kv for Etcd {
     ) -> Result<(), KvError> {
         // A value that cannot be stored is never present, so nothing equals it.
         let from = codec::encode(&from).unwrap_or_default();
-        let key = data(key);
+        let key = data_key(key);
         let put = Request::Put(PutRequest {
             key: key.clone(),
             value: codec::encode(&to)?.into_bytes(),
             lease: 0,
         });
-        let look = Request::Range(RangeRequest { key: key.clone() });
+
+        let read = Request::Range(RangeRequest { key: key.clone() });
         let otherwise = if create_if_not_exists {
             let absent = Compare::create_revision(&key, 0);
-            Request::Txn(TxnRequest::when(absent, put.clone()).otherwise(look))
+            Request::Txn(TxnRequest::when(absent, put.clone()).otherwise(read))
         } else {
-            look
+            read
         };
+
         let swap =
             TxnRequest::when(Compare::value(&key, from.as_bytes()), put).otherwise(otherwise);
         swapped(&self.transact(swap).await?)
@@ -277,27 +285,29 @@ impl Mechanisms for Etcd {
             value: b"held".to_vec(),
             lease,
         });
+
         let answer = self.transact(TxnRequest::when(absent, put)).await?;
         let revision = answer.header.map_or(0, |header| header.revision);
-        Ok(answer
-            .succeeded
-            .then(|| Token(u64::try_from(revision).unwrap_or(0))))
+        if !answer.succeeded {
+            return Ok(None);
+        }
+        Ok(Some(Token(u64::try_from(revision).unwrap_or(0))))
     }
 
     async fn write_fenced(&self, key: &str, token: Token, value: Value) -> Result<(), KvError> {
         let value = codec::encode(&value)?.into_bytes();
-        let condition = Compare::create_revision(&lock(key), created(token));
+        let condition = Compare::create_revision(&lock(key), revision_of(token));
         let put = Request::Put(PutRequest {
-            key: data(key),
+            key: data_key(key),
             value,
             lease: 0,
         });
-        held(&self.transact(TxnRequest::when(condition, put)).await?)
+        check_succeeded(&self.transact(TxnRequest::when(condition, put)).await?)
     }
 
     async fn release(&self, key: &str, token: Token) -> Result<(), KvError> {
         let key = lock(key);
-        let condition = Compare::create_revision(&key, created(token));
+        let condition = Compare::create_revision(&key, revision_of(token));
         let delete = Request::Delete(DeleteRangeRequest { key });
         self.transact(TxnRequest::when(condition, delete))
             .await
@@ -313,7 +323,7 @@ impl std::fmt::Debug for Etcd {
     }
 }
 
-fn data(key: &str) -> Vec<u8> {
+fn data_key(key: &str) -> Vec<u8> {
     format!("quipu/kv/{key}").into_bytes()
 }
 
@@ -322,11 +332,12 @@ fn lock(key: &str) -> Vec<u8> {
 }
 
 /// The revision of a token. An impossible revision for a token of another engine.
-fn created(token: Token) -> i64 {
+fn revision_of(token: Token) -> i64 {
     i64::try_from(token.0).unwrap_or(-1)
 }
 
-fn held(answer: &TxnResponse) -> Result<(), KvError> {
+/// Fails unless the condition of a transaction held.
+fn check_succeeded(answer: &TxnResponse) -> Result<(), KvError> {
     if answer.succeeded {
         Ok(())
     } else {

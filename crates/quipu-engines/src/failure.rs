@@ -3,12 +3,12 @@
 use std::error::Error;
 
 /// The error with its causes. The outermost message alone says little.
-pub(crate) fn described(error: &dyn Error) -> String {
+pub(crate) fn describe(error: &dyn Error) -> String {
     let mut text = error.to_string();
-    let mut below = error.source();
-    while let Some(error) = below {
+    let mut cause = error.source();
+    while let Some(error) = cause {
         text = format!("{text}: {error}");
-        below = error.source();
+        cause = error.source();
     }
     text
 }

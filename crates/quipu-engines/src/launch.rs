@@ -1,8 +1,8 @@
-//! Starts Debian's engines as ordinary processes, on a free port of the loopback address and in their own folder.
+//! Starts Debian's engines as ordinary processes, on a free port of the loopback address and in their own directory.
 //!
 //! # Invariants
-//! - Dropping a [`Launched`] ends the engine and removes its folder, also when its owner panics. If its owner is
-//!   killed, the kernel ends the engine and only the folder remains. **The thread that starts or restarts an engine
+//! - Dropping a [`Launched`] ends the engine and removes its directory, also when its owner panics. If its owner is
+//!   killed, the kernel ends the engine and only the directory remains. **The thread that starts or restarts an engine
 //!   must live as long as the engine**, because the kernel watches this thread.
 //! - Only processes started here are ended, by their handle.
 //! - Every installation is announced first.
@@ -17,14 +17,14 @@ use std::fs::{self, File};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::os::unix::fs::chown;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use quipu_node::KvError;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use self::commands::{Place, User};
+use self::commands::{Instance, User};
 use crate::engine::{Engine, EngineKind};
 use crate::settings::Settings;
 
@@ -35,8 +35,8 @@ pub use self::packages::{Installation, ensure_installed, obeys_fsync, version};
 pub struct Launched {
     kind: EngineKind,
     fsync: bool,
-    place: Place,
-    folder: TempDir,
+    instance: Instance,
+    dir: TempDir,
     child: Child,
 }
 
@@ -49,8 +49,35 @@ pub enum LaunchError {
     NoProgram,
     /// The system refused something.
     System(String, io::Error),
-    /// A program ended unexpectedly or failed, with its output.
-    Failed(String),
+    /// There is no unprivileged account to run PostgreSQL as.
+    NoAccount,
+    /// A program that prepares or installs an engine has failed.
+    CommandFailed {
+        /// The program, possibly with its arguments.
+        command: String,
+        /// Its exit status.
+        status: ExitStatus,
+        /// Its error output, if that was captured.
+        stderr: Option<String>,
+    },
+    /// The packages of an engine were not installed.
+    InstallFailed {
+        /// The failure of `apt-get`.
+        cause: Box<Self>,
+        /// The shell command that installs them by hand.
+        command: String,
+    },
+    /// The engine has exited, or has not answered in time.
+    NotReady {
+        /// The engine.
+        kind: EngineKind,
+        /// True if its process has exited.
+        has_exited: bool,
+        /// The error of the last attempt to connect.
+        error: KvError,
+        /// The last lines of its output.
+        log_tail: String,
+    },
 }
 
 impl fmt::Display for LaunchError {
@@ -59,7 +86,7 @@ impl fmt::Display for LaunchError {
             Self::Missing(program, _) if cfg!(not(target_os = "linux")) => write!(
                 f,
                 "{program} is missing, and Quipu installs it only on Linux; install it, for example with \
-                 Homebrew, and add its folder to PATH"
+                 Homebrew, and add its directory to PATH"
             ),
             Self::Missing(program, packages) => {
                 write!(
@@ -69,7 +96,32 @@ impl fmt::Display for LaunchError {
             }
             Self::NoProgram => f.write_str("the memory engine is not a program"),
             Self::System(what, error) => write!(f, "{what}: {error}"),
-            Self::Failed(what) => f.write_str(what),
+            Self::NoAccount => f.write_str("no account `postgres` or `nobody`"),
+            Self::CommandFailed {
+                command,
+                status,
+                stderr,
+            } => match stderr {
+                Some(stderr) => write!(f, "{command} ended with {status}: {stderr}"),
+                None => write!(f, "{command} ended with {status}"),
+            },
+            Self::InstallFailed { cause, command } => write!(
+                f,
+                "{cause}; to install the packages yourself, run: {command}"
+            ),
+            Self::NotReady {
+                kind,
+                has_exited,
+                error,
+                log_tail,
+            } => {
+                let state = if *has_exited {
+                    "exited by itself"
+                } else {
+                    "does not answer"
+                };
+                write!(f, "{kind} {state}: {error}\n{log_tail}")
+            }
         }
     }
 }
@@ -77,54 +129,57 @@ impl fmt::Display for LaunchError {
 impl std::error::Error for LaunchError {}
 
 /// The longest time for an engine to answer, and to end.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
-const ENDS_WITHIN: Duration = Duration::from_secs(10);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Launched {
     /// Starts an engine. It may not answer yet; see [`Launched::ready`]. With `fsync` it acknowledges only durable
     /// data, as far as the engine supports this.
     pub fn start(kind: EngineKind, fsync: bool) -> Result<Self, LaunchError> {
-        let folder = tempfile::Builder::new().prefix("quipu-engine-").tempdir();
-        let folder = folder
-            .map_err(|error| LaunchError::System("a temporary directory".to_owned(), error))?;
+        let dir = tempfile::Builder::new().prefix("quipu-engine-").tempdir();
+        let dir =
+            dir.map_err(|error| LaunchError::System("a temporary directory".to_owned(), error))?;
+
         let user = if kind == EngineKind::Postgres {
-            User::who_may_serve()?
+            User::unprivileged()?
         } else {
             None
         };
         if let Some(user) = &user {
-            let handed_over = chown(folder.path(), Some(user.id), Some(user.group));
-            handed_over.map_err(|error| {
+            let changed = chown(dir.path(), Some(user.id), Some(user.group));
+            changed.map_err(|error| {
                 LaunchError::System(format!("a directory for {}", user.name), error)
             })?;
         }
-        let place = Place {
-            data: folder.path().join("data"),
+
+        let instance = Instance {
+            data: dir.path().join("data"),
             port: free_port()?,
             second_port: free_port()?,
             user,
         };
-        for mut preparation in commands::preparations(kind, &place)? {
+        for mut preparation in commands::preparations(kind, &instance)? {
             run(&mut preparation)?;
         }
-        let child = spawn(kind, fsync, &place, &folder)?;
+
+        let child = spawn(kind, fsync, &instance, &dir)?;
         Ok(Self {
             kind,
             fsync,
-            place,
-            folder,
+            instance,
+            dir,
             child,
         })
     }
 
     /// Waits until the engine answers, and returns a client.
     pub async fn ready(&mut self, settings: &Settings) -> Result<Engine, LaunchError> {
-        let give_up = tokio::time::Instant::now() + ANSWERS_WITHIN;
+        let give_up_at = tokio::time::Instant::now() + START_TIMEOUT;
         loop {
             match Engine::connect(&self.url(), settings).await {
                 Ok(engine) => return Ok(engine),
                 Err(error) => {
-                    self.still_starting(&error, tokio::time::Instant::now() >= give_up)?;
+                    self.check_starting(&error, tokio::time::Instant::now() >= give_up_at)?;
                 }
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -146,7 +201,7 @@ impl Launched {
 
     /// The address of the engine.
     pub fn address(&self) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.place.port).into()
+        (Ipv4Addr::LOCALHOST, self.instance.port).into()
     }
 
     /// The engine's kind.
@@ -157,17 +212,17 @@ impl Launched {
     /// Kills the engine and starts it again on the same data and port.
     pub fn restart(&mut self) -> Result<(), LaunchError> {
         self.end();
-        self.child = spawn(self.kind, self.fsync, &self.place, &self.folder)?;
+        self.child = spawn(self.kind, self.fsync, &self.instance, &self.dir)?;
         Ok(())
     }
 
-    /// Kills the process where possible. PostgreSQL has many processes, which are told to stop at once; this leaves
+    /// Kills the process where possible. PostgreSQL has many processes, which are signalled to stop at once; this leaves
     /// its data as a crash does.
     fn end(&mut self) {
         // Each of these fails only if the process has already ended.
         if self.kind == EngineKind::Postgres {
             let _ = kill_process(Pid::from_child(&self.child), Signal::QUIT);
-            if ended_within(&mut self.child, ENDS_WITHIN) {
+            if wait_for_exit(&mut self.child, STOP_TIMEOUT) {
                 return;
             }
         }
@@ -175,26 +230,23 @@ impl Launched {
         let _ = self.child.wait();
     }
 
-    fn still_starting(&mut self, error: &KvError, time_is_up: bool) -> Result<(), LaunchError> {
+    /// Fails if the engine has exited, or if the time is up. `error` is that of the last attempt to connect.
+    fn check_starting(&mut self, error: &KvError, time_is_up: bool) -> Result<(), LaunchError> {
         let ended = self.child.try_wait().is_ok_and(|status| status.is_some());
         if !ended && !time_is_up {
             return Ok(());
         }
-        let how = if ended {
-            "exited by itself"
-        } else {
-            "does not answer"
-        };
-        Err(LaunchError::Failed(format!(
-            "{} {how}: {error}\n{}",
-            self.kind,
-            self.last_words()
-        )))
+        Err(LaunchError::NotReady {
+            kind: self.kind,
+            has_exited: ended,
+            error: error.clone(),
+            log_tail: self.log_tail(),
+        })
     }
 
     /// The end of the engine's output.
-    fn last_words(&self) -> String {
-        let printed = fs::read(self.folder.path().join(LOG)).unwrap_or_default();
+    fn log_tail(&self) -> String {
+        let printed = fs::read(self.dir.path().join(LOG)).unwrap_or_default();
         let printed = String::from_utf8_lossy(&printed);
         let lines: Vec<_> = printed.lines().collect();
         lines[lines.len().saturating_sub(10)..].join("\n")
@@ -213,16 +265,16 @@ const LOG: &str = "printed";
 fn spawn(
     kind: EngineKind,
     fsync: bool,
-    place: &Place,
-    folder: &TempDir,
+    instance: &Instance,
+    dir: &TempDir,
 ) -> Result<Child, LaunchError> {
     let system = |error| LaunchError::System(format!("start {kind}"), error);
     let log = File::options()
         .create(true)
         .append(true)
-        .open(folder.path().join(LOG))
+        .open(dir.path().join(LOG))
         .map_err(system)?;
-    let mut command = commands::serve(kind, fsync, place)?;
+    let mut command = commands::serve(kind, fsync, instance)?;
     command
         .stdin(Stdio::null())
         .stdout(log.try_clone().map_err(system)?)
@@ -239,11 +291,11 @@ fn run(command: &mut Command) -> Result<(), LaunchError> {
         return Ok(());
     }
     let printed = String::from_utf8_lossy(&output.stderr);
-    Err(LaunchError::Failed(format!(
-        "{program} ended with {}: {}",
-        output.status,
-        printed.trim()
-    )))
+    Err(LaunchError::CommandFailed {
+        command: program,
+        status: output.status,
+        stderr: Some(printed.trim().to_owned()),
+    })
 }
 
 /// A free port. If another process takes it before the engine does, the engine reports this and ends.
@@ -259,9 +311,9 @@ fn free_port() -> Result<u16, LaunchError> {
     clippy::disallowed_methods,
     reason = "a process is waited for in real time"
 )]
-fn ended_within(child: &mut Child, span: Duration) -> bool {
-    let give_up = Instant::now() + span;
-    while Instant::now() < give_up {
+fn wait_for_exit(child: &mut Child, duration: Duration) -> bool {
+    let give_up_at = Instant::now() + duration;
+    while Instant::now() < give_up_at {
         match child.try_wait() {
             Ok(None) => std::thread::sleep(Duration::from_millis(10)),
             Ok(Some(_)) => return true,

@@ -27,6 +27,7 @@ pub(crate) async fn add<E: Mechanisms>(
     let token = deadline
         .unsent(wait(engine, deadline, &mut rng, key))
         .await?;
+
     let changed = match deadline.unsent(increased(engine, key, delta)).await {
         Ok(sum) => {
             deadline
@@ -35,6 +36,7 @@ pub(crate) async fn add<E: Mechanisms>(
         }
         Err(error) => Err(error),
     };
+
     // A lease that cannot be released in time expires. The result of the change decides.
     let _ = deadline.sent(engine.release(key, token)).await;
     changed

@@ -34,7 +34,7 @@
 //! - `deadline.rs`, `failure.rs`: timeouts, and the meaning of client errors. `sessions.rs`: connections. `codec.rs`:
 //!   values as JSON text.
 //! - `mechanism.rs`, `counter.rs`, `lease.rs`, `backoff.rs`: one counter, by every mechanism.
-//! - `conformance/`: a test suite for all engines, also yours. `wire.rs`: a proxy that loses replies.
+//! - `conformance/`: a test suite for all engines, also yours. `wire.rs`: faults that lose replies.
 //! - `launch/`: starts Debian's engines as processes on loopback. `measure.rs`: puts a load on a counter and checks the
 //!   count.
 //!

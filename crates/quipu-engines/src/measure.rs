@@ -26,7 +26,7 @@ pub struct Load {
     /// The number of clients.
     pub clients: usize,
     /// The duration.
-    pub span: Duration,
+    pub duration: Duration,
     /// The seed for pauses.
     pub seed: u64,
 }
@@ -37,7 +37,7 @@ pub struct Measured {
     /// Additions acknowledged within the time.
     pub in_time: u64,
     /// The duration.
-    pub span: Duration,
+    pub duration: Duration,
     /// Additions acknowledged, the late ones too.
     pub acknowledged: u64,
     /// Additions with an unknown outcome.
@@ -66,7 +66,7 @@ pub enum Verdict {
 impl Measured {
     /// Acknowledged additions a second.
     pub fn goodput(&self) -> f64 {
-        self.in_time as f64 / self.span.as_secs_f64()
+        self.in_time as f64 / self.duration.as_secs_f64()
     }
 
     /// The latency within which this share (0 to 1) of the acknowledged additions stayed.
@@ -81,14 +81,14 @@ impl Measured {
 
     /// The verdict on the count.
     pub fn verdict(&self) -> Verdict {
-        let least = i128::from(self.acknowledged);
-        let most = least + i128::from(self.unknown);
+        let min = i128::from(self.acknowledged);
+        let max = min + i128::from(self.unknown);
         let difference =
             |larger: i128, smaller: i128| u64::try_from(larger - smaller).unwrap_or(u64::MAX);
-        if self.count < least {
-            Verdict::Lost(difference(least, self.count))
-        } else if self.count > most {
-            Verdict::TooMany(difference(self.count, most))
+        if self.count < min {
+            Verdict::Lost(difference(min, self.count))
+        } else if self.count > max {
+            Verdict::TooMany(difference(self.count, max))
         } else {
             Verdict::Right
         }
@@ -104,7 +104,7 @@ impl Measured {
 }
 
 /// The results of one client.
-struct Seen {
+struct ClientStats {
     in_time: u64,
     acknowledged: u64,
     unknown: u64,
@@ -125,18 +125,20 @@ where
     for _ in 0..load.clients {
         engines.push(connect().await?);
     }
+
     for (writer, engine) in engines.into_iter().enumerate() {
         let seed = load.seed.wrapping_mul(1 << 20).wrapping_add(writer as u64);
         let counter = Counter::new(&load.key, load.mechanism, writer, seed);
-        clients.spawn(add_until_over(engine, counter, load.span, start.clone()));
+        clients.spawn(run_client(engine, counter, load.duration, start.clone()));
     }
-    let mut total = Seen::new();
-    for seen in clients.join_all().await {
-        total.add(&seen);
+    let mut total = ClientStats::new();
+    for stats in clients.join_all().await {
+        total.add(&stats);
     }
+
     let counter = Counter::new(&load.key, load.mechanism, 0, load.seed);
     let count = counter.read(&connect().await?, load.clients).await?;
-    let Seen {
+    let ClientStats {
         in_time,
         acknowledged,
         unknown,
@@ -146,7 +148,7 @@ where
     } = total;
     Ok(Measured {
         in_time,
-        span: load.span,
+        duration: load.duration,
         acknowledged,
         unknown,
         given_up,
@@ -156,41 +158,41 @@ where
     })
 }
 
-async fn add_until_over<E: Mechanisms>(
+async fn run_client<E: Mechanisms>(
     engine: E,
     mut counter: Counter,
-    span: Duration,
+    duration: Duration,
     start: Arc<Barrier>,
-) -> Seen {
-    let mut seen = Seen::new();
+) -> ClientStats {
+    let mut stats = ClientStats::new();
     start.wait().await;
-    let over = Instant::now() + span;
+    let end = Instant::now() + duration;
     loop {
         let begin = Instant::now();
-        if begin >= over {
-            return seen;
+        if begin >= end {
+            return stats;
         }
         match counter.add(&engine, 1).await {
             Ok(added) => {
-                seen.acknowledged += 1;
-                seen.in_time += u64::from(Instant::now() <= over);
-                seen.retries += u64::from(added.retries);
-                seen.latency.saturating_record(
+                stats.acknowledged += 1;
+                stats.in_time += u64::from(Instant::now() <= end);
+                stats.retries += u64::from(added.retries);
+                stats.latency.saturating_record(
                     u64::try_from(begin.elapsed().as_micros()).unwrap_or(u64::MAX),
                 );
             }
-            Err(error) if error.is_definite() => seen.given_up += 1,
-            Err(_) => seen.unknown += 1,
+            Err(error) if error.is_definite() => stats.given_up += 1,
+            Err(_) => stats.unknown += 1,
         }
     }
 }
 
 /// Latencies up to a minute, to three digits.
 fn histogram() -> Histogram<u64> {
-    Histogram::new_with_bounds(1, 60_000_000, 3).expect("the bounds are constants that were tried")
+    Histogram::new_with_bounds(1, 60_000_000, 3).expect("the bounds are valid")
 }
 
-impl Seen {
+impl ClientStats {
     fn new() -> Self {
         Self {
             in_time: 0,
@@ -233,7 +235,7 @@ mod tests {
             key: "count".to_owned(),
             mechanism,
             clients: CLIENTS,
-            span: Duration::from_millis(50),
+            duration: Duration::from_millis(50),
             seed: 1,
         };
         let opened = AtomicUsize::new(0);
@@ -268,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_knows_may_count_and_what_is_acknowledged_must() {
+    fn unknown_additions_may_count_and_acknowledged_ones_must() {
         let wire = Wire::default();
         wire.hold_after(20);
         let mut measured = measured(Mechanism::Own(Own::AtomicAdd), &wire);

@@ -16,7 +16,7 @@ pub enum Mechanism {
     /// Read the sum, then compare-and-swap it with the increased one. Retries at once after a refusal.
     Swap,
     /// The same with a random pause before each retry. The range of the pause doubles.
-    PatientSwap,
+    SwapWithBackoff,
     /// One key for each writer; the count is their sum.
     KeyPerWriter,
     /// A mechanism of the engine itself.
@@ -39,16 +39,16 @@ pub enum Own {
 
 impl Mechanism {
     /// The mechanisms that need only the port.
-    pub const OF_THE_PORT: [Self; 4] = [
+    pub const PORTABLE: [Self; 4] = [
         Self::ReadModifyWrite,
         Self::Swap,
-        Self::PatientSwap,
+        Self::SwapWithBackoff,
         Self::KeyPerWriter,
     ];
 
     /// All mechanisms of an engine with these additional ones.
     pub fn all(own: &[Own]) -> Vec<Self> {
-        Self::OF_THE_PORT
+        Self::PORTABLE
             .into_iter()
             .chain(own.iter().map(|own| Self::Own(*own)))
             .collect()
@@ -59,7 +59,7 @@ impl Mechanism {
         match self {
             Self::ReadModifyWrite => "read-modify-write",
             Self::Swap => "swap",
-            Self::PatientSwap => "swap-backoff",
+            Self::SwapWithBackoff => "swap-backoff",
             Self::KeyPerWriter => "key-per-writer",
             Self::Own(Own::AtomicAdd) => "atomic-add",
             Self::Own(Own::Optimistic) => "optimistic",

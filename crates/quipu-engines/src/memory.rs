@@ -85,6 +85,7 @@ impl Memory {
         if self.wire.is_cut() {
             return Err(KvError::Refused("not connected".into()));
         }
+
         let result = step(&mut self.lock());
         match self.wire.next() {
             Fate::Passes => result,
@@ -204,6 +205,7 @@ impl Mechanisms for Memory {
             if held.is_some_and(|until| until > now) {
                 return Ok(None);
             }
+
             store.tokens += 1;
             let token = Token(store.tokens);
             store.leases.insert(

@@ -6,7 +6,7 @@
 //! A stream compares only revisions: the sequence number of a subject's last message. Compare-and-swap therefore
 //! reads first and then writes on condition that the revision is unchanged. There is no atomic addition. A lock would
 //! need messages that expire one by one, which servers before 2.11 do not have. Acknowledged data is in the server's
-//! files, but servers before 2.10 cannot be told to wait for the disk.
+//! files, but servers before 2.10 have no setting for fsync.
 //!
 //! The client library keeps messages while it is disconnected and sends them later. So nothing is sent without a
 //! connection, and a connection that failed a call is closed together with its kept messages.
@@ -26,7 +26,7 @@ use quipu_node::{Kv, KvError, Value};
 use crate::codec;
 use crate::deadline::Deadline;
 use crate::engine::EngineKind;
-use crate::failure::described;
+use crate::failure::describe;
 use crate::lease::before_change;
 use crate::mechanism::{Mechanisms, Own, not_offered};
 use crate::sessions::{Borrowed, Sessions};
@@ -60,13 +60,13 @@ const STREAM: &str = "KV_quipu";
 const SUBJECTS: &str = "$KV.quipu.>";
 
 /// The number of retries of a swap whose value was rewritten unchanged between its two steps.
-const SAME_VALUE_WRITTEN_MOST: u32 = 16;
+const MAX_SWAP_ATTEMPTS: u32 = 16;
 
 impl Nats {
     /// Connects to the server at `nats://HOST:PORT`. Creates the stream for all keys if it is missing.
     ///
     /// # Errors
-    /// [`KvError::Refused`] if `url` has another form, or if no server answers there within the deadline. Nothing
+    /// [`KvError::Refused`] if `url` is not such a URL, or if no server answers there within the deadline. Nothing
     /// else was changed.
     pub async fn connect(url: &str, settings: &Settings) -> Result<Self, KvError> {
         let shared = Shared {
@@ -99,6 +99,7 @@ impl Nats {
         let subject = subject(key);
         let deadline = self.deadline();
         let borrowed = self.session(deadline).await?;
+
         let prepared = deadline.unsent(async {
             let stored = borrowed.session.read(&subject).await?;
             let sum = stored
@@ -108,6 +109,7 @@ impl Nats {
             Ok((increased, stored.map_or(0, |stored| stored.revision)))
         });
         let (increased, revision) = prepared.await.map_err(before_change)?;
+
         let written = deadline
             .sent(borrowed.session.write(subject, increased, Some(revision)))
             .await;
@@ -117,7 +119,7 @@ impl Nats {
 
 impl Session {
     async fn open(url: &str, deadline: Duration) -> Result<Self, KvError> {
-        let refused = |error: &dyn Error| KvError::Refused(described(error).into());
+        let refused = |error: &dyn Error| KvError::Refused(describe(error).into());
         // A broken connection must not reconnect and send its kept messages.
         let options = ConnectOptions::new()
             .max_reconnects(1)
@@ -127,12 +129,14 @@ impl Session {
             .connect(url)
             .await
             .map_err(|error| refused(&error))?;
+
         // The call's own deadline is shorter.
-        let patience = deadline.saturating_mul(2);
+        let timeout = deadline.saturating_mul(2);
         let context = ContextBuilder::new()
-            .timeout(patience)
-            .ack_timeout(patience)
+            .timeout(timeout)
+            .ack_timeout(timeout)
             .build(client.clone());
+
         let config = stream::Config {
             name: STREAM.to_owned(),
             subjects: vec![SUBJECTS.to_owned()],
@@ -168,9 +172,9 @@ impl Session {
             })),
             Err(error) => match error.kind() {
                 LastRawMessageErrorKind::NoMessageFound => Ok(None),
-                LastRawMessageErrorKind::Other => Err(KvError::Unknown(described(&error).into())),
+                LastRawMessageErrorKind::Other => Err(KvError::Unknown(describe(&error).into())),
                 LastRawMessageErrorKind::InvalidSubject | LastRawMessageErrorKind::JetStream(_) => {
-                    Err(KvError::Refused(described(&error).into()))
+                    Err(KvError::Refused(describe(&error).into()))
                 }
             },
         }
@@ -232,7 +236,8 @@ impl Kv for Nats {
         let deadline = self.deadline();
         let borrowed = self.session(deadline).await?;
         let session = &borrowed.session;
-        for _ in 0..SAME_VALUE_WRITTEN_MOST {
+
+        for _ in 0..MAX_SWAP_ATTEMPTS {
             let stored = deadline
                 .unsent(session.read(&subject))
                 .await
@@ -251,6 +256,7 @@ impl Kv for Nats {
                     return Err(KvError::PreconditionFailed);
                 }
             };
+
             let written = deadline
                 .sent(session.write(subject.clone(), text.clone(), Some(revision)))
                 .await;
@@ -306,8 +312,8 @@ fn subject(key: &str) -> String {
 /// The outcome of a message that could not be stored.
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
 fn failure(error: PublishError) -> KvError {
-    let text = described(&error).into();
-    let said_by_server = error
+    let text = describe(&error).into();
+    let is_from_server = error
         .source()
         .is_some_and(|source| source.downcast_ref::<jetstream::Error>().is_some());
     match error.kind() {
@@ -315,7 +321,7 @@ fn failure(error: PublishError) -> KvError {
         PublishErrorKind::StreamNotFound
         | PublishErrorKind::MaxAckPending
         | PublishErrorKind::MaxPayloadExceeded => KvError::Refused(text),
-        _ if said_by_server => KvError::Refused(text),
+        _ if is_from_server => KvError::Refused(text),
         _ => KvError::Unknown(text),
     }
 }

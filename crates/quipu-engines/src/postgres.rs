@@ -68,7 +68,7 @@ impl Postgres {
     /// is missing.
     ///
     /// # Errors
-    /// [`KvError::Refused`] if `url` has another form, or if no server answers there within the deadline. Nothing
+    /// [`KvError::Refused`] if `url` is not such a URL, or if no server answers there within the deadline. Nothing
     /// else was changed.
     pub async fn connect(url: &str, settings: &Settings) -> Result<Self, KvError> {
         let mut config: Config = url.parse().map_err(|error| {
@@ -79,6 +79,7 @@ impl Postgres {
             settings.deadline.as_millis().max(1)
         );
         config.options(timeout).connect_timeout(settings.deadline);
+
         let sessions = Sessions::new(settings.connections);
         let shared = Shared {
             config,
@@ -88,6 +89,7 @@ impl Postgres {
         let this = Self {
             shared: Arc::new(shared),
         };
+
         let deadline = Deadline::after(settings.deadline);
         this.session(deadline).await?.keep();
         Ok(this)
@@ -110,6 +112,7 @@ impl Postgres {
         let session = &mut borrowed.session;
         let begun = deadline.unsent(async { session.client.transaction().await.map_err(refused) });
         let transaction = begun.await?;
+
         let zero = codec::encode(&Value::from(0_i64))?;
         let prepared = deadline.unsent(async {
             let mut row = transaction
@@ -134,6 +137,7 @@ impl Postgres {
                 .map_err(refused)
         });
         prepared.await.map_err(before_change)?;
+
         deadline
             .sent(async { transaction.commit().await.map_err(conflict_or_failure) })
             .await?;
@@ -146,6 +150,7 @@ impl Postgres {
         let deadline = Deadline::after(self.shared.deadline);
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
+
         let prepared = deadline.unsent(async {
             let begin = session
                 .client
@@ -163,6 +168,7 @@ impl Postgres {
                 .map_err(conflict_or_refusal)?;
             Ok(transaction)
         });
+
         let result = match prepared.await {
             Ok(transaction) => {
                 deadline
@@ -171,6 +177,7 @@ impl Postgres {
             }
             Err(error) => Err(before_change(error)),
         };
+
         // After a conflict the server has rolled back, and the connection can be used again.
         if matches!(result, Ok(()) | Err(KvError::PreconditionFailed)) {
             borrowed.keep();
@@ -190,6 +197,7 @@ impl Session {
             }
             create_table(&client).await?;
         }
+
         // All in one round trip.
         let prepared = all(STATEMENTS.map(|sql| client.prepare(sql))).await;
         let prepared: Result<Vec<Statement>, _> = prepared.into_iter().collect();
@@ -265,10 +273,8 @@ impl Kv for Postgres {
         create_if_not_exists: bool,
     ) -> Result<(), KvError> {
         // A value that cannot be stored is never present, so nothing equals it.
-        let (from, to) = (
-            codec::encode(&from).unwrap_or_default(),
-            codec::encode(&to)?,
-        );
+        let from = codec::encode(&from).unwrap_or_default();
+        let to = codec::encode(&to)?;
         let deadline = Deadline::after(self.shared.deadline);
         let borrowed = self.session(deadline).await?;
         let Session {
@@ -277,6 +283,7 @@ impl Kv for Postgres {
             swap_or_create,
             ..
         } = &borrowed.session;
+
         let swapped = deadline.sent(async {
             if create_if_not_exists {
                 let rows = client
@@ -292,6 +299,7 @@ impl Kv for Postgres {
             Ok((column(&row, 0)?, column(&row, 1)?))
         });
         let swapped = swapped.await;
+
         match borrowed.keep_after(swapped)? {
             (true, _) => Ok(()),
             (false, true) => Err(KvError::PreconditionFailed),
@@ -350,15 +358,15 @@ fn stored_int(row: Option<&Row>) -> Result<i64, KvError> {
 /// A failure before any change was sent.
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
 fn refused(error: tokio_postgres::Error) -> KvError {
-    KvError::Refused(described(&error).into())
+    KvError::Refused(describe(&error).into())
 }
 
 /// A failure of a statement that is a transaction by itself, or of a commit.
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
 fn failure(error: tokio_postgres::Error) -> KvError {
-    let text = described(&error).into();
+    let text = describe(&error).into();
     match error.code() {
-        Some(code) if !leaves_open(code) => KvError::Refused(text),
+        Some(code) if !is_indeterminate(code) => KvError::Refused(text),
         _ => KvError::Unknown(text),
     }
 }
@@ -390,12 +398,12 @@ fn is_conflict(error: &tokio_postgres::Error) -> bool {
 
 /// Codes after which a transaction may still have been committed: lost connections (08), a stopping server (57P0x),
 /// and the code that says so explicitly.
-fn leaves_open(code: &SqlState) -> bool {
+fn is_indeterminate(code: &SqlState) -> bool {
     let code = code.code();
     code.starts_with("08") || code.starts_with("57P0") || code == "40003"
 }
 
-fn described(error: &tokio_postgres::Error) -> String {
+fn describe(error: &tokio_postgres::Error) -> String {
     match error.as_db_error() {
         Some(db) => format!("{} ({})", db.message(), db.code().code()),
         None => error.to_string(),

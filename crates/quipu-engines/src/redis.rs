@@ -75,7 +75,7 @@ impl Redis {
     /// Connects to the server at `redis://HOST:PORT`.
     ///
     /// # Errors
-    /// [`KvError::Refused`] if `url` has another form, or if no server answers there within the deadline. Nothing was
+    /// [`KvError::Refused`] if `url` is not such a URL, or if no server answers there within the deadline. Nothing was
     /// changed.
     pub async fn connect(url: &str, settings: &Settings) -> Result<Self, KvError> {
         let client = Client::open(url)
@@ -86,6 +86,7 @@ impl Redis {
             write_fenced: Script::new(WRITE_FENCED),
             release: Script::new(RELEASE),
         };
+
         let shared = Shared {
             client,
             sessions: Sessions::new(settings.connections),
@@ -97,6 +98,7 @@ impl Redis {
         let this = Self {
             shared: Arc::new(shared),
         };
+
         this.session(this.deadline()).await?.keep();
         Ok(this)
     }
@@ -150,18 +152,20 @@ impl Redis {
 
     /// Uses `WATCH` and a read, then writes in a transaction that Redis drops if the key was changed in between.
     async fn add_watching(&self, key: &str, delta: i64) -> Result<(), KvError> {
-        let key = data(key);
+        let key = data_key(key);
         let deadline = self.deadline();
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
+
         let increased = deadline.unsent(async {
             let mut read = pipe();
             read.cmd("WATCH").arg(&key).ignore().cmd("GET").arg(&key);
-            let (there,): (Option<Vec<u8>>,) = read.query_async(session).await.map_err(failure)?;
-            let sum = there.map_or(Ok(0), |text| codec::decode_int(&text))?;
+            let (stored,): (Option<Vec<u8>>,) = read.query_async(session).await.map_err(failure)?;
+            let sum = stored.map_or(Ok(0), |text| codec::decode_int(&text))?;
             codec::encode(&codec::sum(sum, delta)?.into())
         });
         let increased = increased.await.map_err(before_change)?;
+
         let written: Result<Option<()>, KvError> = deadline
             .sent(async {
                 let mut write = pipe();
@@ -178,12 +182,12 @@ impl Redis {
 
 impl Kv for Redis {
     async fn read(&self, key: &str) -> Result<Value, KvError> {
-        let there: Option<Vec<u8>> = self.command(cmd("GET").arg(data(key))).await?;
-        codec::decode(&there.ok_or(KvError::KeyDoesNotExist)?)
+        let stored: Option<Vec<u8>> = self.command(cmd("GET").arg(data_key(key))).await?;
+        codec::decode(&stored.ok_or(KvError::KeyDoesNotExist)?)
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
-        self.command(cmd("SET").arg(data(key)).arg(codec::encode(&value)?))
+        self.command(cmd("SET").arg(data_key(key)).arg(codec::encode(&value)?))
             .await
     }
 
@@ -195,15 +199,14 @@ impl Kv for Redis {
         create_if_not_exists: bool,
     ) -> Result<(), KvError> {
         // A value that cannot be stored is never present, so nothing equals it.
-        let (from, to) = (
-            codec::encode(&from).unwrap_or_default(),
-            codec::encode(&to)?,
-        );
+        let from = codec::encode(&from).unwrap_or_default();
+        let to = codec::encode(&to)?;
         let mut swap = self.shared.scripts.swap.prepare_invoke();
-        swap.key(data(key))
+        swap.key(data_key(key))
             .arg(from)
             .arg(to)
             .arg(i32::from(create_if_not_exists));
+
         match self.script(&swap).await? {
             1 => Ok(()),
             0 => Err(KvError::PreconditionFailed),
@@ -220,7 +223,7 @@ impl Mechanisms for Redis {
     async fn attempt(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
         match own {
             Own::AtomicAdd => self
-                .command::<i64>(cmd("INCRBY").arg(data(key)).arg(delta))
+                .command::<i64>(cmd("INCRBY").arg(data_key(key)).arg(delta))
                 .await
                 .map(|_| ()),
             Own::Optimistic => self.add_watching(key, delta).await,
@@ -243,7 +246,7 @@ impl Mechanisms for Redis {
     async fn write_fenced(&self, key: &str, token: Token, value: Value) -> Result<(), KvError> {
         let mut write = self.shared.scripts.write_fenced.prepare_invoke();
         write
-            .key(data(key))
+            .key(data_key(key))
             .key(fence(key))
             .arg(token.0)
             .arg(codec::encode(&value)?);
@@ -269,7 +272,7 @@ impl std::fmt::Debug for Redis {
     }
 }
 
-fn data(key: &str) -> String {
+fn data_key(key: &str) -> String {
     format!("quipu:kv:{key}")
 }
 

@@ -13,22 +13,22 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 #[derive(Debug)]
 pub(crate) struct Sessions<S> {
     idle: Mutex<Vec<S>>,
-    places: Semaphore,
+    permits: Semaphore,
 }
 
 /// A connection in use. Dropping it closes it; [`Borrowed::keep`] returns it to the pool.
 pub(crate) struct Borrowed<'a, S> {
     pub(crate) session: S,
     sessions: &'a Sessions<S>,
-    _place: SemaphorePermit<'a>,
+    _permit: SemaphorePermit<'a>,
 }
 
 impl<S> Sessions<S> {
-    pub(crate) const fn new(most: usize) -> Self {
-        let places = if most == 0 { 1 } else { most };
+    pub(crate) const fn new(limit: usize) -> Self {
+        let permits = if limit == 0 { 1 } else { limit };
         Self {
             idle: Mutex::new(Vec::new()),
-            places: Semaphore::const_new(places),
+            permits: Semaphore::const_new(permits),
         }
     }
 
@@ -38,8 +38,8 @@ impl<S> Sessions<S> {
         is_usable: impl Fn(&S) -> bool,
         open: impl Future<Output = Result<S, KvError>>,
     ) -> Result<Borrowed<'_, S>, KvError> {
-        let place = self
-            .places
+        let permit = self
+            .permits
             .acquire()
             .await
             .map_err(|_| KvError::Refused("closed".into()))?;
@@ -50,7 +50,7 @@ impl<S> Sessions<S> {
         Ok(Borrowed {
             session,
             sessions: self,
-            _place: place,
+            _permit: permit,
         })
     }
 

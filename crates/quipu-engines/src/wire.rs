@@ -13,7 +13,7 @@ pub struct Wire(Arc<State>);
 struct State {
     fault: AtomicU8,
     /// The number of replies that still pass before the fault.
-    left: AtomicU64,
+    remaining: AtomicU64,
 }
 
 /// The fate of one reply.
@@ -56,16 +56,16 @@ impl Wire {
     /// The fate of the next reply.
     pub fn next(&self) -> Fate {
         let fault = self.0.fault.load(Ordering::SeqCst);
-        let fewer = |left: u64| left.checked_sub(1);
-        if fault == NONE
-            || self
-                .0
-                .left
-                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, fewer)
-                .is_ok()
-        {
+        let decrement = |remaining: u64| remaining.checked_sub(1);
+        let take_pass = || {
+            self.0
+                .remaining
+                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, decrement)
+        };
+        if fault == NONE || take_pass().is_ok() {
             return Fate::Passes;
         }
+
         if fault == HOLD {
             return Fate::Held;
         }
@@ -79,7 +79,7 @@ impl Wire {
     }
 
     fn set(&self, fault: u8, replies: u64) {
-        self.0.left.store(replies, Ordering::SeqCst);
+        self.0.remaining.store(replies, Ordering::SeqCst);
         self.0.fault.store(fault, Ordering::SeqCst);
     }
 }

@@ -1,6 +1,6 @@
 //! Memory passes the suite, and the suite finds the mistakes of broken engines.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod broken;
 
@@ -18,13 +18,13 @@ async fn memory_passes_every_case() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_mistake_is_found_by_its_case() {
     for (mistake, case) in [
-        (Mistake::SwapsWithoutLooking, Case::Semantics),
-        (Mistake::LooksBeforeItSwaps, Case::Swaps),
+        (Mistake::SwapsWithoutComparing, Case::Semantics),
+        (Mistake::SwapsInTwoSteps, Case::Swaps),
         (Mistake::AddsInTwoSteps, Case::Counts),
-        (Mistake::TokensStandStill, Case::Leases),
+        (Mistake::ReusesTokens, Case::Leases),
         (Mistake::FencesNothing, Case::Leases),
-        (Mistake::SaysRefusedWhenNobodyKnows, Case::LostReplies),
-        (Mistake::TriesAgainWhenNobodyKnows, Case::LostReplies),
+        (Mistake::ReportsUnknownAsRefused, Case::LostReplies),
+        (Mistake::RetriesUnknown, Case::LostReplies),
         (Mistake::WaitsForEver, Case::Semantics),
     ] {
         let outcome = conformance::try_case(&Broken::new(mistake), case, "broken").await;

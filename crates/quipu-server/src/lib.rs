@@ -126,6 +126,7 @@ pub use logging::{Level, ParseLevelError};
 pub use net::error::{PemError, TlsError};
 pub use net::pem::certificate_problem;
 pub use net::remote::{Remote, RemoteConnection};
+pub use net::remote_error::RemoteErrorKind;
 pub use net::resp::split_args;
 pub use quipu_crdt::NodeName;
 pub use quipu_site::Role;

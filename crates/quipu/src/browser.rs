@@ -1,49 +1,70 @@
 //! Opens pages in the system's browser.
 
 use std::ffi::OsStr;
+use std::io;
+use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-/// The time in which a system without a browser says so. On some systems, the program that opens pages becomes the
-/// browser itself, and ends when the user closes it.
-const REFUSES_WITHIN: Duration = Duration::from_secs(3);
+/// The time to wait for the launcher to fail. A longer wait could block: on some systems, the launcher becomes the
+/// browser itself, and exits only when the user closes it.
+const LAUNCH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Opens a file or an address, and does not wait until it is closed. Returns the reason if there is no browser.
-pub(crate) fn open(page: impl AsRef<OsStr>) -> Result<(), String> {
-    let page = page.as_ref();
-    let words: &[&str] = match std::env::consts::OS {
-        "macos" => &["open"],
-        // The empty word is the title of a window.
-        "windows" => &["cmd", "/c", "start", ""],
-        _ => &["xdg-open"],
-    };
-    let why = match Command::new(words[0])
-        .args(&words[1..])
-        .arg(page)
-        .spawn()
-        .map(refusal)
-    {
-        Ok(None) => return Ok(()),
-        Ok(Some(status)) => format!("`{}` failed ({status})", words[0]),
-        Err(error) => format!("`{}` cannot be run ({error})", words[0]),
-    };
-    Err(format!(
-        "no browser was opened: {why}; open {} yourself",
-        page.display()
-    ))
+/// The system's launcher did not open a page.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OpenError {
+    #[error("no browser was opened: `{launcher}` failed ({status}); open {page} yourself")]
+    Failed {
+        launcher: &'static str,
+        status: ExitStatus,
+        page: PathBuf,
+    },
+    #[error("no browser was opened: `{launcher}` cannot be run ({source}); open {page} yourself")]
+    Spawn {
+        launcher: &'static str,
+        source: io::Error,
+        page: PathBuf,
+    },
 }
 
-/// The status of a program that fails soon. None if it succeeds or still runs.
-fn refusal(mut opener: Child) -> Option<ExitStatus> {
+/// Opens a file or a URL. Does not wait until the browser is closed.
+pub(crate) fn open(page: impl AsRef<OsStr>) -> Result<(), OpenError> {
+    let page = PathBuf::from(page.as_ref());
+    let (launcher, args): (_, &[&str]) = match std::env::consts::OS {
+        "macos" => ("open", &[]),
+        // The empty argument is the title of a window.
+        "windows" => ("cmd", &["/c", "start", ""]),
+        _ => ("xdg-open", &[]),
+    };
+
+    let spawned = Command::new(launcher).args(args).arg(&page).spawn();
+    match spawned.map(early_failure) {
+        Ok(None) => Ok(()),
+        Ok(Some(status)) => Err(OpenError::Failed {
+            launcher,
+            status,
+            page,
+        }),
+        Err(source) => Err(OpenError::Spawn {
+            launcher,
+            source,
+            page,
+        }),
+    }
+}
+
+/// Returns the exit status if the launcher fails within [`LAUNCH_TIMEOUT`].
+fn early_failure(mut launcher: Child) -> Option<ExitStatus> {
     let (ended, end) = mpsc::channel();
     let waiter = thread::spawn(move || {
-        let status = opener.wait();
+        let status = launcher.wait();
         let _ = ended.send(());
         status
     });
-    end.recv_timeout(REFUSES_WITHIN).ok()?;
+
+    end.recv_timeout(LAUNCH_TIMEOUT).ok()?;
     let status = waiter.join().ok()?.ok()?;
     (!status.success()).then_some(status)
 }

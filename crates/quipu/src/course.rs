@@ -1,11 +1,11 @@
 //! The course in the terminal: the parts of `quipu new` and `quipu check`.
 //!
-//! A [`project`] is a directory with one exercise in one language. [`toolchain`] builds it, [`judge`] gives the verdict,
+//! A [`project`] is a directory with one exercise in one language. [`toolchain`] builds it, [`checker`] gives the verdict,
 //! and [`watch`] repeats both after each save. [`page`] prints exercises, and [`progress`] records the solved ones.
 
 mod cargo;
+pub(crate) mod checker;
 pub(crate) mod child;
-pub(crate) mod judge;
 pub(crate) mod page;
 pub(crate) mod progress;
 pub(crate) mod project;

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use crate::terminal::complain;
+use crate::terminal::eprint_line;
 
 /// The reason why a command ends without a verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,39 +20,39 @@ pub enum Exit {
     /// The command failed: exit code 255, with a message.
     Crash(String),
     /// Stdout is a closed pipe, for example after `head`: exit code 141 without a message, as after SIGPIPE.
-    Unread,
+    BrokenPipe,
 }
 
 impl Exit {
     /// A usage error with its message.
-    pub fn usage(problem: impl Display) -> Self {
-        Self::Usage(problem.to_string())
+    pub fn usage(message: impl Display) -> Self {
+        Self::Usage(message.to_string())
     }
 
     /// A crash with its message.
-    pub fn crash(problem: impl Display) -> Self {
-        Self::Crash(problem.to_string())
+    pub fn crash(message: impl Display) -> Self {
+        Self::Crash(message.to_string())
     }
 
     /// The exit of a command whose output cannot be written.
     pub(crate) fn unwritable(error: &io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::BrokenPipe => Self::Unread,
+            io::ErrorKind::BrokenPipe => Self::BrokenPipe,
             _ => Self::Crash(format!("cannot write to stdout: {error}")),
         }
     }
 
     fn report(self) -> ExitCode {
         match self {
-            Self::Usage(problem) => {
-                complain(format!("error: {problem}"));
+            Self::Usage(message) => {
+                eprint_line(format!("error: {message}"));
                 ExitCode::from(254)
             }
-            Self::Crash(problem) => {
-                complain(format!("error: {problem}"));
+            Self::Crash(message) => {
+                eprint_line(format!("error: {message}"));
                 ExitCode::from(255)
             }
-            Self::Unread => ExitCode::from(141),
+            Self::BrokenPipe => ExitCode::from(141),
         }
     }
 }
@@ -62,7 +62,7 @@ pub fn main_with<P: Parser>(run: fn(P) -> Result<ExitCode, Exit>) -> ExitCode {
     main_from(std::env::args_os().collect(), run)
 }
 
-/// Does the same as [`main_with`] with these arguments. The first is the name of the program.
+/// Like [`main_with`], but with these arguments. The first is the name of the program.
 pub fn main_from<P: Parser>(
     arguments: Vec<OsString>,
     run: fn(P) -> Result<ExitCode, Exit>,
@@ -71,14 +71,22 @@ pub fn main_from<P: Parser>(
         Ok(parsed) => parsed,
         Err(error) => return parse_failure(error),
     };
+
     match catch_unwind(AssertUnwindSafe(|| run(parsed))) {
         Ok(Ok(code)) => code,
         Ok(Err(exit)) => exit.report(),
-        // `say` unwinds with an exit. Anything else is a panic, whose message has already been printed.
-        Err(unwound) => unwound
+        // `print_line` unwinds with an exit. Anything else is a panic, whose message has already been printed.
+        Err(payload) => payload
             .downcast()
             .map_or(ExitCode::from(255), |exit: Box<Exit>| exit.report()),
     }
+}
+
+/// Returns the first line of clap's error, without its prefix.
+pub(crate) fn clap_message(error: &clap::Error) -> String {
+    let text = error.to_string();
+    let line = text.lines().next().unwrap_or_default();
+    line.trim_start_matches("error: ").to_owned()
 }
 
 /// `--help` and `--version` succeed. Every other parse failure is a usage error.
@@ -93,6 +101,7 @@ fn parse_failure(mut error: clap::Error) -> ExitCode {
         );
         error.remove(ContextKind::Suggested);
     }
+
     match (error.print(), error.kind()) {
         (Err(unwritable), _) => Exit::unwritable(&unwritable).report(),
         (Ok(()), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => ExitCode::SUCCESS,

@@ -7,29 +7,29 @@ use std::time::{Duration, Instant};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use crate::terminal::{complain, present};
+use crate::terminal::{eprint_line, now};
 
 /// The exit code of an interrupted command: 128 plus the number of the signal, as in shells.
 pub(crate) const INTERRUPTED: u8 = 130;
 
-/// The same after SIGTERM.
+/// The exit code after SIGTERM.
 const TERMINATED: u8 = 143;
 
 /// The exit code for the first signal, or 0.
-static ASKED: AtomicU8 = AtomicU8::new(0);
+static SIGNAL_EXIT_CODE: AtomicU8 = AtomicU8::new(0);
 
 /// Time after which SIGTERM ends a command that has not stopped.
-const GRACE: Duration = Duration::from_secs(5);
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Signals closer together count as one: `timeout -s INT` signals its command, and then the command's whole process group.
-const ONE_SIGNAL: Duration = Duration::from_millis(300);
+const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Installs the handler. Use it only in commands that check [`flow`] regularly.
 pub(crate) fn listen() {
     listen_to(&[SIGINT]);
 }
 
-/// Does the same, and also stops the command after SIGTERM.
+/// Like [`listen`], but also stops the command after SIGTERM.
 pub(crate) fn listen_with_sigterm() {
     listen_to(&[SIGINT, SIGTERM]);
 }
@@ -39,28 +39,31 @@ fn listen_to(signals: &[i32]) {
     let Ok(mut signals) = Signals::new(signals) else {
         return;
     };
+
     std::thread::spawn(move || {
         let mut first: Option<Instant> = None;
         for signal in signals.forever() {
             match first {
                 _ if signal == SIGTERM => {
-                    ASKED.store(TERMINATED, Ordering::Relaxed);
-                    complain("terminated: stopping with the results so far");
-                    let begin = present();
-                    while let Some(rest) = GRACE.checked_sub(begin.elapsed()) {
-                        std::thread::park_timeout(rest);
+                    SIGNAL_EXIT_CODE.store(TERMINATED, Ordering::Relaxed);
+                    eprint_line("terminated: stopping with the results so far");
+                    let begin = now();
+                    while let Some(remaining) = GRACE_PERIOD.checked_sub(begin.elapsed()) {
+                        std::thread::park_timeout(remaining);
                     }
                     std::process::exit(TERMINATED.into());
                 }
                 None => {
-                    first = Some(present());
-                    ASKED.store(INTERRUPTED, Ordering::Relaxed);
-                    complain(
+                    first = Some(now());
+                    SIGNAL_EXIT_CODE.store(INTERRUPTED, Ordering::Relaxed);
+                    eprint_line(
                         "\ninterrupted: stopping with the results so far; press Ctrl-C again to quit \
                         at once",
                     );
                 }
-                Some(at) if at.elapsed() > ONE_SIGNAL => std::process::exit(INTERRUPTED.into()),
+                Some(at) if at.elapsed() > DEBOUNCE_INTERVAL => {
+                    std::process::exit(INTERRUPTED.into())
+                }
                 Some(_) => {}
             }
         }
@@ -68,13 +71,13 @@ fn listen_to(signals: &[i32]) {
 }
 
 /// True once Ctrl-C was pressed.
-pub(crate) fn is_asked() -> bool {
-    ASKED.load(Ordering::Relaxed) != 0
+pub(crate) fn is_requested() -> bool {
+    SIGNAL_EXIT_CODE.load(Ordering::Relaxed) != 0
 }
 
-/// Tells a long computation to continue, or to stop with its results so far.
+/// Returns `Break` after an interrupt. A long computation then stops with its results so far.
 pub(crate) fn flow() -> ControlFlow<()> {
-    if is_asked() {
+    if is_requested() {
         ControlFlow::Break(())
     } else {
         ControlFlow::Continue(())
@@ -83,8 +86,8 @@ pub(crate) fn flow() -> ControlFlow<()> {
 
 /// The exit code of a command that may have been interrupted.
 pub(crate) fn code(otherwise: u8) -> u8 {
-    if is_asked() {
-        ASKED.load(Ordering::Relaxed)
+    if is_requested() {
+        SIGNAL_EXIT_CODE.load(Ordering::Relaxed)
     } else {
         otherwise
     }

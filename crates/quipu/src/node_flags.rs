@@ -10,10 +10,11 @@ use quipu_harness::history::Workload;
 use quipu_harness::world::MakeNode;
 use quipu_maelstrom::{Serving, serve_with};
 use quipu_node::Overlay;
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Remedy, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Safeguard, Settings};
 
-use crate::exit::Exit;
+use crate::exit::{Exit, clap_message};
 use crate::server;
+use crate::test_flags::push_option;
 
 /// A parser for the names of nodes. The help shows a summary of each.
 pub(crate) fn node_parser() -> impl TypedValueParser<Value = BuiltIn> {
@@ -59,8 +60,12 @@ pub(crate) struct SettingFlags {
     /// chain: settling, barrier, incarnation, helping; slots: settling, barrier, incarnation, floors; or-set: context,
     /// incarnation; mv-register: siblings, incarnation; cart: additions, incarnation; bounded-counter: escrow, incarnation;
     /// text: origins, incarnation; store, store-set: incarnation
+    ///
+    /// The parts of chain and slots: `settling` checks whether a write without a reply took effect before it is retried.
+    /// `barrier` writes before each read. `incarnation` gives each start of a node a new identity. `helping` lets one
+    /// node write for all. `floors` ignores values that are older than one already read.
     #[arg(long, value_name = "PART")]
-    without: Option<Remedy>,
+    without: Option<Safeguard>,
     /// Timeout for requests to a service, in milliseconds [default: 2200]
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=4000))]
     question_timeout: Option<u64>,
@@ -94,6 +99,7 @@ impl SettingFlags {
         settings.fencing = !self.no_fencing;
         settings.without = self.without;
         settings.durable = self.durable;
+
         let set = |target: &mut Duration, millis: Option<u64>| {
             if let Some(millis) = millis {
                 *target = Duration::from_millis(millis);
@@ -103,6 +109,7 @@ impl SettingFlags {
         set(&mut settings.question_timeout, self.question_timeout);
         set(&mut settings.gossip.flush, self.flush);
         set(&mut settings.gossip.interval, self.gossip_interval);
+
         if let Some(overlay) = self.overlay {
             settings.gossip.overlay = overlay;
         }
@@ -121,10 +128,14 @@ impl SettingFlags {
             server::require(&format!("--node {kind}"))?;
         }
 
-        let Some(part) = self.without.filter(|part| !kind.remedies().contains(part)) else {
+        let Some(part) = self
+            .without
+            .filter(|part| !kind.safeguards().contains(part))
+        else {
             return Ok(());
         };
-        let parts: Vec<_> = kind.remedies().iter().map(|part| part.name()).collect();
+
+        let parts: Vec<_> = kind.safeguards().iter().map(|part| part.name()).collect();
         let parts = if parts.is_empty() {
             "none".to_owned()
         } else {
@@ -137,20 +148,19 @@ impl SettingFlags {
 
     /// A short name for a node with these settings: `cas --fence identity`.
     pub(crate) fn label(&self, kind: BuiltIn) -> String {
-        [vec![kind.to_string()], self.words()].concat().join(" ")
+        [vec![kind.to_string()], self.to_args()].concat().join(" ")
     }
 
     /// The command-line arguments for these settings.
-    fn words(&self) -> Vec<String> {
-        let mut words = Vec::new();
-        let mut option = |name: &str, value: Option<String>| {
-            if let Some(value) = value {
-                words.extend([format!("--{name}"), value]);
-            }
-        };
+    fn to_args(&self) -> Vec<String> {
+        let mut args = Vec::new();
+        let mut option = |name, value| push_option(&mut args, name, value);
         option("fence", self.fence.map(|fence| fence.to_string()));
         option("lease", self.lease.map(|millis| millis.to_string()));
-        option("without", self.without.map(|remedy| remedy.to_string()));
+        option(
+            "without",
+            self.without.map(|safeguard| safeguard.to_string()),
+        );
         option(
             "question-timeout",
             self.question_timeout.map(|millis| millis.to_string()),
@@ -162,55 +172,58 @@ impl SettingFlags {
             self.gossip_interval.map(|millis| millis.to_string()),
         );
         option("fanout", self.fanout.map(|peers| peers.to_string()));
+
         for (on, name) in [
             (self.blind_retry, "--blind-retry"),
             (self.no_fencing, "--no-fencing"),
             (self.durable, "--durable"),
         ] {
             if on {
-                words.push(name.into());
+                args.push(name.into());
             }
         }
-        words
+        args
     }
 }
 
 /// The node flags of a saved run.
 #[derive(Debug, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
-struct NodeWords {
+struct SavedNodeArgs {
     #[command(flatten)]
     flags: NodeFlags,
 }
 
+/// The node flags of a saved run cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+#[error("the saved run has an invalid node (`{}`): {}", args.join(" "), clap_message(source))]
+pub(crate) struct InvalidNode {
+    args: Vec<String>,
+    source: clap::Error,
+}
+
 impl NodeFlags {
     /// Parses the flags.
-    pub(crate) fn from_words(words: &[String]) -> Result<Self, String> {
-        let parsed = NodeWords::try_parse_from(words);
-        parsed.map(|words| words.flags).map_err(|error| {
-            let text = error.to_string();
-            let problem = text
-                .lines()
-                .next()
-                .unwrap_or_default()
-                .trim_start_matches("error: ");
-            format!(
-                "the saved run has an invalid node (`{}`): {problem}",
-                words.join(" ")
-            )
-        })
+    pub(crate) fn from_args(args: &[String]) -> Result<Self, InvalidNode> {
+        match SavedNodeArgs::try_parse_from(args) {
+            Ok(parsed) => Ok(parsed.flags),
+            Err(source) => Err(InvalidNode {
+                args: args.to_vec(),
+                source,
+            }),
+        }
     }
 
     /// The command-line arguments that select the same node for `workload`.
-    pub(crate) fn words(&self, workload: Workload) -> Vec<String> {
-        let mut words = vec!["--node".to_owned(), self.kind(workload).to_string()];
-        words.extend(self.settings.words());
-        words
+    pub(crate) fn to_args(&self, workload: Workload) -> Vec<String> {
+        let mut args = vec!["--node".to_owned(), self.kind(workload).to_string()];
+        args.extend(self.settings.to_args());
+        args
     }
 
     /// A short name for the node and its settings: `cas --fence identity`.
     pub(crate) fn label(&self, workload: Workload) -> String {
-        self.words(workload)[1..].join(" ")
+        self.to_args(workload)[1..].join(" ")
     }
 
     /// The selected node and its settings. None if no node is selected.
@@ -228,20 +241,22 @@ impl NodeFlags {
     /// Checks that the node serves the workload and has the part that `--without` names.
     pub(crate) fn check(&self, workload: Workload) -> Result<(), Exit> {
         check_serving(workload)?;
+
         let kind = self.kind(workload);
-        let able: Vec<_> = BuiltIn::serving(&workload.to_string()).collect();
-        if able.contains(&kind) {
+        let suitable: Vec<_> = BuiltIn::serving(&workload.to_string()).collect();
+        if suitable.contains(&kind) {
             return self.settings.check(kind);
         }
-        let able: Vec<_> = able.into_iter().map(BuiltIn::name).collect();
+
+        let suitable: Vec<_> = suitable.into_iter().map(BuiltIn::name).collect();
         Err(Exit::usage(format!(
             "--node: {kind} does not serve {workload}; these do: {}",
-            able.join(", ")
+            suitable.join(", ")
         )))
     }
 
     /// Refuses flags of built-in nodes beside `flag`.
-    pub(crate) fn refuse_with(&self, flag: &str) -> Result<(), Exit> {
+    pub(crate) fn reject_with(&self, flag: &str) -> Result<(), Exit> {
         if self.node.is_some() || self.settings != SettingFlags::default() {
             return Err(Exit::usage(format!(
                 "{flag} cannot be used with flags of built-in nodes"

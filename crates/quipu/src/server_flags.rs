@@ -8,7 +8,7 @@ use quipu_harness::report::store::RunFolder;
 
 use crate::exit::Exit;
 use crate::server::{Address, check_workload, run_test};
-use crate::test_flags::Stock;
+use crate::test_flags::TestDefaults;
 
 /// The servers of a test.
 #[derive(Args, Clone, Debug)]
@@ -49,21 +49,25 @@ impl ServerFlags {
     pub(crate) fn given(&self) -> Option<&'static str> {
         if self.start.is_some() {
             Some("--start")
+        } else if self.redis.is_empty() {
+            None
         } else {
-            (!self.redis.is_empty()).then_some("--redis")
+            Some("--redis")
         }
     }
 
     /// The defaults of a test, adapted to the number of servers.
-    pub(crate) fn stock(&self) -> Stock {
-        let node_count = match self.given() {
-            Some("--redis") => u16::try_from(self.redis.len()).unwrap_or(u16::MAX),
-            Some(_) => 3,
-            None => return Stock::MAELSTROM,
+    pub(crate) fn defaults(&self) -> TestDefaults {
+        let node_count = if self.start.is_some() {
+            3
+        } else if self.redis.is_empty() {
+            return TestDefaults::MAELSTROM;
+        } else {
+            u16::try_from(self.redis.len()).unwrap_or(u16::MAX)
         };
-        Stock {
+        TestDefaults {
             node_count,
-            ..Stock::MAELSTROM
+            ..TestDefaults::MAELSTROM
         }
     }
 
@@ -71,10 +75,11 @@ impl ServerFlags {
     pub(crate) fn check(&self, options: &Options) -> Result<(), Exit> {
         check_workload(options.workload)?;
 
-        let refuse = |problem: String| Err(Exit::usage(problem));
+        let refuse = |message: String| Err(Exit::usage(message));
         if options.loss > 0.0 || options.duplicate > 0.0 {
             return refuse("--loss and --duplicate do not work with servers, which use TCP".into());
         }
+
         let supported = [
             NemesisKind::Partition,
             NemesisKind::Kill,
@@ -83,11 +88,12 @@ impl ServerFlags {
         if options.nemesis.iter().any(|kind| !supported.contains(kind)) {
             return refuse("--nemesis: servers support partition, kill and pause".into());
         }
-        if options.concurrency > CLIENTS_MAX {
+        if options.concurrency > MAX_CLIENTS {
             return refuse(format!(
-                "--concurrency: servers support at most {CLIENTS_MAX} clients"
+                "--concurrency: servers support at most {MAX_CLIENTS} clients"
             ));
         }
+
         if self.start.is_none() {
             if !options.nemesis.is_empty() {
                 return refuse(
@@ -124,29 +130,27 @@ impl ServerFlags {
 
     /// A short name for the servers.
     pub(crate) fn label(&self) -> Option<String> {
+        if self.start.is_some() || self.redis.is_empty() {
+            return self.start.clone();
+        }
+
         let addresses: Vec<String> = self.redis.iter().map(ToString::to_string).collect();
-        self.start
-            .clone()
-            .or_else(|| (!addresses.is_empty()).then(|| addresses.join(",")))
+        Some(addresses.join(","))
     }
 
     /// The command-line arguments that select the same servers and faults, without passwords.
-    pub(crate) fn words(&self) -> Option<Vec<String>> {
-        let mut words = vec![self.given()?.to_owned(), self.label()?];
+    pub(crate) fn to_args(&self) -> Option<Vec<String>> {
+        let mut args = vec![self.given()?.to_owned(), self.label()?];
         if !self.faults.is_empty() {
             let faults: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
-            words.extend(["--faults".to_owned(), faults.join(",")]);
+            args.extend(["--faults".to_owned(), faults.join(",")]);
         }
-        Some(words)
+        Some(args)
     }
 
     /// Runs a test of servers.
-    pub(crate) fn run(
-        &self,
-        options: &Options,
-        folder: &RunFolder,
-    ) -> Result<(Run, Checked), Exit> {
-        let mut run = run_test(self.start.as_deref(), &self.redis, options, folder)?;
+    pub(crate) fn run(&self, options: &Options, dir: &RunFolder) -> Result<(Run, Checked), Exit> {
+        let mut run = run_test(self.start.as_deref(), &self.redis, options, dir)?;
 
         // Causes are derived from messages between nodes, which this trace does not have.
         let trace = std::mem::take(&mut run.trace);
@@ -156,5 +160,5 @@ impl ServerFlags {
     }
 }
 
-/// The limit is low because each client has a thread.
-const CLIENTS_MAX: u32 = 1000;
+/// The maximum number of clients. It is low because each client has a thread.
+const MAX_CLIENTS: u32 = 1000;

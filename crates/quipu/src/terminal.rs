@@ -50,35 +50,36 @@ impl Paint {
 }
 
 /// Progress over a known number of steps, from any thread: a bar on a terminal, a line every few seconds elsewhere.
-pub(crate) struct Steps {
+pub(crate) struct StepProgress {
     bar: ProgressBar,
-    line: Mutex<LiveLine>,
+    line: Mutex<ProgressLine>,
     is_terminal: bool,
     total: u64,
 }
 
-impl Steps {
+impl StepProgress {
     pub(crate) fn new(total: u64) -> Self {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr());
         let style = ProgressStyle::with_template(
             "{elapsed_precise} {wide_bar} {pos}/{len}, {eta} left  {msg}",
         );
-        let bar = bar.with_style(style.expect("the template is a constant that was tried"));
+        let bar = bar.with_style(style.expect("the template is valid"));
         Self {
             bar,
-            line: Mutex::new(LiveLine::new()),
+            line: Mutex::new(ProgressLine::new()),
             is_terminal: stderr().is_terminal(),
             total,
         }
     }
 
-    pub(crate) fn tell(&self, done: u64, message: impl Fn() -> String) {
+    /// Sets the number of finished steps, and the message.
+    pub(crate) fn update(&self, done: u64, message: impl Fn() -> String) {
         if self.is_terminal {
             self.bar.set_position(done);
             self.bar.set_message(message());
         } else {
             let mut line = self.line.lock().unwrap_or_else(PoisonError::into_inner);
-            line.tell(|| format!("{done} of {}: {}", self.total, message()));
+            line.update(|| format!("{done} of {}: {}", self.total, message()));
         }
     }
 
@@ -91,7 +92,7 @@ impl Steps {
 ///
 /// If that fails, the command ends: the stack is unwound with an [`Exit`] as the payload, which stops everything that runs,
 /// and [`crate::main_with`] reports the error.
-pub(crate) fn say(line: impl AsRef<str>) {
+pub(crate) fn print_line(line: impl AsRef<str>) {
     if let Err(error) = writeln!(stdout().lock(), "{}", line.as_ref()) {
         std::panic::resume_unwind(Box::new(Exit::unwritable(&error)));
     }
@@ -100,49 +101,50 @@ pub(crate) fn say(line: impl AsRef<str>) {
 /// The width for text, in columns: the width of the terminal, but at most 80. Without a terminal, 80.
 pub(crate) fn text_width() -> usize {
     let columns = terminal_size::terminal_size().map(|(width, _)| usize::from(width.0));
-    columns.map_or(TEXT_WIDTH_MAX, |columns| columns.clamp(40, TEXT_WIDTH_MAX))
+    columns.map_or(MAX_TEXT_WIDTH, |columns| columns.clamp(40, MAX_TEXT_WIDTH))
 }
 
-const TEXT_WIDTH_MAX: usize = 80;
+const MAX_TEXT_WIDTH: usize = 80;
 
 /// Prints a line to stderr.
-pub(crate) fn complain(line: impl AsRef<str>) {
+pub(crate) fn eprint_line(line: impl AsRef<str>) {
     let _ = writeln!(stderr().lock(), "{}", line.as_ref());
 }
 
 /// The progress of a run as one line: redrawn on a terminal, printed every few seconds elsewhere.
-pub(crate) struct LiveLine {
+pub(crate) struct ProgressLine {
     bar: ProgressBar,
     is_terminal: bool,
-    told: Instant,
+    last_update: Instant,
 }
 
 /// The time between two progress lines without a terminal.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-impl LiveLine {
+impl ProgressLine {
     pub(crate) fn new() -> Self {
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-        let style = ProgressStyle::with_template("{spinner} {msg}")
-            .expect("the template is a constant that was tried");
+        let style = ProgressStyle::with_template("{spinner} {msg}").expect("the template is valid");
         Self {
             bar: bar.with_style(style),
             is_terminal: stderr().is_terminal(),
-            told: present(),
+            last_update: now(),
         }
     }
 
+    /// Shows a new message, unless the previous one is too recent.
     #[expect(clippy::print_stderr, reason = "progress goes to stderr")]
-    pub(crate) fn tell(&mut self, message: impl FnOnce() -> String) {
-        let every = if self.is_terminal {
+    pub(crate) fn update(&mut self, message: impl FnOnce() -> String) {
+        let interval = if self.is_terminal {
             Duration::from_millis(100)
         } else {
-            TELL_EVERY
+            LOG_INTERVAL
         };
-        if self.told.elapsed() < every {
+        if self.last_update.elapsed() < interval {
             return;
         }
-        self.told = present();
+
+        self.last_update = now();
         if self.is_terminal {
             self.bar.set_message(message());
             self.bar.tick();
@@ -158,6 +160,6 @@ impl LiveLine {
 
 /// The wall clock. Only printed times depend on it, never a run.
 #[expect(clippy::disallowed_methods, reason = "progress is shown in real time")]
-pub(crate) fn present() -> Instant {
+pub(crate) fn now() -> Instant {
     Instant::now()
 }

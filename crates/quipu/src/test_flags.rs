@@ -1,5 +1,6 @@
 //! The flags of a test, with Maelstrom's names and defaults, and their conversion to [`Options`].
 
+use std::fmt::Display;
 use std::hash::{BuildHasher, RandomState};
 
 use clap::builder::PossibleValuesParser;
@@ -194,13 +195,13 @@ pub(crate) struct TestFlags {
 
 /// The defaults that differ between a single test and an exploration.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Stock {
+pub(crate) struct TestDefaults {
     pub node_count: u16,
     pub rate: f64,
     pub time_limit: u64,
 }
 
-impl Stock {
+impl TestDefaults {
     /// Maelstrom's defaults.
     pub(crate) const MAELSTROM: Self = Self {
         node_count: 5,
@@ -217,8 +218,8 @@ impl Stock {
 
 impl TestFlags {
     /// Returns the options, or an error if a value is invalid.
-    pub(crate) fn options(&self, stock: Stock) -> Result<Options, Exit> {
-        let node_count = self.node_count.unwrap_or(stock.node_count);
+    pub(crate) fn options(&self, defaults: TestDefaults) -> Result<Options, Exit> {
+        let node_count = self.node_count.unwrap_or(defaults.node_count);
         let options = Options {
             workload: self.workload,
             node_count,
@@ -226,8 +227,8 @@ impl TestFlags {
                 .concurrency
                 .unwrap_or(Concurrency::by_default(self.strict))
                 .workers(node_count),
-            rate: self.rate.unwrap_or(stock.rate),
-            time_limit: self.time_limit.unwrap_or(stock.time_limit),
+            rate: self.rate.unwrap_or(defaults.rate),
+            time_limit: self.time_limit.unwrap_or(defaults.time_limit),
             time_spread: self.time_spread,
             latency: self.latency,
             latency_dist: self.latency_dist,
@@ -241,7 +242,7 @@ impl TestFlags {
             max_txn_length: self.max_txn_length,
             max_writes_per_key: self.max_writes_per_key,
             max_delta: self.max_delta,
-            seed: self.seed.unwrap_or_else(drawn_seed),
+            seed: self.seed.unwrap_or_else(random_seed),
             loss: self.loss,
             duplicate: self.duplicate,
             quiet_time: self.quiet_time,
@@ -256,22 +257,38 @@ impl TestFlags {
             thorough: self.strict,
             ..Options::default()
         };
+
         options.validate().map_err(Exit::usage)?;
         Ok(options)
     }
 }
 
 /// A random seed. It is short, because people may type it again.
-pub(crate) fn drawn_seed() -> u64 {
+pub(crate) fn random_seed() -> u64 {
     RandomState::new().hash_one("seed") % 1_000_000_000
 }
 
-pub(crate) fn availability(text: &str) -> Result<f64, String> {
-    match text {
-        "total" => Ok(1.0),
-        number => number
-            .parse()
-            .map_err(|_| format!("`{number}` is neither `total` nor a number from 0 to 1")),
+/// An invalid value of `--availability`.
+#[derive(Debug, thiserror::Error)]
+#[error("`{value}` is neither `total` nor a number from 0 to 1")]
+pub(crate) struct InvalidAvailability {
+    value: String,
+}
+
+/// Parses a fraction, or `total` for 1.
+pub(crate) fn availability(text: &str) -> Result<f64, InvalidAvailability> {
+    if text == "total" {
+        return Ok(1.0);
+    }
+    text.parse().map_err(|_| InvalidAvailability {
+        value: text.to_owned(),
+    })
+}
+
+/// Appends `--name value` to a command line, if there is a value.
+pub(crate) fn push_option(args: &mut Vec<String>, name: &str, value: Option<String>) {
+    if let Some(value) = value {
+        args.extend([format!("--{name}"), value]);
     }
 }
 
@@ -282,16 +299,16 @@ pub(crate) fn program_name() -> String {
 }
 
 /// The arguments as a shell command, quoted where necessary.
-pub(crate) fn as_typed(words: &[String]) -> String {
+pub(crate) fn shell_command(args: &[String]) -> String {
     let plain = |c: char| c.is_alphanumeric() || "-_./,:=+@%".contains(c);
-    let typed = words.iter().map(|word| {
-        if !word.is_empty() && word.chars().all(plain) {
-            word.clone()
+    let quoted = args.iter().map(|arg| {
+        if !arg.is_empty() && arg.chars().all(plain) {
+            arg.clone()
         } else {
-            format!("'{}'", word.replace('\'', r"'\''"))
+            format!("'{}'", arg.replace('\'', r"'\''"))
         }
     });
-    let command = typed.collect::<Vec<_>>().join(" ");
+    let command = quoted.collect::<Vec<_>>().join(" ");
 
     match command.strip_prefix("quipu ") {
         Some(arguments) => format!("{} {arguments}", program_name()),
@@ -299,144 +316,77 @@ pub(crate) fn as_typed(words: &[String]) -> String {
     }
 }
 
-/// The command-line arguments for these options, without those that equal the defaults of `stock`.
-pub(crate) fn command_words(options: &Options, stock: Stock) -> Vec<String> {
+/// The command-line arguments for these options, without those that equal the defaults of `defaults`.
+pub(crate) fn option_args(options: &Options, defaults: TestDefaults) -> Vec<String> {
     let default = Options::default();
-    let mut words = vec!["-w".into(), options.workload.to_string()];
-    let mut add = |differs: bool, name: &str, value: String| {
-        if differs {
-            words.extend([format!("--{name}"), value]);
+    let mut args = vec!["-w".into(), options.workload.to_string()];
+    let mut add = |name: &str, value: &dyn Display, default: &dyn Display| {
+        let value = value.to_string();
+        if value != default.to_string() {
+            push_option(&mut args, name, Some(value));
         }
     };
-    add(
-        options.node_count != stock.node_count,
-        "node-count",
-        options.node_count.to_string(),
-    );
+
     let concurrency = Concurrency::by_default(options.strict).workers(options.node_count);
+    add("node-count", &options.node_count, &defaults.node_count);
+    add("concurrency", &options.concurrency, &concurrency);
+    add("rate", &options.rate, &defaults.rate);
+    add("time-limit", &options.time_limit, &defaults.time_limit);
+    add("time-spread", &options.time_spread, &0);
+
+    let faults: Vec<_> = options.nemesis.iter().map(ToString::to_string).collect();
+    add("latency", &options.latency, &0);
+    add("latency-dist", &options.latency_dist, &default.latency_dist);
+    add("nemesis", &faults.join(","), &"");
     add(
-        options.concurrency != concurrency,
-        "concurrency",
-        options.concurrency.to_string(),
-    );
-    add(
-        options.rate.to_bits() != stock.rate.to_bits(),
-        "rate",
-        options.rate.to_string(),
-    );
-    add(
-        options.time_limit != stock.time_limit,
-        "time-limit",
-        options.time_limit.to_string(),
-    );
-    add(
-        options.time_spread > 0.0,
-        "time-spread",
-        options.time_spread.to_string(),
-    );
-    add(options.latency != 0, "latency", options.latency.to_string());
-    add(
-        options.latency_dist != default.latency_dist,
-        "latency-dist",
-        options.latency_dist.to_string(),
-    );
-    let kinds: Vec<_> = options.nemesis.iter().map(ToString::to_string).collect();
-    add(!kinds.is_empty(), "nemesis", kinds.join(","));
-    let interval = options.nemesis_interval;
-    add(
-        interval.to_bits() != default.nemesis_interval.to_bits(),
         "nemesis-interval",
-        interval.to_string(),
+        &options.nemesis_interval,
+        &default.nemesis_interval,
     );
-    add(
-        options.topology != default.topology,
-        "topology",
-        options.topology.to_string(),
-    );
-    for (name, share) in [
-        ("availability", options.availability),
-        ("node-availability", options.node_availability),
-    ] {
-        add(share.is_some(), name, share.unwrap_or_default().to_string());
+    add("topology", &options.topology, &default.topology);
+
+    if let Some(share) = options.availability {
+        add("availability", &share, &"");
     }
-    let models = &options.consistency_models;
+    if let Some(share) = options.node_availability {
+        add("node-availability", &share, &"");
+    }
     add(
-        *models != default.consistency_models,
         "consistency-models",
-        models.to_string(),
+        &options.consistency_models,
+        &default.consistency_models,
     );
+
+    add("key-count", &options.key_count, &default.key_count);
     add(
-        options.key_count != default.key_count,
-        "key-count",
-        options.key_count.to_string(),
-    );
-    add(
-        options.max_txn_length != default.max_txn_length,
         "max-txn-length",
-        options.max_txn_length.to_string(),
+        &options.max_txn_length,
+        &default.max_txn_length,
     );
-    let writes = options.max_writes_per_key;
     add(
-        writes != default.max_writes_per_key,
         "max-writes-per-key",
-        writes.to_string(),
+        &options.max_writes_per_key,
+        &default.max_writes_per_key,
     );
-    add(
-        options.max_delta != default.max_delta,
-        "max-delta",
-        options.max_delta.to_string(),
-    );
-    add(options.loss > 0.0, "loss", options.loss.to_string());
-    add(
-        options.duplicate > 0.0,
-        "duplicate",
-        options.duplicate.to_string(),
-    );
-    add(
-        options.quiet_time.to_bits() != default.quiet_time.to_bits(),
-        "quiet-time",
-        options.quiet_time.to_string(),
-    );
-    add(
-        options.seq_kv != default.seq_kv,
-        "seq-kv",
-        options.seq_kv.to_string(),
-    );
-    add(
-        options.hop.to_bits() != default.hop.to_bits(),
-        "hop",
-        options.hop.to_string(),
-    );
-    add(
-        options.skew.to_bits() != default.skew.to_bits(),
-        "skew",
-        options.skew.to_string(),
-    );
-    let share = options.read_share;
-    add(
-        share.to_bits() != default.read_share.to_bits(),
-        "read-share",
-        share.to_string(),
-    );
-    add(
-        options.delivery != default.delivery,
-        "delivery",
-        options.delivery.to_string(),
-    );
-    add(
-        options.idle_nodes != 0,
-        "idle-nodes",
-        options.idle_nodes.to_string(),
-    );
-    let most = options.max_operations;
-    add(
-        most.is_some(),
-        "max-operations",
-        most.unwrap_or_default().to_string(),
-    );
-    add(true, "seed", options.seed.to_string());
-    if options.strict {
-        words.push("--strict".into());
+    add("max-delta", &options.max_delta, &default.max_delta);
+
+    add("loss", &options.loss, &0);
+    add("duplicate", &options.duplicate, &0);
+    add("quiet-time", &options.quiet_time, &default.quiet_time);
+    add("seq-kv", &options.seq_kv, &default.seq_kv);
+    add("hop", &options.hop, &default.hop);
+
+    add("skew", &options.skew, &default.skew);
+    add("read-share", &options.read_share, &default.read_share);
+    add("delivery", &options.delivery, &default.delivery);
+    add("idle-nodes", &options.idle_nodes, &0);
+    if let Some(count) = options.max_operations {
+        add("max-operations", &count, &"");
     }
-    words
+
+    add("seed", &options.seed, &"");
+    if options.strict {
+        args.push("--strict".into());
+    }
+    args
 }

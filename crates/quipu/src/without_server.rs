@@ -35,7 +35,7 @@ stand_ins! {
     ServeCommand: "serve", "Run a Redis-compatible server";
     ImportCommand: "import", "Import RDB or AOF files";
     BackupCommand: "backup", "Back up a data directory";
-    RepairCommand: "repair", "Recover a damaged data directory";
+    RepairCommand: "repair", "Recover a corrupt data directory";
     TokenCommand: "token", "Sign a token for HTTP clients";
     MembersCommand: "members", "List the sites of a cluster";
     DoctorCommand: "doctor", "Find races, faults and unsafe settings";

@@ -2,27 +2,29 @@
 
 use std::sync::Arc;
 
-use super::{Keys, PATIENT, Subject, ensure, unexpected};
+use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, unexpected};
 use crate::counter::Counter;
 use crate::mechanism::{Mechanism, Mechanisms};
 
 const WRITERS: usize = 4;
 const ADDS: i64 = 25;
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
+pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let mut engines = Vec::new();
     for _ in 0..WRITERS {
         engines.push(Arc::new(
             subject
-                .connect(PATIENT)
+                .connect(GENEROUS_DEADLINE)
                 .await
                 .map_err(unexpected("connect"))?,
         ));
     }
+
     for mechanism in Mechanism::all(engines[0].own()) {
         let key = keys.key(mechanism);
         let expected = i128::from(ADDS) * WRITERS as i128;
-        add_at_once(&engines, &key, mechanism).await?;
+        add_concurrently(&engines, &key, mechanism).await?;
+
         let counter = Counter::new(key, mechanism, 0, 0);
         let count = counter
             .read(&*engines[0], WRITERS)
@@ -40,16 +42,16 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), St
     Ok(())
 }
 
-async fn add_at_once<E: Mechanisms>(
+async fn add_concurrently<E: Mechanisms>(
     engines: &[Arc<E>],
     key: &str,
     mechanism: Mechanism,
-) -> Result<(), String> {
+) -> Result<(), Violation> {
     let mut writers = tokio::task::JoinSet::new();
     for (writer, engine) in engines.iter().enumerate() {
         let engine = engine.clone();
-        let mut counter =
-            Counter::new(key, mechanism, writer, writer as u64).with_patience(PATIENT);
+        let mut counter = Counter::new(key, mechanism, writer, writer as u64)
+            .with_retry_timeout(GENEROUS_DEADLINE);
         writers.spawn(async move {
             for _ in 0..ADDS {
                 counter.add(&*engine, 1).await?;
@@ -57,9 +59,10 @@ async fn add_at_once<E: Mechanisms>(
             Ok(())
         });
     }
+
     while let Some(ended) = writers.join_next().await {
         ended
-            .map_err(|error| error.to_string())?
+            .map_err(Violation::aborted)?
             .map_err(unexpected(mechanism.name()))?;
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! Memory as a subject of the suite.
 
+use std::error::Error;
 use std::time::Duration;
 
 use quipu_node::KvError;
@@ -40,7 +41,7 @@ impl Subject for InMemory {
         Ok(self.0.over(wire, deadline))
     }
 
-    async fn restart(&self) -> Result<(), String> {
+    async fn restart(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
         self.0.forget();
         Ok(())
     }

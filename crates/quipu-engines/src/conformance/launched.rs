@@ -1,5 +1,6 @@
 //! A process on this machine as a subject of the suite.
 
+use std::error::Error;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -36,10 +37,10 @@ impl InProcess {
     async fn connect_at(&self, address: SocketAddr, deadline: Duration) -> Result<Engine, KvError> {
         let url = self.engine.lock().await.url_at(address);
         // Connecting is not under test and may take longer than the calls.
-        let give_up = tokio::time::Instant::now() + Duration::from_secs(5);
+        let give_up_at = tokio::time::Instant::now() + Duration::from_secs(5);
         loop {
             match Engine::connect(&url, &settings(deadline)).await {
-                Err(KvError::Refused(_)) if tokio::time::Instant::now() < give_up => {}
+                Err(KvError::Refused(_)) if tokio::time::Instant::now() < give_up_at => {}
                 other => return other,
             }
         }
@@ -69,12 +70,8 @@ impl Subject for InProcess {
         engine
     }
 
-    async fn restart(&self) -> Result<(), String> {
-        self.engine
-            .lock()
-            .await
-            .restart()
-            .map_err(|error| error.to_string())
+    async fn restart(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
+        self.engine.lock().await.restart().map_err(Into::into)
     }
 
     /// Each launched engine passes acknowledged data to the system. A restart ends only the engine, not the system.

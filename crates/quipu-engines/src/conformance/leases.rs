@@ -5,20 +5,20 @@ use std::time::Duration;
 use quipu_node::{Kv, KvError};
 use tokio::time::Instant;
 
-use super::{Keys, PATIENT, Subject, ensure, expect, unexpected};
+use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, expect, unexpected};
 use crate::lease::Token;
 use crate::mechanism::{Mechanisms, Own};
 
 /// The longest wait for an expiry. Engines round leases up and check for expired ones only now and then.
 const EXPIRES_WITHIN: Duration = Duration::from_secs(15);
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
+pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let one = subject
-        .connect(PATIENT)
+        .connect(GENEROUS_DEADLINE)
         .await
         .map_err(unexpected("connect"))?;
     let other = subject
-        .connect(PATIENT)
+        .connect(GENEROUS_DEADLINE)
         .await
         .map_err(unexpected("connect"))?;
     let key = keys.key("lease");
@@ -28,8 +28,11 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), St
             format!("not offered: {refused:?}")
         });
     }
+
+    // A lease excludes others until it is released.
     let first = one.acquire(&key).await.map_err(unexpected("acquire"))?;
-    let first = first.ok_or("a lease that nobody has was not given")?;
+    let first = first
+        .ok_or_else(|| Violation::property("a lease that nobody has was not given".to_owned()))?;
     expect(
         "a lease that is held",
         &Ok(None),
@@ -45,6 +48,8 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), St
         &Ok(()),
         &one.release(&key, first).await,
     )?;
+
+    // The next holder's token fences off the first.
     let second = take(&other, &key).await?;
     ensure(second > first, || {
         format!("token {second:?} after {first:?}")
@@ -65,6 +70,8 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), St
         &Ok(None),
         &one.acquire(&key).await,
     )?;
+
+    // So does the token of a holder that waits for the expiry.
     let third = take(&one, &key).await?;
     ensure(third > second, || {
         format!("token {third:?} after {second:?}")
@@ -84,13 +91,13 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), St
 }
 
 /// Waits for the lease until its holder's has expired.
-async fn take(engine: &impl Mechanisms, key: &str) -> Result<Token, String> {
-    let give_up = Instant::now() + EXPIRES_WITHIN;
+async fn take(engine: &impl Mechanisms, key: &str) -> Result<Token, Violation> {
+    let give_up_at = Instant::now() + EXPIRES_WITHIN;
     loop {
         if let Some(token) = engine.acquire(key).await.map_err(unexpected("acquire"))? {
             return Ok(token);
         }
-        ensure(Instant::now() < give_up, || {
+        ensure(Instant::now() < give_up_at, || {
             format!("not expired after {EXPIRES_WITHIN:?}")
         })?;
         tokio::time::sleep(Duration::from_millis(50)).await;

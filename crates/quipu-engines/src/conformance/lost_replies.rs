@@ -1,4 +1,4 @@
-//! Loses a reply at each point of each operation's conversation with the engine.
+//! Loses a reply at each point of each operation's exchange with the engine.
 //!
 //! The report of an operation must match the later state: done, not done, or either if the report says *unknown*. At
 //! one point at least, that of the last reply, the operation was done and reported as *unknown*; reading the state
@@ -9,21 +9,21 @@ use std::time::Duration;
 use quipu_node::{Kv, KvError, Value};
 use tokio::time::Instant;
 
-use super::{Keys, PATIENT, Subject, ensure, expect, unexpected};
+use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, expect, unexpected};
 use crate::mechanism::{Mechanisms, Own};
 use crate::wire::Wire;
 
 /// The deadline of calls whose replies are held. Each of them takes this long.
 const DEADLINE: Duration = Duration::from_millis(500);
 
-/// More replies than any conversation has.
-const REPLIES_MOST: u64 = 24;
+/// More replies than any operation needs.
+const MAX_REPLIES: u64 = 24;
 
-/// The time during which a pending change is looked for.
-const LOOKED_FOR: Duration = Duration::from_millis(300);
+/// The time during which the observer polls for a pending change.
+const PENDING_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The longest time until a client must be usable again.
-const USABLE_WITHIN: Duration = Duration::from_secs(3);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An operation during which replies are lost. Each turns 1 into 2.
 #[derive(Clone, Copy, Debug)]
@@ -33,9 +33,9 @@ enum Operation {
     Own(Own),
 }
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
+pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let observer = subject
-        .connect(PATIENT)
+        .connect(GENEROUS_DEADLINE)
         .await
         .map_err(unexpected("connect"))?;
     let own = observer.own().iter().map(|own| Operation::Own(*own));
@@ -54,16 +54,17 @@ async fn lose_each_reply<S: Subject>(
     keys: &Keys,
     operation: Operation,
     holds: bool,
-) -> Result<(), String> {
+) -> Result<(), Violation> {
     let mut done_and_unknown = 0;
-    for replies in 0..REPLIES_MOST {
-        let what = format!(
+    for replies in 0..MAX_REPLIES {
+        let fault = format!(
             "{operation:?}, {} after {replies} replies",
             if holds { "held" } else { "cut" }
         );
         let key = keys.key(format!("{operation:?}-{holds}-{replies}").to_lowercase());
         let key = key.replace(['(', ')'], "-");
         expect("write", &Ok(()), &observer.write(&key, 1_i64.into()).await)?;
+
         let wire = Wire::default();
         let engine = subject
             .connect_over(&wire, DEADLINE)
@@ -71,6 +72,7 @@ async fn lose_each_reply<S: Subject>(
             .map_err(unexpected("connect"))?;
         // All messages that belong to connecting have passed by then.
         expect("read", &Ok(1), &engine.read_int(&key).await)?;
+
         if holds {
             wire.hold_after(replies);
         } else {
@@ -79,30 +81,33 @@ async fn lose_each_reply<S: Subject>(
         let outcome = perform(&engine, operation, &key).await;
         // Closes all open connections, and with them any open transaction.
         wire.cut();
+
         let done = settle(observer, &key, &outcome)
             .await
-            .map_err(|breach| format!("{what}: {breach}"))?;
+            .map_err(|violation| violation.under_fault(&fault))?;
         done_and_unknown += u32::from(done && outcome.is_err());
         if outcome.is_ok() {
             return ensure(done_and_unknown > 0, || {
                 format!("{operation:?}: with no lost reply was it done and its outcome unknown")
             });
         }
+
         wire.pass();
-        let again = again(&engine, &key)
+        let value = read_after_recovery(&engine, &key)
             .await
-            .map_err(|error| format!("{what}: {error}"))?;
-        ensure(again == if done { 2 } else { 1 }, || {
-            format!("{what}: the same client then reads {again}")
+            .map_err(|violation| violation.under_fault(&fault))?;
+        ensure(value == if done { 2 } else { 1 }, || {
+            format!("{fault}: the same client then reads {value}")
         })?;
     }
-    Err(format!(
-        "{operation:?}: did not succeed with {REPLIES_MOST} replies"
-    ))
+    Err(Violation::property(format!(
+        "{operation:?}: did not succeed with {MAX_REPLIES} replies"
+    )))
 }
 
 async fn perform(engine: &impl Mechanisms, operation: Operation, key: &str) -> Result<(), KvError> {
-    let (one, two) = (Value::from(1_i64), Value::from(2_i64));
+    let one = Value::from(1_i64);
+    let two = Value::from(2_i64);
     match operation {
         Operation::Write => engine.write(key, two).await,
         Operation::Swap => engine.compare_and_swap(key, one, two, false).await,
@@ -115,37 +120,37 @@ async fn settle(
     observer: &impl Mechanisms,
     key: &str,
     outcome: &Result<(), KvError>,
-) -> Result<bool, String> {
-    let give_up = Instant::now() + LOOKED_FOR;
+) -> Result<bool, Violation> {
+    let give_up_at = Instant::now() + PENDING_TIMEOUT;
     loop {
-        let there = observer
+        let stored = observer
             .read_int(key)
             .await
             .map_err(unexpected("looking again"))?;
-        let done = match there {
+        let done = match stored {
             1 => false,
             2 => true,
-            other => return Err(format!("{other} is there")),
+            other => return Err(Violation::property(format!("{other} is there"))),
         };
         match outcome {
             Ok(()) => return ensure(done, || "it says done, and is not".to_owned()).map(|()| true),
             Err(error) if error.is_definite() => {
                 return ensure(!done, || format!("it is done, and says: {error}")).map(|()| false);
             }
-            Err(_) if done || Instant::now() >= give_up => return Ok(done),
+            Err(_) if done || Instant::now() >= give_up_at => return Ok(done),
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
 }
 
 /// Checks that the same client is usable again once replies arrive. Its first calls may still use the old connection.
-async fn again(engine: &impl Mechanisms, key: &str) -> Result<i64, String> {
-    let give_up = Instant::now() + USABLE_WITHIN;
+async fn read_after_recovery(engine: &impl Mechanisms, key: &str) -> Result<i64, Violation> {
+    let give_up_at = Instant::now() + RECOVERY_TIMEOUT;
     loop {
         match engine.read_int(key).await {
-            Ok(there) => return Ok(there),
-            Err(error) if Instant::now() >= give_up => {
-                return Err(format!("not usable again: {error}"));
+            Ok(stored) => return Ok(stored),
+            Err(error) if Instant::now() >= give_up_at => {
+                return Err(unexpected("not usable again")(error));
             }
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }

@@ -22,7 +22,7 @@ pub struct Proxy {
 }
 
 /// The interval at which an idle connection checks whether it must be cut.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Proxy {
     /// A proxy in front of the engine at `engine`, on a free port.
@@ -34,7 +34,7 @@ impl Proxy {
             let mut connections = tokio::task::JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {
                 if !wire.is_cut() {
-                    connections.spawn(carry(client, engine, wire.clone()));
+                    connections.spawn(forward(client, engine, wire.clone()));
                 }
             }
         });
@@ -54,7 +54,7 @@ impl Drop for Proxy {
 }
 
 /// Forwards one connection until either side closes it or the wire is cut. Then closes both ends.
-async fn carry(client: TcpStream, engine: SocketAddr, wire: Wire) {
+async fn forward(client: TcpStream, engine: SocketAddr, wire: Wire) {
     let Ok(engine) = TcpStream::connect(engine).await else {
         return;
     };
@@ -62,6 +62,7 @@ async fn carry(client: TcpStream, engine: SocketAddr, wire: Wire) {
     if client.set_nodelay(true).is_err() || engine.set_nodelay(true).is_err() {
         return;
     }
+
     let (mut from_client, to_client) = client.into_split();
     let (from_engine, mut to_engine) = engine.into_split();
     tokio::select! {
@@ -92,6 +93,6 @@ async fn replies(mut from_engine: OwnedReadHalf, mut to_client: OwnedWriteHalf, 
 
 async fn cut(wire: &Wire) {
     while !wire.is_cut() {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -6,25 +6,25 @@ use std::time::Duration;
 use quipu_node::{Kv, KvError, Value};
 use tokio::time::timeout;
 
-use super::{Keys, PATIENT, Subject, ensure, expect, unexpected};
+use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, expect, unexpected};
 use crate::mechanism::{Mechanism, Mechanisms, Own};
 use crate::wire::Wire;
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
+pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let engine = subject
-        .connect(PATIENT)
+        .connect(GENEROUS_DEADLINE)
         .await
         .map_err(unexpected("connect"))?;
     reads_and_writes(&engine, keys).await?;
     swaps(&engine, keys).await?;
     values(&engine, keys).await?;
     distinct_keys(&engine, keys).await?;
-    refusals(&engine, keys).await?;
+    unstorable_values(&engine, keys).await?;
     own_mechanisms(&engine, keys).await?;
     deadline(subject, keys).await
 }
 
-async fn reads_and_writes(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
+async fn reads_and_writes(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
     let key = keys.key("write");
     expect(
         "read without a key",
@@ -36,6 +36,7 @@ async fn reads_and_writes(engine: &impl Mechanisms, keys: &Keys) -> Result<(), S
         &Ok(7),
         &engine.read_int_or(&key, 7).await,
     )?;
+
     expect("write", &Ok(()), &engine.write(&key, 5_i64.into()).await)?;
     expect("read", &Ok(5_i64.into()), &engine.read(&key).await)?;
     expect(
@@ -44,18 +45,21 @@ async fn reads_and_writes(engine: &impl Mechanisms, keys: &Keys) -> Result<(), S
         &engine.write(&key, "five".into()).await,
     )?;
     expect("read again", &Ok("five".into()), &engine.read(&key).await)?;
+
     let malformed = engine.read_int(&key).await;
     ensure(matches!(malformed, Err(KvError::Malformed(_))), || {
         format!("read_int of text: {malformed:?}")
     })
 }
 
-async fn swaps(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
+async fn swaps(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
     let key = keys.key("swap");
     let swap = async |from: Value, to: Value, create| {
         engine.compare_and_swap(&key, from, to, create).await
     };
-    let (one, two) = (Value::from(1_i64), Value::from(2_i64));
+    let one = Value::from(1_i64);
+    let two = Value::from(2_i64);
+
     let absent = swap(one.clone(), two.clone(), false).await;
     expect(
         "swap without a key",
@@ -72,12 +76,14 @@ async fn swaps(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
         &Ok(()),
         &swap(Value::Null, one.clone(), true).await,
     )?;
+
     let exists = swap(Value::Null, two.clone(), true).await;
     expect(
         "creating once more",
         &Err(KvError::PreconditionFailed),
         &exists,
     )?;
+
     let other = swap(Value::Float(1.0), two.clone(), false).await;
     expect(
         "swap from 1.0 where 1 is",
@@ -100,6 +106,7 @@ async fn swaps(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
         &Ok(()),
         &swap(one.clone(), two.clone(), false).await,
     )?;
+
     let again = swap(one.clone(), two.clone(), false).await;
     expect(
         "the same swap again",
@@ -111,6 +118,7 @@ async fn swaps(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
         &Ok(()),
         &swap(two.clone(), two.clone(), true).await,
     )?;
+
     let one_entry = |number: i64| Value::map([("b", Value::from(number)), ("a", Value::Null)]);
     expect(
         "swap to a map",
@@ -127,7 +135,7 @@ async fn swaps(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
 }
 
 /// Every kind of value comes back unchanged.
-async fn values(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
+async fn values(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
     let key = keys.key("value");
     let list: Arc<[Value]> = [Value::Null, 1_i64.into(), "x".into()].into();
     let values = [
@@ -150,6 +158,7 @@ async fn values(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
             ("inner", Value::map([("x", Value::Bool(false))])),
         ]),
     ];
+
     for value in values {
         expect(
             "write a value",
@@ -165,7 +174,7 @@ async fn values(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
     Ok(())
 }
 
-async fn distinct_keys(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
+async fn distinct_keys(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
     let long = "k".repeat(150);
     let names = [
         "",
@@ -182,6 +191,7 @@ async fn distinct_keys(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Stri
         "'; --",
         long.as_str(),
     ];
+
     for (number, name) in (0_i64..).zip(names) {
         expect(
             "write",
@@ -200,7 +210,7 @@ async fn distinct_keys(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Stri
 }
 
 /// Values that cannot be stored are refused before anything happens.
-async fn refusals(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
+async fn unstorable_values(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
     let key = keys.key("refused");
     expect("write", &Ok(()), &engine.write(&key, 1_i64.into()).await)?;
     for value in [Value::Float(f64::NAN), Value::Float(f64::NEG_INFINITY)] {
@@ -219,7 +229,7 @@ async fn refusals(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
 }
 
 /// Offered mechanisms add, others are refused. None adds to a value that is not a number, or beyond 64 bits.
-async fn own_mechanisms(engine: &impl Mechanisms, keys: &Keys) -> Result<(), String> {
+async fn own_mechanisms(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
     for own in [Own::AtomicAdd, Own::Optimistic, Own::RowLock, Own::Lease] {
         let name = Mechanism::Own(own).name();
         let key = keys.key(name);
@@ -230,28 +240,34 @@ async fn own_mechanisms(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Str
             })?;
             continue;
         }
+
         expect(name, &Ok(()), &first)?;
         expect(name, &Ok(()), &engine.attempt(own, &key, 45).await)?;
         expect(name, &Ok(42), &engine.read_int(&key).await)?;
-        for there in [
+
+        for stored in [
             Value::from(i64::MAX - 1),
             "text".into(),
             Value::Float(1.5),
             Value::Null,
         ] {
-            expect("write", &Ok(()), &engine.write(&key, there.clone()).await)?;
+            expect("write", &Ok(()), &engine.write(&key, stored.clone()).await)?;
             let added = engine.attempt(own, &key, 2).await;
             ensure(matches!(added, Err(KvError::Refused(_))), || {
-                format!("{name} to {there}: {added:?}")
+                format!("{name} to {stored}: {added:?}")
             })?;
-            expect("and nothing happened", &Ok(there), &engine.read(&key).await)?;
+            expect(
+                "and nothing happened",
+                &Ok(stored),
+                &engine.read(&key).await,
+            )?;
         }
     }
     Ok(())
 }
 
 /// A call to a silent engine ends at its deadline.
-async fn deadline<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
+async fn deadline<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     const DEADLINE: Duration = Duration::from_millis(500);
     let wire = Wire::default();
     let engine = subject
@@ -259,6 +275,7 @@ async fn deadline<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
         .await
         .map_err(unexpected("connect"))?;
     wire.hold_after(0);
+
     let key = keys.key("silence");
     let mechanisms: Vec<_> = engine.own().to_vec();
     for turn in 0..mechanisms.len() + 3 {
@@ -274,11 +291,15 @@ async fn deadline<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
                 own => engine.attempt(mechanisms[own - 3], &key, 1).await,
             }
         };
+
         // More than twice the deadline, for a busy machine.
         let limit = DEADLINE * 2 + Duration::from_millis(500);
         let outcome = timeout(limit, call).await;
-        let outcome =
-            outcome.map_err(|_| format!("call {turn} on a silent engine took over {limit:?}"))?;
+        let outcome = outcome.map_err(|_| {
+            Violation::property(format!(
+                "call {turn} on a silent engine took over {limit:?}"
+            ))
+        })?;
         let ended = matches!(outcome, Err(KvError::Unknown(_) | KvError::Refused(_)));
         ensure(ended, || {
             format!("call {turn} on a silent engine: {outcome:?}")

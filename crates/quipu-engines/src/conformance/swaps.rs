@@ -4,21 +4,22 @@ use std::sync::Arc;
 
 use quipu_node::{Kv, KvError, Value};
 
-use super::{Keys, PATIENT, Subject, ensure, expect, unexpected};
+use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, expect, unexpected};
 
 const CLIENTS: i64 = 8;
 const ROUNDS: i64 = 20;
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
+pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let mut engines = Vec::new();
     for _ in 0..CLIENTS {
         engines.push(Arc::new(
             subject
-                .connect(PATIENT)
+                .connect(GENEROUS_DEADLINE)
                 .await
                 .map_err(unexpected("connect"))?,
         ));
     }
+
     for round in 0..ROUNDS {
         // Half of the rounds begin without a key. Then exactly one client must succeed in creating it.
         let key = keys.key(round);
@@ -35,9 +36,12 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), St
                 &engines[0].write(&key, from.clone()).await,
             )?;
         }
+
         let mut swaps = tokio::task::JoinSet::new();
         for (client, engine) in (0..CLIENTS).zip(&engines) {
-            let (engine, key, from) = (engine.clone(), key.clone(), from.clone());
+            let engine = engine.clone();
+            let key = key.clone();
+            let from = from.clone();
             swaps.spawn(async move {
                 (
                     client,
@@ -47,13 +51,16 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), St
                 )
             });
         }
+
         let mut winners = Vec::new();
         while let Some(ended) = swaps.join_next().await {
-            match ended.map_err(|error| error.to_string())? {
+            match ended.map_err(Violation::aborted)? {
                 (client, Ok(())) => winners.push(client),
                 (_, Err(KvError::PreconditionFailed)) => {}
                 (client, other) => {
-                    return Err(format!("round {round}, client {client}: {other:?}"));
+                    return Err(Violation::property(format!(
+                        "round {round}, client {client}: {other:?}"
+                    )));
                 }
             }
         }

@@ -7,9 +7,9 @@ use super::LaunchError;
 use super::packages::{Program, find};
 use crate::engine::EngineKind;
 
-/// The folder, ports and account of an engine.
+/// The directory, ports and account of an engine.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct Instance {
     pub(super) data: PathBuf,
     pub(super) port: u16,
     /// etcd also listens for other members. Here it has none.
@@ -31,22 +31,21 @@ pub(super) const ROLE: &str = "quipu";
 
 impl User {
     /// Another account for an engine that must not run as an administrator. None if the current account is not one.
-    pub(super) fn who_may_serve() -> Result<Option<Self>, LaunchError> {
+    pub(super) fn unprivileged() -> Result<Option<Self>, LaunchError> {
         if !rustix::process::geteuid().is_root() {
             return Ok(None);
         }
+
         let accounts = std::fs::read_to_string("/etc/passwd");
         let accounts =
             accounts.map_err(|error| LaunchError::System("the accounts".to_owned(), error))?;
         let found = ["postgres", "nobody"]
             .into_iter()
-            .find_map(|name| Self::among(&accounts, name));
-        found
-            .map(Some)
-            .ok_or_else(|| LaunchError::Failed("no account `postgres` or `nobody`".to_owned()))
+            .find_map(|name| Self::find(&accounts, name));
+        found.map(Some).ok_or(LaunchError::NoAccount)
     }
 
-    fn among(accounts: &str, name: &'static str) -> Option<Self> {
+    fn find(accounts: &str, name: &'static str) -> Option<Self> {
         let fields = accounts
             .lines()
             .map(|line| line.split(':').collect::<Vec<_>>());
@@ -62,12 +61,15 @@ impl User {
 }
 
 /// Commands that must finish before an engine can serve.
-pub(super) fn preparations(kind: EngineKind, place: &Place) -> Result<Vec<Command>, LaunchError> {
+pub(super) fn preparations(
+    kind: EngineKind,
+    instance: &Instance,
+) -> Result<Vec<Command>, LaunchError> {
     if kind != EngineKind::Postgres {
         return Ok(Vec::new());
     }
-    let mut initdb = as_user(place, &find(Program::Initdb)?);
-    initdb.arg("--pgdata").arg(&place.data);
+    let mut initdb = as_user(instance, &find(Program::Initdb)?);
+    initdb.arg("--pgdata").arg(&instance.data);
     initdb.args([
         "--username",
         ROLE,
@@ -83,14 +85,18 @@ pub(super) fn preparations(kind: EngineKind, place: &Place) -> Result<Vec<Comman
 }
 
 /// The engine itself.
-pub(super) fn serve(kind: EngineKind, fsync: bool, place: &Place) -> Result<Command, LaunchError> {
+pub(super) fn serve(
+    kind: EngineKind,
+    fsync: bool,
+    instance: &Instance,
+) -> Result<Command, LaunchError> {
     let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let port = place.port.to_string();
+    let port = instance.port.to_string();
     match kind {
         EngineKind::Memory => Err(LaunchError::NoProgram),
         EngineKind::Postgres => {
-            let mut command = as_user(place, &find(Program::Postgres)?);
-            command.arg("-D").arg(&place.data).args(["-p", &port]);
+            let mut command = as_user(instance, &find(Program::Postgres)?);
+            command.arg("-D").arg(&instance.data).args(["-p", &port]);
             for setting in [
                 "listen_addresses=127.0.0.1",
                 "unix_socket_directories=",
@@ -104,8 +110,8 @@ pub(super) fn serve(kind: EngineKind, fsync: bool, place: &Place) -> Result<Comm
             Ok(command)
         }
         EngineKind::Redis => {
-            let mut command = as_user(place, &find(Program::Redis)?);
-            make_folder(&place.data)?;
+            let mut command = as_user(instance, &find(Program::Redis)?);
+            create_dir(&instance.data)?;
             command.args([
                 "--port",
                 &port,
@@ -119,13 +125,14 @@ pub(super) fn serve(kind: EngineKind, fsync: bool, place: &Place) -> Result<Comm
             command
                 .args(["--appendfsync", if fsync { "always" } else { "no" }])
                 .arg("--dir")
-                .arg(&place.data);
+                .arg(&instance.data);
             Ok(command)
         }
         EngineKind::Etcd => {
-            let mut command = as_user(place, &find(Program::Etcd)?);
-            let (clients, peers) = (url(place.port), url(place.second_port));
-            command.arg("--data-dir").arg(&place.data);
+            let mut command = as_user(instance, &find(Program::Etcd)?);
+            let clients = url(instance.port);
+            let peers = url(instance.second_port);
+            command.arg("--data-dir").arg(&instance.data);
             command.args([
                 "--listen-client-urls",
                 &clients,
@@ -145,7 +152,7 @@ pub(super) fn serve(kind: EngineKind, fsync: bool, place: &Place) -> Result<Comm
             Ok(command)
         }
         EngineKind::Nats => {
-            let mut command = as_user(place, &find(Program::Nats)?);
+            let mut command = as_user(instance, &find(Program::Nats)?);
             command.args([
                 "--addr",
                 "127.0.0.1",
@@ -154,23 +161,23 @@ pub(super) fn serve(kind: EngineKind, fsync: bool, place: &Place) -> Result<Comm
                 "--jetstream",
                 "--store_dir",
             ]);
-            command.arg(&place.data);
+            command.arg(&instance.data);
             Ok(command)
         }
     }
 }
 
-fn make_folder(folder: &Path) -> Result<(), LaunchError> {
-    std::fs::create_dir_all(folder)
-        .map_err(|error| LaunchError::System(format!("make {}", folder.display()), error))
+fn create_dir(dir: &Path) -> Result<(), LaunchError> {
+    std::fs::create_dir_all(dir)
+        .map_err(|error| LaunchError::System(format!("make {}", dir.display()), error))
 }
 
-/// A program under the account of the place. The kernel ends it when the thread that started it ends.
+/// A program under the instance's account. The kernel ends it when the thread that started it ends.
 #[cfg(target_os = "linux")]
-fn as_user(place: &Place, program: &Path) -> Command {
+fn as_user(instance: &Instance, program: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]);
-    if let Some(User { id, group, .. }) = place.user {
+    if let Some(User { id, group, .. }) = instance.user {
         command.args([
             "--reuid",
             &id.to_string(),
@@ -178,21 +185,21 @@ fn as_user(place: &Place, program: &Path) -> Command {
             &group.to_string(),
             "--clear-groups",
         ]);
-        // The account may have no access to the current folder.
+        // The account may have no access to the current directory.
         command.current_dir("/");
     }
     command.arg("--").arg(program);
     command
 }
 
-/// A program under the account of the place. Without Linux's `setpriv`, it outlives a parent that is killed.
+/// A program under the instance's account. Without Linux's `setpriv`, it outlives a parent that is killed.
 #[cfg(not(target_os = "linux"))]
-fn as_user(place: &Place, program: &Path) -> Command {
+fn as_user(instance: &Instance, program: &Path) -> Command {
     use std::os::unix::process::CommandExt;
 
     let mut command = Command::new(program);
-    if let Some(User { id, group, .. }) = place.user {
-        // The account may have no access to the current folder.
+    if let Some(User { id, group, .. }) = instance.user {
+        // The account may have no access to the current directory.
         command.uid(id).gid(group).current_dir("/");
     }
     command
@@ -205,8 +212,8 @@ mod tests {
     #[test]
     fn an_account_is_found_by_its_whole_name() {
         let accounts = "root:x:0:0:root:/:/bin/sh\npostgres2:x:7:7::/:\npostgres:x:101:104:,,,:/var:/bin/bash\n";
-        let user = User::among(accounts, "postgres").unwrap();
+        let user = User::find(accounts, "postgres").unwrap();
         assert_eq!((user.id, user.group), (101, 104));
-        assert!(User::among(accounts, "nobody").is_none());
+        assert!(User::find(accounts, "nobody").is_none());
     }
 }

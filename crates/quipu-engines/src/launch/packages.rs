@@ -44,7 +44,7 @@ impl Program {
     }
 }
 
-/// Debian keeps each version of PostgreSQL's programs in a folder of its own, off the search path.
+/// Debian keeps each version of PostgreSQL's programs in a directory of its own, off the search path.
 const POSTGRES_VERSIONS: &str = "/usr/lib/postgresql";
 
 /// Finds a program.
@@ -52,27 +52,27 @@ pub(super) fn find(program: Program) -> Result<PathBuf, LaunchError> {
     let (name, packages) = program.names();
     let path = env::var_os("PATH").unwrap_or_default();
     // Servers are often installed where only an administrator's search path leads.
-    let folders =
+    let dirs =
         env::split_paths(&path).chain([PathBuf::from("/usr/sbin"), PathBuf::from("/usr/bin")]);
-    let folders: Vec<_> = match program {
-        Program::Initdb | Program::Postgres => {
-            postgres_folders().into_iter().chain(folders).collect()
-        }
-        Program::Redis | Program::Etcd | Program::Nats => folders.collect(),
+    let dirs: Vec<_> = match program {
+        Program::Initdb | Program::Postgres => postgres_dirs().into_iter().chain(dirs).collect(),
+        Program::Redis | Program::Etcd | Program::Nats => dirs.collect(),
     };
-    let found = folders
+
+    let found = dirs
         .into_iter()
-        .map(|folder| folder.join(name))
+        .map(|dir| dir.join(name))
         .find(|file| file.is_file());
     found.ok_or(LaunchError::Missing(name, packages))
 }
 
-/// PostgreSQL's folders, the newest version first. `initdb` and `postgres` must have the same version, so these
-/// folders come before the search path.
-fn postgres_folders() -> Vec<PathBuf> {
+/// PostgreSQL's directories, the newest version first. `initdb` and `postgres` must have the same version, so these
+/// directories come before the search path.
+fn postgres_dirs() -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(Path::new(POSTGRES_VERSIONS)) else {
         return Vec::new();
     };
+
     let version = |name: String| name.parse::<u32>().ok().map(|version| (version, name));
     let names = entries
         .flatten()
@@ -86,7 +86,7 @@ fn postgres_folders() -> Vec<PathBuf> {
         .collect()
 }
 
-/// True if the engine can be told whether to wait for the disk. NATS before version 2.10 cannot.
+/// True if the engine has a setting for fsync. NATS before version 2.10 cannot.
 pub const fn obeys_fsync(kind: EngineKind) -> bool {
     matches!(
         kind,
@@ -135,7 +135,7 @@ impl Installation {
         }
         let programs = kinds.iter().flat_map(|kind| Program::of(*kind)).copied();
         let missing: Vec<_> = programs.filter(|program| find(*program).is_err()).collect();
-        (!missing.is_empty()).then(|| Self::new(&missing, is_there("sudo")))
+        (!missing.is_empty()).then(|| Self::new(&missing, is_installed("sudo")))
     }
 
     fn new(missing: &[Program], has_sudo: bool) -> Self {
@@ -160,11 +160,9 @@ impl Installation {
         .concat();
         apt(&["update"], self.has_sudo)
             .and_then(|()| apt(&install, self.has_sudo))
-            .map_err(|error| {
-                LaunchError::Failed(format!(
-                    "{error}; to install the packages yourself, run: {}",
-                    self.command()
-                ))
+            .map_err(|error| LaunchError::InstallFailed {
+                cause: Box::new(error),
+                command: self.command(),
             })
     }
 
@@ -215,19 +213,21 @@ fn apt(arguments: &[&str], has_sudo: bool) -> Result<(), LaunchError> {
     command
         .stdin(Stdio::null())
         .stdout(Stdio::from(std::io::stderr()));
+
     let status = command
         .status()
         .map_err(|error| LaunchError::System("apt-get".to_owned(), error))?;
     if status.success() {
         return Ok(());
     }
-    Err(LaunchError::Failed(format!(
-        "apt-get {} ended with {status}",
-        arguments.join(" ")
-    )))
+    Err(LaunchError::CommandFailed {
+        command: format!("apt-get {}", arguments.join(" ")),
+        status,
+        stderr: None,
+    })
 }
 
-fn is_there(program: &str) -> bool {
+fn is_installed(program: &str) -> bool {
     let mut command = Command::new(program);
     command
         .arg("--version")

@@ -1,5 +1,6 @@
 //! Memory with one typical mistake each.
 
+use std::error::Error;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -9,13 +10,13 @@ use quipu_engines::{Kv, KvError, Mechanisms, Memory, Own, Settings, Token, Value
 /// The mistakes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mistake {
-    SwapsWithoutLooking,
-    LooksBeforeItSwaps,
+    SwapsWithoutComparing,
+    SwapsInTwoSteps,
     AddsInTwoSteps,
-    TokensStandStill,
+    ReusesTokens,
     FencesNothing,
-    SaysRefusedWhenNobodyKnows,
-    TriesAgainWhenNobodyKnows,
+    ReportsUnknownAsRefused,
+    RetriesUnknown,
     WaitsForEver,
 }
 
@@ -64,7 +65,7 @@ impl Subject for Broken {
         Ok(self.client(self.memory.over(wire, deadline)))
     }
 
-    async fn restart(&self) -> Result<(), String> {
+    async fn restart(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
         self.memory.forget();
         Ok(())
     }
@@ -86,7 +87,7 @@ impl Kv for Client {
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
         match self.memory.write(key, value).await {
-            Err(KvError::Unknown(text)) if self.mistake == Mistake::SaysRefusedWhenNobodyKnows => {
+            Err(KvError::Unknown(text)) if self.mistake == Mistake::ReportsUnknownAsRefused => {
                 Err(KvError::Refused(text))
             }
             other => other,
@@ -101,10 +102,10 @@ impl Kv for Client {
         create: bool,
     ) -> Result<(), KvError> {
         match self.mistake {
-            Mistake::SwapsWithoutLooking => self.write(key, to).await,
-            Mistake::LooksBeforeItSwaps => match self.read(key).await {
-                Ok(there) if there == from => self.after_a_moment(key, to).await,
-                Err(KvError::KeyDoesNotExist) if create => self.after_a_moment(key, to).await,
+            Mistake::SwapsWithoutComparing => self.write(key, to).await,
+            Mistake::SwapsInTwoSteps => match self.read(key).await {
+                Ok(stored) if stored == from => self.delayed_write(key, to).await,
+                Err(KvError::KeyDoesNotExist) if create => self.delayed_write(key, to).await,
                 Ok(_) => Err(KvError::PreconditionFailed),
                 Err(error) => Err(error),
             },
@@ -114,7 +115,7 @@ impl Kv for Client {
 }
 
 impl Client {
-    async fn after_a_moment(&self, key: &str, value: Value) -> Result<(), KvError> {
+    async fn delayed_write(&self, key: &str, value: Value) -> Result<(), KvError> {
         tokio::time::sleep(Duration::from_millis(2)).await;
         self.write(key, value).await
     }
@@ -129,9 +130,9 @@ impl Mechanisms for Client {
         match (self.mistake, own) {
             (Mistake::AddsInTwoSteps, Own::AtomicAdd) => {
                 let sum = self.read_int_or(key, 0).await?;
-                self.after_a_moment(key, (sum + delta).into()).await
+                self.delayed_write(key, (sum + delta).into()).await
             }
-            (Mistake::TriesAgainWhenNobodyKnows, Own::AtomicAdd) => {
+            (Mistake::RetriesUnknown, Own::AtomicAdd) => {
                 match self.memory.attempt(own, key, delta).await {
                     Err(KvError::Unknown(_)) => self.memory.attempt(own, key, delta).await,
                     other => other,
@@ -143,7 +144,7 @@ impl Mechanisms for Client {
 
     async fn acquire(&self, key: &str) -> Result<Option<Token>, KvError> {
         let acquired = self.memory.acquire(key).await?;
-        if self.mistake == Mistake::TokensStandStill
+        if self.mistake == Mistake::ReusesTokens
             && let Some(token) = acquired
         {
             return Ok(Some(*self.first_token.lock().unwrap().get_or_insert(token)));

@@ -23,6 +23,9 @@ pub use files::import_files;
 pub use import::Import;
 pub use summary::{LeftOut, Summary};
 
+/// The beginning of the result of a replication that has ended with a warning. The warning follows.
+pub const OK_WITH_WARNING: &str = "OK, but ";
+
 /// Reads a line of `CLUSTER NODES`: id, address, roles, five more fields, and the slots of a primary.
 pub fn with_slots(line: &str) -> Option<(String, Vec<RangeInclusive<u16>>)> {
     let fields: Vec<&str> = line.split(' ').collect();

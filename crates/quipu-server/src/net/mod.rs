@@ -2,7 +2,7 @@
 //!
 //! - `stream.rs`, `tls.rs`, `limits.rs`: plain and encrypted connections, certificates, open files.
 //! - `pem.rs`: the files of certificates. `error.rs`: their errors. `unix.rs`: the Unix socket.
-//! - `remote.rs`: the blocking client of a Redis-compatible server.
+//! - `remote.rs`: the blocking client of a Redis-compatible server. `remote_error.rs`: the causes of its errors.
 //! - `resp.rs`: the Redis protocol.
 //! - `framing.rs`, `signal.rs`: the messages between sites, and those about the link itself.
 //! - `frame_queue.rs`: the messages of many tasks over one connection.
@@ -13,6 +13,7 @@ pub(crate) mod framing;
 pub(crate) mod limits;
 pub(crate) mod pem;
 pub(crate) mod remote;
+pub(crate) mod remote_error;
 pub(crate) mod resp;
 pub(crate) mod signal;
 pub(crate) mod stream;

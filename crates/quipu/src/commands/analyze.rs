@@ -6,10 +6,10 @@ use clap::Args;
 use quipu_harness::history::{ConsistencyModels, Workload};
 use quipu_harness::recorded::{Given, Recorded};
 
-use super::report::{Finished, Labels, Style, folder};
+use super::report::{Finished, Labels, Style, create_run_dir};
 use crate::exit::Exit;
-use crate::terminal::complain;
-use crate::test_flags::{as_typed, availability, named};
+use crate::terminal::eprint_line;
+use crate::test_flags::{availability, named, push_option, shell_command};
 
 /// Check a saved history from Quipu, Maelstrom or Jepsen.
 ///
@@ -67,22 +67,23 @@ impl AnalyzeCommand {
         };
         let recorded = Recorded::load(&self.run, &given).map_err(Exit::usage)?;
         if let Some(line) = recorded.cut_off {
-            complain(format!(
+            eprint_line(format!(
                 "warning: the history is truncated; skipping the incomplete line {line}"
             ));
         }
+
         let out = self
             .out
             .clone()
             .unwrap_or_else(|| recorded.file.with_file_name("analysis"));
-        if is_place_of(&out, &recorded.file) {
-            let problem = "is the run's own directory, and its results would be overwritten";
+        if is_parent_of(&out, &recorded.file) {
             return Err(Exit::usage(format!(
-                "--out: {} {problem}; choose another directory",
+                "--out: {} is the run's own directory, and its results would be overwritten; choose another directory",
                 out.display()
             )));
         }
-        let folder = folder(Some(&out), &recorded.options, "")?;
+
+        let dir = create_run_dir(Some(&out), &recorded.options, "")?;
         let file = recorded
             .file
             .file_name()
@@ -90,14 +91,16 @@ impl AnalyzeCommand {
             .to_string_lossy();
         let labels = Labels {
             node: recorded.node.clone().unwrap_or_else(|| file.into_owned()),
-            command: as_typed(&self.words()),
+            command: shell_command(&self.to_args()),
             seed: recorded.seed,
             names: Vec::new(),
             is_virtual: recorded.is_virtual,
             has_logs: true,
         };
+
         let checked = recorded.judge();
-        let (options, run) = (&recorded.options, &recorded.run);
+        let options = &recorded.options;
+        let run = &recorded.run;
         let style = if self.json {
             Style::Json
         } else {
@@ -109,25 +112,20 @@ impl AnalyzeCommand {
             run,
             checked: &checked,
             saved: None,
-            folder: &folder,
+            dir: &dir,
         }
         .report(style)
     }
 
     /// The command line that checks the history again.
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![
+    fn to_args(&self) -> Vec<String> {
+        let mut args = vec![
             "quipu".into(),
             "analyze".into(),
             self.run.display().to_string(),
         ];
-        let mut add = |name: &str, value: Option<String>| {
-            words.extend(
-                value
-                    .into_iter()
-                    .flat_map(|value| [format!("--{name}"), value]),
-            );
-        };
+
+        let mut add = |name, value| push_option(&mut args, name, value);
         add(
             "workload",
             self.workload.map(|workload| workload.to_string()),
@@ -141,17 +139,18 @@ impl AnalyzeCommand {
             "availability",
             self.availability.map(|share| share.to_string()),
         );
+
         if self.strict {
-            words.push("--strict".into());
+            args.push("--strict".into());
         }
-        words
+        args
     }
 }
 
-/// True if the file is in this folder, however the two are written.
-fn is_place_of(folder: &Path, file: &Path) -> bool {
-    let place = file.canonicalize();
-    folder
-        .canonicalize()
-        .is_ok_and(|folder| place.is_ok_and(|file| file.parent() == Some(&folder)))
+/// Returns true if `file` is directly in `dir`. Compares canonical paths.
+fn is_parent_of(dir: &Path, file: &Path) -> bool {
+    let (Ok(dir), Ok(file)) = (dir.canonicalize(), file.canonicalize()) else {
+        return false;
+    };
+    file.parent() == Some(&dir)
 }

@@ -17,8 +17,8 @@ use super::test::{ProgramFlags, Repeat, Subject};
 use crate::exit::Exit;
 use crate::interrupt::{self, INTERRUPTED};
 use crate::node_flags::NodeFlags;
-use crate::terminal::say;
-use crate::test_flags::{as_typed, drawn_seed, named, program_name};
+use crate::terminal::print_line;
+use crate::test_flags::{named, program_name, push_option, random_seed, shell_command};
 use attempt::{Attempt, Outcome, Output};
 use seeds::Tally;
 
@@ -90,7 +90,7 @@ fn shorten_help(flag: Arg) -> Arg {
         "challenge" | "seed" | "seeds" | "strict" | "json" => flag,
         "bin" => flag.help("Your program; it starts once per node"),
         "is_virtual" => flag.help("Run it in virtual time: faster, and a seed repeats"),
-        // `ChallengeCommand::check_words` explains arguments without a program.
+        // `ChallengeCommand::check_stray_args` explains arguments without a program.
         "args" => flag.requires(Resettable::Reset),
         "node" => {
             let help = "Built-in node to run instead of Quipu's solution";
@@ -106,11 +106,12 @@ fn shorten_help(flag: Arg) -> Arg {
 
 impl ChallengeCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
-        self.check_words()?;
+        self.check_stray_args()?;
         let Some(challenge) = self.challenge else {
             return self.list();
         };
-        let seed = self.seed.unwrap_or_else(drawn_seed);
+
+        let seed = self.seed.unwrap_or_else(random_seed);
         let workload = challenge.runs(seed)[0].workload;
         let node = self.node_or_solution(challenge, workload)?;
         let subject = Subject {
@@ -118,8 +119,10 @@ impl ChallengeCommand {
             program: &self.program,
         };
         subject.check(workload)?;
+
         interrupt::listen();
         let (attempt, outcome, tally) = self.attempt_seeds(challenge, seed, subject)?;
+
         let mut report = attempt.report(&outcome);
         if let Some(tally) = &tally {
             report["seeds"] = tally.to_json();
@@ -131,50 +134,56 @@ impl ChallengeCommand {
         if let Some(error) = outcome.error {
             return Err(error);
         }
+
         if self.json {
-            say(format!("{report:#}"));
+            print_line(format!("{report:#}"));
             return Ok(outcome.code);
         }
-        say("");
+
+        print_line("");
         if self.is_solution() {
-            say(format!(
+            print_line(format!(
                 "This was Quipu's own solution, `{}`. Start yours with `{} new {challenge} --lang go|rust|python|js`.\n",
                 attempt.label(),
                 program_name()
             ));
         }
         if let Some(tally) = tally {
-            tally.lines().into_iter().for_each(say);
+            tally.lines().into_iter().for_each(print_line);
             let directory = report["runs"]
                 .as_array()
                 .and_then(|runs| runs.last()?["directory"].as_str());
-            say(format!(
+            print_line(format!(
                 "{:13}the rest is about seed {}, in {}/",
                 "",
                 attempt.seed,
                 directory.unwrap_or(".")
             ));
         }
-        outcome.conclusion(challenge).into_iter().for_each(say);
+        outcome
+            .conclusion(challenge)
+            .into_iter()
+            .for_each(print_line);
         Ok(outcome.code)
     }
 
-    /// Refuses a program or a node that was given without its flag.
-    fn check_words(&self) -> Result<(), Exit> {
-        let stray = self
-            .program
-            .args
-            .first()
-            .filter(|_| self.program.bin.is_none());
-        let Some(word) = self.misplaced.as_ref().or(stray) else {
+    /// Rejects a program or a node that was given without its flag.
+    fn check_stray_args(&self) -> Result<(), Exit> {
+        let stray = if self.program.bin.is_none() {
+            self.program.args.first()
+        } else {
+            None
+        };
+        let Some(arg) = self.misplaced.as_ref().or(stray) else {
             return Ok(());
         };
-        let cure = if word.parse::<BuiltIn>().is_ok() {
-            format!("select the built-in node with --node {word}, or a program with --bin")
+
+        let hint = if arg.parse::<BuiltIn>().is_ok() {
+            format!("select the built-in node with --node {arg}, or a program with --bin")
         } else {
-            format!("name a program with --bin {word}")
+            format!("name a program with --bin {arg}")
         };
-        Err(Exit::usage(format!("unexpected argument `{word}`; {cure}")))
+        Err(Exit::usage(format!("unexpected argument `{arg}`; {hint}")))
     }
 
     fn list(&self) -> Result<u8, Exit> {
@@ -202,10 +211,11 @@ impl ChallengeCommand {
         if !self.is_solution() {
             return Ok(self.node.clone());
         }
-        // The words are `--node`, the workload's default node, and the settings.
-        let mut words = self.node.words(workload);
-        words[1] = challenge.solution().into();
-        NodeFlags::from_words(&words).map_err(Exit::crash)
+
+        // The arguments are `--node`, the workload's default node, and the settings.
+        let mut args = self.node.to_args(workload);
+        args[1] = challenge.solution().into();
+        NodeFlags::from_args(&args).map_err(Exit::crash)
     }
 
     /// Attempts the challenge with each seed. Returns the attempt that decides the result, and with `--seeds` the counts.
@@ -215,19 +225,18 @@ impl ChallengeCommand {
         first: u64,
         subject: Subject<'a>,
     ) -> Result<(Attempt<'a>, Outcome, Option<Tally>), Exit> {
-        let (out, output) = (
-            self.out.as_deref(),
-            if self.json {
-                Output::Files
-            } else {
-                Output::Summary
-            },
-        );
+        let out = self.out.as_deref();
+        let output = if self.json {
+            Output::Files
+        } else {
+            Output::Summary
+        };
         let Some(count) = self.seeds else {
             let attempt = self.attempt(challenge, first, subject);
             let outcome = attempt.run(out, output, Repeat::Twice);
             return Ok((attempt, outcome, None));
         };
+
         let attempts =
             (0..count).map(|index| self.attempt(challenge, first.wrapping_add(index), subject));
         let (tally, attempt, mut outcome) = Tally::run(attempts, count, out)?;
@@ -243,29 +252,29 @@ impl ChallengeCommand {
 
     fn attempt<'a>(&self, challenge: Challenge, seed: u64, subject: Subject<'a>) -> Attempt<'a> {
         let runs = self.runs(challenge, seed);
-        let mut words = vec!["quipu".into(), "challenge".into(), challenge.to_string()];
-        let mut add = |name: &str, value: Option<String>| {
-            words.extend(
-                value
-                    .into_iter()
-                    .flat_map(|value| [format!("--{name}"), value]),
-            );
-        };
+
+        let mut args = vec!["quipu".into(), "challenge".into(), challenge.to_string()];
+        let mut add = |name, value| push_option(&mut args, name, value);
         let faults: Vec<_> = self.nemesis.iter().map(ToString::to_string).collect();
         add("seed", Some(seed.to_string()));
-        add("nemesis", (!faults.is_empty()).then(|| faults.join(",")));
+        if !faults.is_empty() {
+            add("nemesis", Some(faults.join(",")));
+        }
         add("seq-kv", self.seq_kv.map(|model| model.to_string()));
         add(
             "topology",
             self.topology.map(|topology| topology.to_string()),
         );
-        words.extend(self.strict.then(|| "--strict".into()));
-        words.extend(subject.words(runs[0].workload));
+        if self.strict {
+            args.push("--strict".into());
+        }
+        args.extend(subject.to_args(runs[0].workload));
+
         Attempt {
             challenge,
             seed,
             subject,
-            command: as_typed(&words),
+            command: shell_command(&args),
             runs,
         }
     }
@@ -279,37 +288,53 @@ impl ChallengeCommand {
                 .concurrency
                 .max(Concurrency::by_default(self.strict).workers(run.node_count));
             run.topology = self.topology.unwrap_or(run.topology);
-            run.seq_kv = self
-                .seq_kv
-                .filter(|_| run.extra_run.is_none())
-                .unwrap_or(run.seq_kv);
+            if let Some(seq_kv) = self.seq_kv
+                && run.extra_run.is_none()
+            {
+                run.seq_kv = seq_kv;
+            }
         }
+
         // The limits of 3d and 3e apply to their first run, which has no faults.
         if let Some(last) = runs.iter_mut().rfind(|run| run.extra_run.is_none()) {
             for kind in &self.nemesis {
-                last.nemesis
-                    .extend((!last.nemesis.contains(kind)).then_some(*kind));
+                if !last.nemesis.contains(kind) {
+                    last.nemesis.push(*kind);
+                }
             }
         }
         runs
     }
 }
 
+/// An argument that does not name exactly one challenge.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum ChallengeNumberError {
+    #[error("challenge {number} has the parts {}; choose one", numbers(number))]
+    Ambiguous { number: String },
+    #[error("there is no such challenge; choose one of {}", numbers(""))]
+    Unknown,
+}
+
 /// Parses the number of a challenge as people write it: `3d`, `3D`, `#3d`, `3-d`, `challenge-3d`, `03d`.
-fn parse_number(text: &str) -> Result<Challenge, String> {
+fn parse_number(text: &str) -> Result<Challenge, ChallengeNumberError> {
     let plain: String = text
         .to_lowercase()
         .chars()
-        .filter(|letter| !"#-_./ ".contains(*letter))
+        .filter(|character| !"#-_./ ".contains(*character))
         .collect();
     let number = plain
         .trim_start_matches("challenge")
         .trim_start_matches('0');
-    number.parse().map_err(|_| match numbers(number) {
-        parts if !number.is_empty() && !parts.is_empty() => {
-            format!("challenge {number} has the parts {parts}; choose one")
+
+    number.parse().map_err(|_| {
+        if number.is_empty() || numbers(number).is_empty() {
+            ChallengeNumberError::Unknown
+        } else {
+            ChallengeNumberError::Ambiguous {
+                number: number.to_owned(),
+            }
         }
-        _ => format!("there is no such challenge; choose one of {}", numbers("")),
     })
 }
 
@@ -345,13 +370,14 @@ mod tests {
             );
         }
         assert_eq!(
-            parse_number("5").unwrap_err(),
+            parse_number("5").unwrap_err().to_string(),
             "challenge 5 has the parts 5a, 5b, 5c; choose one"
         );
         for text in ["7", "3f", "0", "", "10", "é"] {
             assert!(
                 parse_number(text)
                     .unwrap_err()
+                    .to_string()
                     .starts_with("there is no such challenge"),
                 "{text}"
             );

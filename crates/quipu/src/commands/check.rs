@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::course::judge::Settings;
+use crate::course::checker::Settings;
 use crate::course::project::Project;
-use crate::course::{judge, page, watch};
+use crate::course::{checker, page, watch};
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::say;
+use crate::terminal::print_line;
 
 /// Build and check your solution of a task or challenge.
 ///
@@ -39,7 +39,7 @@ pub struct CheckCommand {
     /// Number of seeds to run; a task counts as solved from 20 on [default: 20 for a task, 1 for a challenge]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     seeds: Option<u64>,
-    /// Show the failing run of a task at once, without making it short
+    /// Show the failing run of a task at once, without shrinking it
     #[arg(long)]
     no_shrink: bool,
 }
@@ -50,7 +50,7 @@ Examples:
   quipu check
   # Check a project after each save
   quipu check lost-update-go --watch
-  # Get a hint, or go on to the next exercise
+  # Get a hint, or continue with the next exercise
   quipu check --hint
   quipu check --next
   # Look harder for a rare failure
@@ -73,11 +73,11 @@ impl CheckCommand {
                     exercise.label()
                 ))
             };
-            say(exercise.solution(language).ok_or_else(missing)?.trim_end());
+            print_line(exercise.solution(language).ok_or_else(missing)?.trim_end());
         } else if self.next {
-            judge::start_next(&project)?
-                .iter()
-                .for_each(page::print_first_steps);
+            if let Some(next) = checker::start_next(&project)? {
+                page::print_first_steps(&next);
+            }
         } else {
             interrupt::listen_with_sigterm();
             let settings = Settings {
@@ -97,13 +97,13 @@ impl CheckCommand {
 }
 
 fn check_once(project: &Project, settings: Settings) -> Result<u8, Exit> {
-    let outcome = judge::check(project, settings, &|| false)?;
+    let outcome = checker::check(project, settings, &|| false)?;
     if settings.as_json {
-        say(format!("{:#}", outcome.to_json(project)));
+        print_line(format!("{:#}", outcome.to_json(project)));
     } else {
         outcome.print(project);
         if let Some((name, flag)) = outcome.next_step() {
-            say(format!("{name}: {}", project.check_command(&[flag])));
+            print_line(format!("{name}: {}", project.check_command(&[flag])));
         }
     }
     Ok(outcome.code())

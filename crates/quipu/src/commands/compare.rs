@@ -16,7 +16,7 @@ use quipu_study::sweep::run_all;
 
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::{LiveLine, complain, say};
+use crate::terminal::{ProgressLine, eprint_line, print_line};
 
 /// Compare CRDTs with optimistic updates, locks, leaders and quorums.
 ///
@@ -62,10 +62,11 @@ impl CompareCommand {
             advise.run();
             return Ok(0);
         }
+
         let is_new = self
             .out
             .as_deref()
-            .map(|folder| check_folder(folder, MARK))
+            .map(|dir| check_folder(dir, MARKER_DIR))
             .transpose();
         let is_new = is_new.map_err(|error| Exit::usage(format!("--out: {error}")))?;
         #[cfg(feature = "engines")]
@@ -82,33 +83,35 @@ impl CompareCommand {
                  --features engines",
             ));
         }
+
         interrupt::listen();
-        let mut line = LiveLine::new();
+        let mut line = ProgressLine::new();
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         let study = run_all(self.quick, jobs, &mut |run, what| {
-            line.tell(|| format!("run {run}, {what}"));
+            line.update(|| format!("run {run}, {what}"));
             interrupt::flow()
         });
         line.finish();
+
         match self.out {
             _ if study.sections.is_empty() => {
-                complain("interrupted before the first section was complete");
+                eprint_line("interrupted before the first section was complete");
             }
-            Some(folder) if study.interrupted && is_new == Some(false) => {
-                say(format!(
+            Some(dir) if study.interrupted && is_new == Some(false) => {
+                print_line(format!(
                     "interrupted after {} runs; {} is unchanged",
                     study.runs,
-                    folder.display()
+                    dir.display()
                 ));
             }
-            None => say(report::text(&study, self.quick).trim_end()),
-            Some(folder) => {
+            None => print_line(report::text(&study, self.quick).trim_end()),
+            Some(dir) => {
                 let files = report::files(&study, self.quick);
                 for (path, content) in &files {
-                    write(&folder.join(path), content)?;
+                    write(&dir.join(path), content)?;
                 }
-                let page = folder.join("index.html");
-                say(format!(
+                let page = dir.join("index.html");
+                print_line(format!(
                     "{} runs, wrote {} files; open {}",
                     study.runs,
                     files.len(),
@@ -120,13 +123,13 @@ impl CompareCommand {
     }
 }
 
-/// A subfolder of every folder that this command has written.
-const MARK: &str = "csv";
+/// A subdirectory by which an output directory of this command is recognized.
+const MARKER_DIR: &str = "csv";
 
 fn write(path: &Path, content: &str) -> Result<(), Exit> {
     let failed = |error: std::io::Error| Exit::usage(format!("--out: {}: {error}", path.display()));
-    if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder).map_err(failed)?;
+    if let Some(dir) = path.parent() {
+        fs::create_dir_all(dir).map_err(failed)?;
     }
     fs::write(path, content).map_err(failed)
 }

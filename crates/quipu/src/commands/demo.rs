@@ -13,7 +13,7 @@ use super::test::run_in_virtual_time;
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::server::show_dashboard;
-use crate::terminal::{Paint, present, say};
+use crate::terminal::{Paint, now, print_line};
 
 /// Test every built-in node, or try three replicas in the browser.
 ///
@@ -60,13 +60,16 @@ impl DemoCommand {
 
     fn test(self) -> Result<u8, Exit> {
         interrupt::listen();
-        let (begun, paint) = (present(), Paint::of_stdout());
-        let (mut verdicts, mut operations) = (Vec::new(), 0);
+        let started = now();
+        let paint = Paint::of_stdout();
+        let mut verdicts = Vec::new();
+        let mut operations = 0;
         let tested = || {
             Workload::NAMES
                 .iter()
                 .filter(|(_, workload)| !workload.needs_servers())
         };
+
         for (name, workload) in tested() {
             let options = Options {
                 workload: *workload,
@@ -86,24 +89,28 @@ impl DemoCommand {
             if run.interrupted {
                 break;
             }
+
             let verdict = checked.verdict;
             let remark = checked.workload().sentence.as_deref().unwrap_or_default();
             let word = paint.coloured(verdict, &format!("{:<8}", verdict.word()));
-            say(format!(
-                "{word} {name:<16} {:<16} {:>5} operations  {remark}",
-                node.name(),
-                run.history.len()
-            )
-            .trim_end());
+            print_line(
+                format!(
+                    "{word} {name:<16} {:<16} {:>5} operations  {remark}",
+                    node.name(),
+                    run.history.len()
+                )
+                .trim_end(),
+            );
             verdicts.push(verdict);
             operations += run.history.len();
         }
+
         let valid = verdicts
             .iter()
             .filter(|verdict| **verdict == Validity::Valid)
             .count();
-        let seconds = begun.elapsed().as_secs_f64();
-        say(format!(
+        let seconds = started.elapsed().as_secs_f64();
+        print_line(format!(
             "\n{valid} of {} workloads are valid: {operations} operations, tested in {seconds:.1} s",
             tested().count()
         ));

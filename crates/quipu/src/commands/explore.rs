@@ -16,13 +16,13 @@ use quipu_harness::words::counted;
 use quipu_harness::world::MakeNode;
 use serde_json::{Value as Json, json};
 
-use super::report::{CRASH, Style, folder, place};
+use super::report::{CRASH, Style, create_run_dir, run_dir_path};
 use super::test::{ProgramFlags, Repeat, Subject, with_command};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
-use crate::terminal::{Paint, Steps, present, say};
-use crate::test_flags::{Stock, TestFlags, as_typed};
+use crate::terminal::{Paint, StepProgress, now, print_line};
+use crate::test_flags::{TestDefaults, TestFlags, shell_command};
 
 /// Run a test with many seeds, and shrink the first failure.
 ///
@@ -46,7 +46,7 @@ pub struct ExploreCommand {
     /// Maximum number of runs for shrinking the first failure; 0 disables it [default: 30000; with --bin --virtual: 300]
     #[arg(long, value_name = "N")]
     shrink_runs: Option<u64>,
-    /// Directory for the shrunk run [default: store/WORKLOAD/NODE-SEED-shrunk]
+    /// Directory for the shrunk run [default: store/WORKLOAD/NODE-shrunk-SEED]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Print the result as JSON
@@ -65,21 +65,24 @@ Examples:
 Exit codes: 0 no seed failed, 1 at least one failed, 2 none failed but a verdict is unknown, 130 interrupted,
 254 usage error, 255 crash.";
 
-/// The default number of parallel runs of a program is reduced so that at most this many nodes run, each a process.
-const PROCESSES_MAX: usize = 64;
+/// The maximum number of node processes at a time. It limits the default number of parallel runs of a program.
+const MAX_PROCESSES: usize = 64;
 
 impl ExploreCommand {
     pub(crate) fn run(mut self) -> Result<u8, Exit> {
         // Explorations should be comparable, so the seeds start at 0 by default.
         let first = *self.test.seed.get_or_insert(0);
-        let options = self.test.options(self.program.stock(Stock::CHALLENGE)?)?;
+        let options = self
+            .test
+            .options(self.program.defaults(TestDefaults::CHALLENGE)?)?;
         self.subject().check(options.workload)?;
         let is_real_time = self.subject().is_real_time();
         if is_real_time || self.shrink_runs() > 0 {
-            RunFolder::check(&self.first_folder(&options)).map_err(Exit::usage)?;
+            RunFolder::check(&self.first_dir(&options)).map_err(Exit::usage)?;
         }
+
         interrupt::listen();
-        let started = present();
+        let started = now();
         let exploration = if is_real_time {
             self.explore_real_time(&options, first, self.seeds.unwrap_or(10))?
         } else if self.program.bin.is_some() {
@@ -98,21 +101,18 @@ impl ExploreCommand {
         if !self.json {
             self.print(&options, &exploration, wall);
         }
-        let may_shrink = !is_real_time && self.shrink_runs() > 0 && !interrupt::is_asked();
-        let to_shrink = exploration.first_failure.filter(|_| may_shrink);
-        let shortest = to_shrink
-            .map(|seed| self.shrink_first(&options, seed))
-            .transpose()?;
+
+        let may_shrink = !is_real_time && self.shrink_runs() > 0 && !interrupt::is_requested();
+        let shortest = match exploration.first_failure {
+            Some(seed) if may_shrink => self.shrink_first(&options, seed)?,
+            _ => Json::Null,
+        };
         if self.json {
             let label = self.label(&options);
-            let document = to_json(
-                &options,
-                &label,
-                &exploration,
-                &shortest.unwrap_or_default(),
-            );
-            say(serde_json::to_string_pretty(&document).map_err(Exit::crash)?);
+            let document = to_json(&options, &label, &exploration, &shortest);
+            print_line(serde_json::to_string_pretty(&document).map_err(Exit::crash)?);
         }
+
         Ok(interrupt::code(
             match (exploration.failures, exploration.unknown) {
                 _ if exploration.mistakes.contains_key(&MistakeKind::Exited) => CRASH,
@@ -145,12 +145,12 @@ impl ExploreCommand {
     fn print(&self, options: &Options, exploration: &Exploration, wall: f64) {
         let label = self.label(options);
         let (low, high) = wilson_interval(exploration.failures, exploration.seeds);
-        say(Paint::of_stdout().bold(&format!(
+        print_line(Paint::of_stdout().bold(&format!(
             "Test of `{label}` with the {} workload: {}",
             options.workload,
             counted(exploration.seeds, "seed")
         )));
-        say(format!(
+        print_line(format!(
             "failed       {} of {} = {:.2} %  (95 % interval: {:.2} to {:.2} %)",
             exploration.failures,
             exploration.seeds,
@@ -159,17 +159,18 @@ impl ExploreCommand {
             100.0 * high
         ));
         for (kind, count) in &exploration.kinds {
-            say(format!("  {count:>8}   {kind}"));
+            print_line(format!("  {count:>8}   {kind}"));
         }
+
         if exploration.unknown > 0 {
-            say(format!(
+            print_line(format!(
                 "unknown      {} neither passed nor failed, because the answers were too few for a verdict",
                 counted(exploration.unknown, "run")
             ));
         }
         if let Some((seed, why)) = &exploration.first_unknown {
-            say(format!("             seed {seed}: {why}"));
-            say(format!(
+            print_line(format!("             seed {seed}: {why}"));
+            print_line(format!(
                 "             {}",
                 self.command(&Options {
                     seed: *seed,
@@ -177,84 +178,87 @@ impl ExploreCommand {
                 })
             ));
         }
+
         for (kind, runs) in &exploration.mistakes {
-            say(format!(
+            print_line(format!(
                 "mistake      in {} a node {}",
                 counted(runs, "run"),
                 kind.words()
             ));
         }
-        say(format!("faults       {}", faults(options, exploration)));
+        print_line(format!("faults       {}", faults(options, exploration)));
         let counts = if options.strict {
             "counted above"
         } else {
             "not counted without --strict"
         };
-        say(format!(
+        print_line(format!(
             "every read   {} with a wrong or missing read ({counts})",
             counted(exploration.read_violations, "run")
         ));
+
         let seeds = exploration.seeds.max(1) as f64;
-        say(format!(
+        print_line(format!(
             "mean         {:.0} operations, {:.2} messages per operation, {:.3} % available",
             exploration.operations as f64 / seeds,
             exploration.messages_per_operation(),
             100.0 * exploration.availability()
         ));
-        say(format!(
+        print_line(format!(
             "wall         {wall:.1} s, {:.1} ms per seed",
             1000.0 * wall / seeds
         ));
+
         if let Some(seed) = exploration.first_failure {
             let command = self.command(&Options {
                 seed,
                 ..options.clone()
             });
-            say(format!("first        seed {seed}: {command}"));
+            print_line(format!("first        seed {seed}: {command}"));
         }
         if let Some(seed) = exploration.first_crash {
             let command = self.command(&Options {
                 seed,
                 ..options.clone()
             });
-            say(format!("crashed      seed {seed}: {command}"));
+            print_line(format!("crashed      seed {seed}: {command}"));
         }
         if let Some(shortest) = &exploration.shortest {
-            say(format!(
+            print_line(format!(
                 "shortest     failing run: seed {}, {}",
                 shortest.seed,
                 counted(shortest.operations, "operation")
             ));
-            cause::lines(&shortest.causes).iter().for_each(say);
+            cause::lines(&shortest.causes).iter().for_each(print_line);
         }
         if self.subject().is_real_time() {
             let seed = exploration.first_failure.unwrap_or(options.seed);
-            let path = self.place(&Options {
+            let path = self.run_dir(&Options {
                 seed,
                 ..options.clone()
             });
-            say(format!(
+            print_line(format!(
                 "page         of seed {seed}: {}/index.html; the others beside it",
                 path.display()
             ));
         }
     }
 
-    /// The folder of one run of a program.
-    fn place(&self, options: &Options) -> PathBuf {
+    /// The directory of one run of a program.
+    fn run_dir(&self, options: &Options) -> PathBuf {
         let out = self
             .out
             .as_ref()
             .map(|out| out.join(options.seed.to_string()));
-        place(out.as_deref(), options, &self.label(options))
+        run_dir_path(out.as_deref(), options, &self.label(options))
     }
 
-    /// The first folder to be written: that of the first run in real time, or that of the shrunk run.
-    fn first_folder(&self, options: &Options) -> PathBuf {
+    /// The first directory to be written: that of the first run in real time, or that of the shrunk run.
+    fn first_dir(&self, options: &Options) -> PathBuf {
         if self.subject().is_real_time() {
-            return self.place(options);
+            return self.run_dir(options);
         }
-        place(
+        run_dir_path(
             self.out.as_deref(),
             options,
             &format!("{}-shrunk", self.label(options)),
@@ -279,18 +283,18 @@ impl ExploreCommand {
         first: u64,
         seeds: u64,
     ) -> Result<Exploration, Exit> {
-        let judge = |seed| {
+        let run_one = |seed| {
             let options = Options {
                 seed,
                 ..options.clone()
             };
-            let tested = self
-                .subject()
-                .run(&options, Some(&self.place(&options)), Repeat::Once)?;
+            let tested =
+                self.subject()
+                    .run(&options, Some(&self.run_dir(&options)), Repeat::Once)?;
             tested.finished(&options).write()?;
             Ok(Judged::of(&tested.run, tested.checked))
         };
-        explore_with_progress(first, seeds, self.jobs(1), &judge)
+        explore_with_progress(first, seeds, self.jobs(1), &run_one)
     }
 
     /// Runs a program many times in virtual time.
@@ -300,7 +304,7 @@ impl ExploreCommand {
         first: u64,
         seeds: u64,
     ) -> Result<Exploration, Exit> {
-        let judge = |seed| {
+        let run_one = |seed| {
             let repeat = if seed == first {
                 Repeat::Twice
             } else {
@@ -315,8 +319,9 @@ impl ExploreCommand {
             )?;
             Ok(Judged::of(&run, checked))
         };
-        let jobs = (PROCESSES_MAX / usize::from(options.node_count)).clamp(1, cores());
-        explore_with_progress(first, seeds, self.jobs(jobs), &judge)
+
+        let jobs = (MAX_PROCESSES / usize::from(options.node_count)).clamp(1, cores());
+        explore_with_progress(first, seeds, self.jobs(jobs), &run_one)
     }
 
     /// Runs one seed in virtual time, without a trace.
@@ -326,6 +331,7 @@ impl ExploreCommand {
             let make = self.node.make(options.workload);
             return simulate(options, &Plan::Random, seed, &make, false).map_err(Exit::crash);
         }
+
         let result = self
             .program
             .run_unsaved(options, &Plan::Random, seed, repeat);
@@ -342,21 +348,25 @@ impl ExploreCommand {
         let Some(kind) = checked.kinds.first().copied() else {
             return Ok(Json::Null);
         };
-        let (workload, budget) = (options.workload, self.shrink_runs());
+
+        let workload = options.workload;
+        let budget = self.shrink_runs();
         let failing = Failing {
             options,
             script: run.script(),
             world_seed: world_seed(seed),
             kind,
         };
-        let progress = Steps::new(budget);
+
+        let progress = StepProgress::new(budget);
         let mut watch = |so_far: &Failing, effort: Effort| {
             let operations = so_far.script.operations.len() + so_far.script.final_reads.len();
-            progress.tell(effort.runs, || {
+            progress.update(effort.runs, || {
                 format!("shrunk to {}", counted(operations, "operation"))
             });
             interrupt::flow()
         };
+
         let (shortest, effort) = if self.program.bin.is_some() {
             let attempt = |options: &Options, plan: &Plan, world_seed| {
                 let result = self
@@ -369,6 +379,7 @@ impl ExploreCommand {
             shrink(failing, &self.node.make(workload), budget, &mut watch)
         };
         progress.finish();
+
         self.show_shortest(shortest, effort)
     }
 
@@ -379,25 +390,28 @@ impl ExploreCommand {
             world_seed,
             kind,
         } = shortest;
+
         let faults = script.faults.len();
         let saved = self
             .subject()
             .saved(options.clone(), world_seed, Some(script))?;
-        let folder = folder(
+        let dir = create_run_dir(
             self.out.as_deref(),
             &options,
             &format!("{}-shrunk", self.label(&options)),
         )?;
-        let path = folder.path().display().to_string();
-        let command = as_typed(&["quipu".into(), "replay".into(), path, "--story".into()]);
+        let path = dir.path().display().to_string();
+        let command = shell_command(&["quipu".into(), "replay".into(), path, "--story".into()]);
+
         // After Ctrl-C, the shortest run so far is still shown in full.
         let tested = self
             .subject()
-            .run_saved(saved, command, folder, Repeat::Twice, || {
+            .run_saved(saved, command, dir, Repeat::Twice, || {
                 ControlFlow::Continue(())
             })?;
         let finished = tested.finished(&options);
         let operations = tested.run.history.len();
+
         if self.json {
             let results: Json =
                 serde_json::from_str(&finished.write()?.results).map_err(Exit::crash)?;
@@ -408,18 +422,19 @@ impl ExploreCommand {
                 "nodes": options.node_count,
                 "faults": faults,
                 "runs": effort.runs,
-                "folder": tested.folder.path(),
+                "folder": tested.dir.path(),
                 "results": results,
             }));
         }
-        say("");
-        say(Paint::of_stdout().bold(&format!("The shortest failing run found ({kind})")));
+
+        print_line("");
+        print_line(Paint::of_stdout().bold(&format!("The shortest failing run found ({kind})")));
         let budget = match effort.exhausted {
-            true if interrupt::is_asked() => ", interrupted",
+            true if interrupt::is_requested() => ", interrupted",
             true => ", the maximum",
             false => "",
         };
-        say(format!(
+        print_line(format!(
             "seed {}, shrunk to {}, {}, {} ({}{budget})",
             options.seed,
             counted(operations, "operation"),
@@ -427,7 +442,7 @@ impl ExploreCommand {
             counted(faults, "fault"),
             counted(effort.runs, "run"),
         ));
-        say("");
+        print_line("");
         finished.report(Style::Story)?;
         Ok(Json::Null)
     }
@@ -441,7 +456,7 @@ pub(crate) fn explore_virtual(
     jobs: usize,
     make: &MakeNode,
 ) -> Result<Exploration, Exit> {
-    let judge = |seed| {
+    let run_one = |seed| {
         let options = Options {
             seed,
             ..options.clone()
@@ -450,18 +465,18 @@ pub(crate) fn explore_virtual(
             .map_err(Exit::crash)?;
         Ok(Judged::of(&run, checked))
     };
-    explore_with_progress(first, seeds, jobs, &judge)
+    explore_with_progress(first, seeds, jobs, &run_one)
 }
 
 fn explore_with_progress(
     first: u64,
     seeds: u64,
     jobs: usize,
-    judge: &(dyn Fn(u64) -> Result<Judged, Exit> + Sync),
+    run_one: &(dyn Fn(u64) -> Result<Judged, Exit> + Sync),
 ) -> Result<Exploration, Exit> {
-    let progress = Steps::new(seeds);
-    let result = explore(first, seeds, jobs, judge, &|so_far| {
-        progress.tell(so_far.seeds, || format!("{} failed", so_far.failures));
+    let progress = StepProgress::new(seeds);
+    let result = explore(first, seeds, jobs, run_one, &|so_far| {
+        progress.update(so_far.seeds, || format!("{} failed", so_far.failures));
         interrupt::flow()
     });
     progress.finish();
@@ -473,17 +488,21 @@ fn faults(options: &Options, exploration: &Exploration) -> String {
     let mut counts = exploration.faults.clone();
     let lacks_partitions = options.nemesis.contains(&NemesisKind::Partition)
         && *counts.entry("partition").or_default() < exploration.seeds;
+
     let all = counted(exploration.seeds, "run");
     let mut parts: Vec<_> = counts
         .iter()
         .map(|(kind, runs)| format!("{kind} in {runs} of {all}"))
         .collect();
     for (chance, kind) in [(options.loss, "loss"), (options.duplicate, "duplication")] {
-        parts.extend((chance > 0.0).then(|| format!("message {kind} with probability {chance}")));
+        if chance > 0.0 {
+            parts.push(format!("message {kind} with probability {chance}"));
+        }
     }
     if lacks_partitions && !options.thorough && options.node_count > 1 {
         parts.push("--strict guarantees a partition".into());
     }
+
     if parts.is_empty() {
         "none".into()
     } else {

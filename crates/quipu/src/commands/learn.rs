@@ -14,10 +14,10 @@ use quipu_lessons::{LESSONS, Lab, Lesson, Report, find, plain};
 
 use crate::course::page;
 use crate::course::progress::Progress;
-use crate::course::project::{Project, refuse_existing};
+use crate::course::project::{Project, ensure_absent};
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::{LiveLine, Paint, say, text_width};
+use crate::terminal::{Paint, ProgressLine, print_line, text_width};
 use crate::test_flags::program_name;
 use offline::Pyodide;
 
@@ -88,15 +88,16 @@ impl LearnCommand {
         }
         if self.offline_python {
             Pyodide::set_up()?;
-            say(format!(
+            print_line(format!(
                 "`{} learn --open` now runs Python without a network.",
                 program_name()
             ));
             return Ok(0);
         }
-        if let Some(folder) = &self.exercise {
-            return exercises(&self.lessons, folder);
+        if let Some(dir) = &self.exercise {
+            return exercises(&self.lessons, dir);
         }
+
         let mut chosen = self
             .lessons
             .iter()
@@ -110,73 +111,78 @@ impl LearnCommand {
         if chosen.is_empty() {
             chosen = LESSONS.iter().collect();
         }
+
         let site_is_new = self
             .pages
             .as_deref()
-            .map(|folder| check_folder(folder, SITE_MARK))
+            .map(|dir| check_folder(dir, MARKER_DIR))
             .transpose();
         let site_is_new = site_is_new.map_err(|error| Exit::usage(format!("--pages: {error}")))?;
+
         interrupt::listen();
-        let line = std::sync::Mutex::new(LiveLine::new());
+        let line = std::sync::Mutex::new(ProgressLine::new());
         let watch = |what: &str, done: u64, of: u64| {
             let mut line = line
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner);
-            line.tell(|| format!("{what}: {done} of {of}"));
+            line.update(|| format!("{what}: {done} of {of}"));
             interrupt::flow()
         };
         let lab = Lab::new(self.seeds, self.jobs(), &watch);
+
         let mut reports = Vec::new();
         for lesson in chosen {
             let report = lesson.give(&lab);
             line.lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner)
                 .finish();
-            if interrupt::is_asked() {
+            if interrupt::is_requested() {
                 break;
             }
+
             let report = report.map_err(Exit::crash)?;
             if self.all || self.pages.is_none() {
                 let paint = Paint::of_stdout();
-                plain::report(
-                    lesson,
-                    &report,
-                    text_width(),
-                    &|text| paint.bold(text),
-                    &program_name(),
-                )
-                .iter()
-                .for_each(say);
-                say("");
+                let bold = |text: &str| paint.bold(text);
+                for line in plain::report(lesson, &report, text_width(), &bold, &program_name()) {
+                    print_line(line);
+                }
+                print_line("");
             }
             if report.claims.iter().all(|claim| claim.holds) {
-                progress.note(lesson.name);
+                progress.record_line(lesson.name);
             }
             reports.push((lesson, report));
         }
+
         match &self.pages {
-            Some(folder)
-                if interrupt::is_asked() && (reports.is_empty() || site_is_new == Some(false)) =>
+            Some(dir)
+                if interrupt::is_requested()
+                    && (reports.is_empty() || site_is_new == Some(false)) =>
             {
-                say(format!(
+                print_line(format!(
                     "interrupted after {} lessons; {} is unchanged",
                     reports.len(),
-                    folder.display()
+                    dir.display()
                 ));
             }
-            Some(folder) => write_site(&reports, folder)?,
+            Some(dir) => write_site(&reports, dir)?,
             None => {}
         }
-        Ok(interrupt::code(u8::from(!all_shown(&reports))))
+        Ok(interrupt::code(u8::from(!all_confirmed(&reports))))
     }
 
-    /// Writes the course in the browser, and opens it if asked to.
+    /// Writes the browser course, and opens it with `--open`.
     fn course(&self) -> Result<u8, Exit> {
-        let folder = self.html.as_deref().unwrap_or(Path::new(course::FOLDER));
+        let dir = self
+            .html
+            .as_deref()
+            .unwrap_or(Path::new(course::DEFAULT_DIR));
         let text = course::text(!self.without_solutions)?;
-        // A link that cannot be opened changes nothing.
+        // Validate the link before anything is written.
         let link = self.open.as_deref().filter(|link| !link.is_empty());
-        let place = link.map(|link| course::place(&text, link)).transpose()?;
+        let fragment = link.map(|link| course::fragment(&text, link)).transpose()?;
+
         let python = match (self.offline_python, &self.html) {
             (true, _) => Some(Pyodide::set_up()?),
             (false, None) => Pyodide::cached(),
@@ -185,10 +191,11 @@ impl LearnCommand {
         let text = python
             .map(|python| python.embedded_in(&text))
             .unwrap_or(text);
-        let page = course::write(folder, &text)?;
-        say(format!("wrote {}", page.display()));
-        match place {
-            Some(place) => course::open(&course::write_pointer(folder, &place)?)?,
+
+        let page = course::write(dir, &text)?;
+        print_line(format!("wrote {}", page.display()));
+        match fragment {
+            Some(fragment) => course::open(&course::write_redirect(dir, &fragment)?)?,
             None if self.open.is_some() => course::open(&page)?,
             None => {}
         }
@@ -202,8 +209,8 @@ impl LearnCommand {
     }
 }
 
-/// A subfolder of every folder that this command has written.
-const SITE_MARK: &str = "skeletons";
+/// A subdirectory by which an output directory of `--pages` is recognized.
+const MARKER_DIR: &str = "skeletons";
 
 fn lesson(name: &str) -> Result<&'static Lesson, Exit> {
     find(name).ok_or_else(|| {
@@ -219,46 +226,50 @@ fn list(progress: &Progress) {
     done.extend(progress.solved());
     plain::index(text_width(), &|name| done.contains(name))
         .iter()
-        .for_each(say);
-    say("");
+        .for_each(print_line);
+    print_line("");
+
     let quipu = program_name();
-    say(format!(
+    print_line(format!(
         "`{quipu} learn NAME` shows a lesson. `{quipu} learn --open` opens the course in the browser."
     ));
-    say(format!(
+    print_line(format!(
         "`{quipu} new` lists the tasks, which you can also solve in your own editor."
     ));
 }
 
 /// Writes the site. Prints the claims that were not confirmed, and the path of the index.
-fn write_site(reports: &[(&Lesson, Report)], folder: &Path) -> Result<(), Exit> {
+fn write_site(reports: &[(&Lesson, Report)], dir: &Path) -> Result<(), Exit> {
     let site = Site::new(reports);
     for (path, text) in site.files() {
-        write(&folder.join(path), text)?;
+        write(&dir.join(path), text)?;
     }
+
     for (lesson, report) in reports {
-        let missing = report.claims.iter().filter(|claim| !claim.holds);
-        missing.for_each(|claim| say(format!("{}: {}", lesson.name, plain::claim(claim))));
+        for claim in report.claims.iter().filter(|claim| !claim.holds) {
+            print_line(format!("{}: {}", lesson.name, plain::claim(claim)));
+        }
     }
-    say(format!(
+    print_line(format!(
         "wrote {} files; open {}",
         site.files().len(),
-        folder.join("index.html").display()
+        dir.join("index.html").display()
     ));
     Ok(())
 }
 
-fn all_shown(reports: &[(&Lesson, Report)]) -> bool {
+fn all_confirmed(reports: &[(&Lesson, Report)]) -> bool {
     reports
         .iter()
         .all(|(_, report)| report.claims.iter().all(|claim| claim.holds))
 }
 
-/// Writes a project in Rust and one in Python for each lesson or task. The learner's files are in `folder` itself.
-fn exercises(names: &[String], folder: &Path) -> Result<u8, Exit> {
+/// Writes a project in Rust and one in Python for each lesson or task. The learner's files are in `dir` itself.
+fn exercises(names: &[String], dir: &Path) -> Result<u8, Exit> {
     if names.is_empty() {
         return Err(Exit::usage("--exercise needs the name of a lesson"));
     }
+
     for name in names {
         let (id, stem) = match quipu_lessons::task::find(name) {
             Some(task) if find(name).is_none() => (task.id, task.id),
@@ -266,16 +277,17 @@ fn exercises(names: &[String], folder: &Path) -> Result<u8, Exit> {
         };
         let exercise =
             Exercise::find(id).ok_or_else(|| Exit::crash(format!("`{name}` has no exercise")))?;
+
         let [rust, python] = [Language::Rust, Language::Python]
-            .map(|language| Project::in_parent(folder, exercise, language));
+            .map(|language| Project::in_parent(dir, exercise, language));
         let [rust_file, python_file] = ["rs", "py"].map(|extension| format!("{stem}.{extension}"));
         for path in [
-            &folder.join(&rust_file),
-            &folder.join(&python_file),
+            &dir.join(&rust_file),
+            &dir.join(&python_file),
             &rust.directory,
             &python.directory,
         ] {
-            refuse_existing(path)?;
+            ensure_absent(path)?;
         }
 
         rust.create()?;
@@ -285,8 +297,8 @@ fn exercises(names: &[String], folder: &Path) -> Result<u8, Exit> {
 
         page::print_exercise(&python)?;
         for (project, file) in [(rust, rust_file), (python, python_file)] {
-            say(format!("wrote {}", folder.join(file).display()));
-            say(format!(
+            print_line(format!("wrote {}", dir.join(file).display()));
+            print_line(format!(
                 "    check it with: {}",
                 project.check_command(&["--watch"])
             ));
@@ -316,8 +328,8 @@ if __name__ == "__main__":
 
 fn write(path: &Path, text: &str) -> Result<(), Exit> {
     let failed = |error| Exit::usage(format!("cannot write {}: {error}", path.display()));
-    if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder).map_err(failed)?;
+    if let Some(dir) = path.parent() {
+        fs::create_dir_all(dir).map_err(failed)?;
     }
     fs::write(path, text).map_err(failed)
 }

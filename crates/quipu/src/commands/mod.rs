@@ -13,7 +13,7 @@ mod overview;
 mod rates;
 mod replay;
 mod report;
-mod retell;
+mod saved_results;
 mod search;
 mod search_rows;
 mod test;
@@ -112,5 +112,5 @@ impl Cli {
 
 /// Reads a text file that the user has named.
 pub(crate) fn read_text(path: &Path) -> Result<String, Exit> {
-    text_file::read(path).map_err(|problem| Exit::usage(format!("`{}`: {problem}", path.display())))
+    text_file::read(path).map_err(|error| Exit::usage(format!("`{}`: {error}", path.display())))
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::error::ErrorKind;
 use quipu_lessons::task::{Exercise, Language};
 use serde_json::{Value as Json, json};
 
@@ -11,7 +12,7 @@ use crate::course::progress::Progress;
 use crate::course::project::Project;
 use crate::course::{page, toolchain};
 use crate::exit::Exit;
-use crate::terminal::{complain, say};
+use crate::terminal::{eprint_line, print_line};
 use crate::test_flags::program_name;
 
 /// Start a task of the course, or a challenge, in your own editor.
@@ -51,6 +52,7 @@ impl NewCommand {
             self.list();
             return Ok(0);
         };
+
         let exercise = Exercise::find(name).ok_or_else(|| unknown(name))?;
         let language = self.lang.ok_or_else(|| {
             Exit::usage("choose a language: add --lang go, --lang rust, --lang python or --lang js")
@@ -61,8 +63,8 @@ impl NewCommand {
 
         page::print_exercise(&project)?;
         page::print_first_steps(&project);
-        if let Err(problem) = toolchain::find(language) {
-            complain(format!("\nwarning: {problem}"));
+        if let Err(error) = toolchain::find(language) {
+            eprint_line(format!("\nwarning: {error}"));
         }
         Ok(0)
     }
@@ -75,15 +77,16 @@ impl NewCommand {
                 let id = exercise.id();
                 json!({ "exercise": id, "title": exercise.title(), "solved": solved.contains(&id) })
             };
-            return say(format!(
+            return print_line(format!(
                 "{:#}",
                 Exercise::all().map(entry).collect::<Json>()
             ));
         }
+
         page::print_list(&progress);
         if let Some(next) = progress.next(None) {
             let language = self.lang.map_or("go|rust|python|js", Language::name);
-            say(format!(
+            print_line(format!(
                 "Next: {} new {} --lang {language}",
                 program_name(),
                 next.id()
@@ -106,20 +109,21 @@ fn languages() -> impl TypedValueParser<Value = Language> {
         Language::ALL
             .into_iter()
             .find(|language| value(*language).matches(&name, true))
-            .ok_or("unknown language")
+            .ok_or_else(|| clap::Error::new(ErrorKind::InvalidValue))
     })
 }
 
 /// The error for an unknown name, with the most similar one.
 fn unknown(name: &str) -> Exit {
-    const SIMILARITY_MIN: f64 = 0.7;
+    const MIN_SIMILARITY: f64 = 0.7;
     let typed = name.to_lowercase();
     let rated = Exercise::all()
         .map(Exercise::id)
         .map(|id| (strsim::jaro(&typed, &id), id));
     let best = rated
-        .filter(|(similarity, _)| *similarity > SIMILARITY_MIN)
+        .filter(|(similarity, _)| *similarity > MIN_SIMILARITY)
         .max_by(|a, b| a.0.total_cmp(&b.0));
+
     let suggestion = best
         .map(|(_, id)| format!(" did you mean `{id}`?"))
         .unwrap_or_default();

@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use quipu_node::nodes::BuiltIn;
 
 use crate::exit::Exit;
 use crate::node_flags::{ServeFlags, SettingFlags};
-use quipu_node::nodes::BuiltIn;
 
 /// Run a built-in node that speaks Maelstrom's protocol.
 ///

@@ -49,9 +49,11 @@ Run `quipu help COMMAND` for the options of a command.";
 pub(super) fn template() -> String {
     let style = *Styles::default().get_header();
     let heading = |text: &str| format!("\n\n{style}{text}:{style:#}");
+    // One item per command: the heading of its group if it is the first there.
     let mut headings = GROUPS
         .iter()
-        .flat_map(|(text, names)| (0..names.len()).map(|place| (place == 0).then_some(*text)));
+        .flat_map(|(text, names)| (0..names.len()).map(|index| (index == 0).then_some(*text)));
+
     let mut page = String::from("{about}\n\n{usage-heading} {usage}");
     for line in list().lines().filter(|line| !line.trim().is_empty()) {
         // Wrapped summaries continue with a deeper indent.
@@ -68,12 +70,13 @@ pub(super) fn template() -> String {
 fn list() -> String {
     let all = Command::augment_subcommands(clap::Command::new("quipu"));
     let names = GROUPS.iter().flat_map(|(_, names)| *names);
-    let commands = names.enumerate().map(|(place, name)| {
+    let commands = names.enumerate().map(|(index, name)| {
         let summary = all.find_subcommand(name).and_then(clap::Command::get_about);
         clap::Command::new(*name)
             .about(summary.cloned().unwrap_or_default())
-            .display_order(place)
+            .display_order(index)
     });
+
     let list = clap::Command::new("quipu")
         .subcommands(commands)
         .disable_help_subcommand(true);

@@ -9,7 +9,7 @@ use super::explore::explore_virtual;
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
-use crate::terminal::{LiveLine, say};
+use crate::terminal::{ProgressLine, print_line};
 
 /// Measure how often counters on Maelstrom's seq-kv fail.
 ///
@@ -181,7 +181,8 @@ struct Measured {
 impl RatesCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
         let mut measured = Vec::new();
-        let mut line = LiveLine::new();
+        let mut line = ProgressLine::new();
+
         let chosen: Vec<_> = ROWS
             .iter()
             .filter(|row| {
@@ -195,31 +196,33 @@ impl RatesCommand {
                 "--only: no row has this text in its name; `quipu rates --seeds 1` lists the rows",
             ));
         }
+
         if !self.json {
-            say(
+            print_line(
                 "| counter | failed tests % | reference % | agrees | wrong final reads % | messages per op |",
             );
-            say("|---|---|---|---|---|---|");
+            print_line("|---|---|---|---|---|---|");
         }
         interrupt::listen();
         for row in chosen {
-            line.tell(|| row.name.to_owned());
+            line.update(|| row.name.to_owned());
             let result = self.measure(row)?;
-            if interrupt::is_asked() && result.seeds == 0 {
+            if interrupt::is_requested() && result.seeds == 0 {
                 break;
             }
             if !self.json {
-                say(result.to_markdown());
+                print_line(result.to_markdown());
             }
             measured.push(result);
-            if interrupt::is_asked() {
+            if interrupt::is_requested() {
                 break;
             }
         }
         line.finish();
+
         if self.json {
             let rows: Vec<_> = measured.iter().map(Measured::to_json).collect();
-            say(json!(rows).to_string());
+            print_line(json!(rows).to_string());
         }
         Ok(interrupt::code(u8::from(
             !measured.iter().all(Measured::agrees),
@@ -227,8 +230,8 @@ impl RatesCommand {
     }
 
     fn measure(&self, row: &Row) -> Result<Measured, Exit> {
-        let words: Vec<_> = row.node.iter().map(|word| (*word).to_owned()).collect();
-        let node = NodeFlags::from_words(&words).map_err(Exit::crash)?;
+        let args: Vec<_> = row.node.iter().map(|word| (*word).to_owned()).collect();
+        let node = NodeFlags::from_args(&args).map_err(Exit::crash)?;
         let options = Options {
             node_count: 3,
             concurrency: 3,
@@ -237,6 +240,7 @@ impl RatesCommand {
             loss: row.loss,
             ..Options::default()
         };
+
         let jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let result = explore_virtual(
             &options,
@@ -279,6 +283,7 @@ impl Measured {
                 100.0 * high
             )
         };
+
         format!(
             "| {} | {} | {} | {} | {:.1} | {:.1} |",
             self.name,

@@ -6,14 +6,14 @@ use clap::Args;
 use quipu_harness::run::saved::SavedRun;
 use quipu_harness::run::world_seed;
 
-use super::report::{Style, folder};
-use super::retell;
+use super::report::{Style, create_run_dir};
+use super::saved_results;
 use super::test::{ProgramFlags, Repeat, Subject};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
-use crate::terminal::complain;
-use crate::test_flags::{Stock, TestFlags, as_typed};
+use crate::terminal::eprint_line;
+use crate::test_flags::{TestDefaults, TestFlags, shell_command};
 
 /// Replay a saved run exactly.
 ///
@@ -26,7 +26,7 @@ use crate::test_flags::{Stock, TestFlags, as_typed};
 #[command(after_help = EXAMPLES)]
 pub struct ReplayCommand {
     /// Directory of a saved run, or its run.json; without it, give the options of the test and --seed
-    #[arg(conflicts_with_all = OF_A_TEST)]
+    #[arg(conflicts_with_all = TEST_OPTIONS)]
     run: Option<PathBuf>,
     #[command(flatten)]
     test: TestFlags,
@@ -37,7 +37,7 @@ pub struct ReplayCommand {
     /// Print the run as a list of numbered steps
     #[arg(long)]
     story: bool,
-    /// Directory for the results, history, logs and HTML report [default: store/WORKLOAD/NODE-SEED-replay]
+    /// Directory for the results, history, logs and HTML report [default: store/WORKLOAD/NODE-replay-SEED]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Print the results as JSON instead of a summary
@@ -46,7 +46,7 @@ pub struct ReplayCommand {
 }
 
 /// The options that a saved run contains. They are listed one by one, so that an error names only the given ones.
-const OF_A_TEST: &[&str] = &[
+const TEST_OPTIONS: &[&str] = &[
     "workload",
     "node_count",
     "concurrency",
@@ -100,32 +100,32 @@ Examples:
 
 impl ReplayCommand {
     pub(crate) fn run(mut self) -> Result<u8, Exit> {
-        if let Some(folder) = self
-            .run
-            .as_deref()
-            .filter(|folder| retell::is_of_program(folder))
+        if let Some(dir) = &self.run
+            && saved_results::is_real_time_run(dir)
         {
             if self.program.is_virtual || self.program.bin.is_some() {
                 return Err(Exit::usage(format!(
                     "{} ran in real time and cannot be replayed; run the test again with --virtual",
-                    folder.display()
+                    dir.display()
                 )));
             }
-            return retell::retell(folder, self.json);
+            return saved_results::show(dir, self.json);
         }
+
         // Only virtual time can repeat a run.
         self.program.is_virtual = true;
         let (saved, command) = match self.run.clone() {
             Some(path) => self.load(&path)?,
-            None => self.run_of_flags()?,
+            None => self.run_from_flags()?,
         };
         let options = saved.options.clone();
         let label = self.subject().label(options.workload);
-        let folder = folder(self.out.as_deref(), &options, &format!("{label}-replay"))?;
+        let dir = create_run_dir(self.out.as_deref(), &options, &format!("{label}-replay"))?;
+
         interrupt::listen();
         let tested =
             self.subject()
-                .run_saved(saved, command, folder, Repeat::Twice, interrupt::flow)?;
+                .run_saved(saved, command, dir, Repeat::Twice, interrupt::flow)?;
         tested
             .finished(&options)
             .report(match (self.story, self.json) {
@@ -145,50 +145,55 @@ impl ReplayCommand {
             program,
             ..
         } = SavedRun::load(path).map_err(Exit::usage)?;
-        let mut words = vec![
+
+        let mut args = vec![
             "quipu".to_owned(),
             "replay".into(),
             path.display().to_string(),
         ];
-        let replacement = self.program.words();
+        let replacement = self.program.to_args();
         match (&replacement, &program) {
-            (Some(replacement), _) => words.extend(replacement.iter().cloned()),
+            (Some(replacement), _) => args.extend(replacement.iter().cloned()),
             (None, Some(program)) => {
                 let step_timeout = self.program.step_timeout;
-                words.extend(step_timeout.map(|seconds| format!("--step-timeout={seconds}")));
-                words.extend(step_timeout.map(|_| "--virtual".to_owned()));
+                if let Some(seconds) = step_timeout {
+                    args.push(format!("--step-timeout={seconds}"));
+                    args.push("--virtual".to_owned());
+                }
                 self.program = ProgramFlags::from_saved(&node_arguments, program)?;
                 self.program.step_timeout = step_timeout.or(self.program.step_timeout);
             }
             (None, None) => {
-                self.node = NodeFlags::from_words(&node_arguments).map_err(Exit::usage)?;
+                self.node = NodeFlags::from_args(&node_arguments).map_err(Exit::usage)?;
             }
         }
+
         self.subject().check(options.workload)?;
         let saved = self.subject().saved(options, world_seed, script)?;
-        if let (None, Some(then), Some(now)) = (replacement, program, &saved.program)
-            && then.hash != now.hash
+        if let (None, Some(original), Some(current)) = (replacement, program, &saved.program)
+            && original.hash != current.hash
         {
-            complain(
+            eprint_line(
                 "warning: the program has changed since this run was saved, so the run may differ",
             );
         }
-        Ok((saved, as_typed(&words)))
+        Ok((saved, shell_command(&args)))
     }
 
     /// The run that the flags describe, and this command.
-    fn run_of_flags(&self) -> Result<(SavedRun, String), Exit> {
+    fn run_from_flags(&self) -> Result<(SavedRun, String), Exit> {
         if self.test.seed.is_none() {
             return Err(Exit::usage(
                 "nothing to replay: give the directory of a run, or the options of a test with --seed",
             ));
         }
-        let options = self.test.options(self.program.stock(Stock::MAELSTROM)?)?;
+
+        let options = self
+            .test
+            .options(self.program.defaults(TestDefaults::MAELSTROM)?)?;
         self.subject().check(options.workload)?;
-        let (command, world_seed) = (
-            self.subject().command("replay", &options),
-            world_seed(options.seed),
-        );
+        let command = self.subject().command("replay", &options);
+        let world_seed = world_seed(options.seed);
         Ok((self.subject().saved(options, world_seed, None)?, command))
     }
 
@@ -213,7 +218,7 @@ mod tests {
         let mut own = vec!["run", "story", "out", "json"];
         own.extend(program.get_arguments().map(|flag| flag.get_id().as_str()));
         let flags = command.get_arguments().map(|flag| flag.get_id().as_str());
-        let of_a_test: Vec<_> = flags.filter(|flag| !own.contains(flag)).collect();
-        assert_eq!(of_a_test, OF_A_TEST);
+        let test_options: Vec<_> = flags.filter(|flag| !own.contains(flag)).collect();
+        assert_eq!(test_options, TEST_OPTIONS);
     }
 }

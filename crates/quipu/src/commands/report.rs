@@ -14,7 +14,7 @@ use serde_json::json;
 
 use crate::exit::Exit;
 use crate::interrupt::INTERRUPTED;
-use crate::terminal::{Paint, say};
+use crate::terminal::{Paint, print_line};
 
 /// The names of a run in its report.
 pub(crate) struct Labels {
@@ -51,12 +51,15 @@ impl Labels {
 
     /// The names of the nodes: `n0 is alpha, n1 is beta`.
     fn legend(&self) -> Option<String> {
-        let names = self
-            .names
-            .iter()
-            .enumerate()
-            .map(|(node, name)| format!("n{node} is {name}"));
-        (!self.names.is_empty()).then(|| names.collect::<Vec<_>>().join(", "))
+        if self.names.is_empty() {
+            return None;
+        }
+
+        let names = self.names.iter().enumerate();
+        let names: Vec<_> = names
+            .map(|(node, name)| format!("n{node} is {name}"))
+            .collect();
+        Some(names.join(", "))
     }
 }
 
@@ -73,17 +76,21 @@ pub(crate) enum Style {
     Json,
 }
 
-/// Creates the folder of a run: `out`, or a folder named after the node and the seed.
-pub(crate) fn folder(out: Option<&Path>, options: &Options, node: &str) -> Result<RunFolder, Exit> {
-    let folder = RunFolder::create(&place(out, options, node)).map_err(Exit::usage)?;
-    if let Some(catalog) = Catalog::of(folder.path()) {
-        catalog.begin(folder.path());
+/// Creates the directory of a run: `out`, or a directory named after the node and the seed.
+pub(crate) fn create_run_dir(
+    out: Option<&Path>,
+    options: &Options,
+    node: &str,
+) -> Result<RunFolder, Exit> {
+    let dir = RunFolder::create(&run_dir_path(out, options, node)).map_err(Exit::usage)?;
+    if let Some(catalog) = Catalog::of(dir.path()) {
+        catalog.begin(dir.path());
     }
-    Ok(folder)
+    Ok(dir)
 }
 
-/// The path of that folder.
-pub(crate) fn place(out: Option<&Path>, options: &Options, node: &str) -> PathBuf {
+/// Returns the directory of a run: `out`, or `store/WORKLOAD/NODE-SEED`.
+pub(crate) fn run_dir_path(out: Option<&Path>, options: &Options, node: &str) -> PathBuf {
     let plain: String = node
         .chars()
         .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
@@ -93,6 +100,7 @@ pub(crate) fn place(out: Option<&Path>, options: &Options, node: &str) -> PathBu
         .filter(|word| !word.is_empty())
         .collect::<Vec<_>>()
         .join("-");
+
     let default = || {
         PathBuf::from(catalog::NAME)
             .join(options.workload.to_string())
@@ -110,18 +118,18 @@ pub(crate) struct Finished<'a> {
     pub checked: &'a Checked,
     /// The saved run, if it can be repeated.
     pub saved: Option<&'a SavedRun>,
-    pub folder: &'a RunFolder,
+    pub dir: &'a RunFolder,
 }
 
 impl Finished<'_> {
     /// Writes the run's files, prints the report in the given style, and returns the exit code.
     pub(crate) fn report(&self, style: Style) -> Result<u8, Exit> {
-        let Written { results, told } = self.write()?;
+        let Written { results, sentences } = self.write()?;
         match style {
-            Style::Json => say(results.trim_end()),
+            Style::Json => print_line(results.trim_end()),
             Style::Story => {
-                story::lines(&told).iter().for_each(say);
-                say("");
+                story::lines(&sentences).iter().for_each(print_line);
+                print_line("");
                 self.print_summary();
                 self.print_verdict();
             }
@@ -168,41 +176,40 @@ impl Finished<'_> {
             labels,
             run,
             checked,
-            folder,
+            dir,
             ..
         } = *self;
+
         let mut results = results::to_json(options, &labels.node, run, checked);
         if !labels.is_virtual {
             // This run cannot be repeated exactly, so the results include the command that runs the test again.
             results["command"] = json!(labels.command);
         }
-        folder
-            .write("results.edn", &edn::from_results(&results))
+        dir.write("results.edn", &edn::from_results(&results))
             .map_err(Exit::crash)?;
         let results = serde_json::to_string_pretty(&results).map_err(Exit::crash)? + "\n";
-        let is_told = labels.is_virtual && !run.trace.is_empty();
-        let told = if is_told {
+
+        let has_story = labels.is_virtual && !run.trace.is_empty();
+        let sentences = if has_story {
             story::tell(run, checked)
         } else {
             Vec::new()
         };
-        folder
-            .write("results.json", &results)
-            .map_err(Exit::crash)?;
-        folder.write_history(run).map_err(Exit::crash)?;
+        dir.write("results.json", &results).map_err(Exit::crash)?;
+
+        dir.write_history(run).map_err(Exit::crash)?;
         if !labels.has_logs && !run.trace.is_empty() {
-            folder
-                .write_node_logs(&run.trace, options.node_count)
+            dir.write_node_logs(&run.trace, options.node_count)
                 .map_err(Exit::crash)?;
         }
         if !run.trace.is_empty() {
-            folder.write_messages(run).map_err(Exit::crash)?;
+            dir.write_messages(run).map_err(Exit::crash)?;
         }
         if let Some(saved) = self.saved {
-            folder
-                .write(saved::FILE_NAME, &saved.to_text())
+            dir.write(saved::FILE_NAME, &saved.to_text())
                 .map_err(Exit::crash)?;
         }
+
         let files = self.files();
         let shown = RunLabels {
             node: &labels.node,
@@ -211,21 +218,27 @@ impl Finished<'_> {
             files: &files,
         };
         // Long stories are left out of the page, which shows plots instead.
-        let story: &[Sentence] = if told.len() <= 80 { &told } else { &[] };
+        let story: &[Sentence] = if sentences.len() <= 80 {
+            &sentences
+        } else {
+            &[]
+        };
         let mut data = PageData::from_run(options, shown, run, checked, story);
         data.seed = labels.seed;
-        data.node
-            .extend(labels.legend().map(|legend| format!(" ({legend})")));
-        if let Some(picture) = page::diagram_svg(&data) {
-            folder.write("diagram.svg", &picture).map_err(Exit::crash)?;
+        if let Some(legend) = labels.legend() {
+            data.node = format!("{} ({legend})", data.node);
         }
-        folder
-            .write("index.html", &page::render(&data))
+
+        if let Some(diagram) = page::diagram_svg(&data) {
+            dir.write("diagram.svg", &diagram).map_err(Exit::crash)?;
+        }
+        dir.write("index.html", &page::render(&data))
             .map_err(Exit::crash)?;
-        if let Some(catalog) = Catalog::of(folder.path()) {
-            catalog.end(folder.path()).map_err(Exit::crash)?;
+
+        if let Some(catalog) = Catalog::of(dir.path()) {
+            catalog.end(dir.path()).map_err(Exit::crash)?;
         }
-        Ok(Written { results, told })
+        Ok(Written { results, sentences })
     }
 
     fn print_summary(&self) {
@@ -234,7 +247,7 @@ impl Finished<'_> {
             labels,
             run,
             checked,
-            folder,
+            dir,
             ..
         } = *self;
         let paint = Paint::of_stdout();
@@ -242,36 +255,38 @@ impl Finished<'_> {
             .seed
             .map(|seed| format!(", seed {seed}"))
             .unwrap_or_default();
-        say(paint.bold(&format!(
+
+        print_line(paint.bold(&format!(
             "Test of `{}` with the {} workload{seed}",
             labels.node, options.workload
         )));
         for line in summary::lines(options, run, checked) {
-            say(line);
+            print_line(line);
         }
-        labels
-            .legend()
-            .into_iter()
-            .for_each(|legend| say(format!("nodes        {legend}")));
-        let path = folder.path().display();
-        say(format!(
+        if let Some(legend) = labels.legend() {
+            print_line(format!("nodes        {legend}"));
+        }
+
+        let path = dir.path().display();
+        print_line(format!(
             "files        {path}/ ({})",
             self.files().join(", ")
         ));
-        say(format!("page         {path}/index.html"));
-        say(format!("again        {}", labels.command));
+        print_line(format!("page         {path}/index.html"));
+        print_line(format!("again        {}", labels.command));
+
         if !checked.goals.is_empty() {
-            say("");
-            summary::goals(checked).iter().for_each(say);
+            print_line("");
+            summary::goals(checked).iter().for_each(print_line);
         }
     }
 
     fn print_verdict(&self) {
         let Self { run, checked, .. } = *self;
         let paint = Paint::of_stdout();
-        say("");
+        print_line("");
         match &self.exited()[..] {
-            _ if run.interrupted => say(unfinished(checked.verdict)),
+            _ if run.interrupted => print_line(unfinished(checked.verdict)),
             [] => {
                 let verdict = match checked.reservation() {
                     Some(reservation) => {
@@ -283,18 +298,18 @@ impl Finished<'_> {
                     None => paint.verdict(checked.verdict),
                 };
                 match checked.broken_protocol() {
-                    Some(why) => say(format!("{verdict} {why}.")),
-                    None => say(verdict),
+                    Some(why) => print_line(format!("{verdict} {why}.")),
+                    None => print_line(verdict),
                 }
             }
-            exited => say(format!(
+            exited => print_line(format!(
                 "Crashed: {} exited before the end, so the run has no verdict.",
                 exited.join(", ")
             )),
         }
     }
 
-    /// The files of the run besides its page. A run without a trace is one that was only judged again.
+    /// The files of the run besides its page. A run without a trace is one that was only checked again.
     fn files(&self) -> Vec<String> {
         let traced = if self.run.trace.is_empty() {
             &[][..]
@@ -335,13 +350,13 @@ pub(crate) struct Written {
     /// The text of `results.json`.
     pub results: String,
     /// The run as sentences. Empty for a run in real time.
-    pub told: Vec<Sentence>,
+    pub sentences: Vec<Sentence>,
 }
 
 /// The exit code of a crash.
 pub(crate) const CRASH: u8 = 255;
 
 /// True if a series of tests continues after a test with this exit code: only after a valid one.
-pub(crate) const fn goes_on(code: u8) -> bool {
+pub(crate) const fn should_continue(code: u8) -> bool {
     code == Validity::Valid.exit_code()
 }

@@ -1,5 +1,6 @@
 //! The saved results of a run in real time, which cannot be repeated exactly.
 
+use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 
@@ -9,27 +10,27 @@ use serde_json::Value as Json;
 
 use super::report::CRASH;
 use crate::exit::Exit;
-use crate::terminal::{Paint, say};
+use crate::terminal::{Paint, print_line};
 
 const RESULTS: &str = "results.json";
 
-/// True if the folder holds the results of a run, but no saved run that can be repeated.
-pub(super) fn is_of_program(folder: &Path) -> bool {
-    folder.join(RESULTS).is_file() && !folder.join(saved::FILE_NAME).exists()
+/// True if the directory holds the results of a run, but no saved run that can be repeated.
+pub(super) fn is_real_time_run(dir: &Path) -> bool {
+    dir.join(RESULTS).is_file() && !dir.join(saved::FILE_NAME).exists()
 }
 
 /// Prints the results. Returns the exit code of the verdict.
-pub(super) fn retell(folder: &Path, as_json: bool) -> Result<u8, Exit> {
-    let path = folder.join(RESULTS);
+pub(super) fn show(dir: &Path, as_json: bool) -> Result<u8, Exit> {
+    let path = dir.join(RESULTS);
     let unreadable =
-        |problem: String| Exit::usage(format!("cannot read {}: {problem}", path.display()));
-    let text = fs::read_to_string(&path).map_err(|error| unreadable(error.to_string()))?;
-    let results: Json =
-        serde_json::from_str(&text).map_err(|error| unreadable(error.to_string()))?;
+        |error: &dyn Display| Exit::usage(format!("cannot read {}: {error}", path.display()));
+    let text = fs::read_to_string(&path).map_err(|error| unreadable(&error))?;
+    let results: Json = serde_json::from_str(&text).map_err(|error| unreadable(&error))?;
+
     if as_json {
-        say(text.trim_end());
+        print_line(text.trim_end());
     } else {
-        tell(&results, folder);
+        print_summary(&results, dir);
     }
     Ok(match &results["valid?"] {
         _ if results["crashed?"] == true => CRASH,
@@ -38,50 +39,55 @@ pub(super) fn retell(folder: &Path, as_json: bool) -> Result<u8, Exit> {
     })
 }
 
-fn tell(results: &Json, folder: &Path) {
-    let word = |value: &Json| {
+fn print_summary(results: &Json, dir: &Path) {
+    let text_of = |value: &Json| {
         value
             .as_str()
             .map_or_else(|| value.to_string(), str::to_owned)
     };
-    let (node, options) = (word(&results["node"]), &results["options"]);
+
+    let node = text_of(&results["node"]);
+    let options = &results["options"];
     let title = format!(
         "Test of `{node}` with the {} workload, seed {}",
-        word(&options["workload"]),
+        text_of(&options["workload"]),
         options["seed"]
     );
-    say(Paint::of_stdout().bold(&title));
-    say("A run in real time cannot be repeated exactly. These results were saved:");
+    print_line(Paint::of_stdout().bold(&title));
+    print_line("A run in real time cannot be repeated exactly. These results were saved:");
+
     let causes = results["causes"].as_array().map_or(&[][..], Vec::as_slice);
     for cause in causes {
-        say("");
-        cause["story"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .for_each(|line| say(word(line)));
+        print_line("");
+        for line in cause["story"].as_array().into_iter().flatten() {
+            print_line(text_of(line));
+        }
         let label = if cause["sure"] == true {
             "Cause"
         } else {
             "Possible cause"
         };
-        say(format!("{label}: {}.", word(&cause["sentence"])));
+        print_line(format!("{label}: {}.", text_of(&cause["sentence"])));
     }
-    say("");
+    print_line("");
+
     match causes.first() {
-        Some(cause) => say(format!(
+        Some(cause) => print_line(format!(
             "lesson       quipu learn {}",
-            word(&cause["lesson"])
+            text_of(&cause["lesson"])
         )),
-        None if results["valid?"] == true => say("cause        none: the run is valid"),
-        None => say("cause        none was found; the page shows the messages and the checks"),
+        None if results["valid?"] == true => print_line("cause        none: the run is valid"),
+        None => {
+            print_line("cause        none was found; the page shows the messages and the checks")
+        }
     }
+
     if let Some(counts) = results["fault-counts"].as_object() {
         let parts: Vec<_> = counts
             .iter()
             .map(|(kind, count)| format!("{kind}: {count}"))
             .collect();
-        say(format!(
+        print_line(format!(
             "faults       {}",
             if parts.is_empty() {
                 "none".into()
@@ -90,8 +96,9 @@ fn tell(results: &Json, folder: &Path) {
             }
         ));
     }
-    say(format!("page         {}/index.html", folder.display()));
+
+    print_line(format!("page         {}/index.html", dir.display()));
     if let Some(command) = results["command"].as_str() {
-        say(format!("again        {command}"));
+        print_line(format!("again        {command}"));
     }
 }

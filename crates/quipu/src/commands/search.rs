@@ -14,7 +14,7 @@ use super::search_rows::{ROWS, Row};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::{NodeFlags, SettingFlags, node_parser};
-use crate::terminal::{LiveLine, Paint, present, say};
+use crate::terminal::{Paint, ProgressLine, now, print_line};
 
 /// Model-check a counter on seq-kv: try every short execution.
 ///
@@ -118,21 +118,21 @@ impl SearchCommand {
             )));
         }
         self.settings.check(kind)?;
+
         let label = self.settings.label(kind);
         let mut outcomes = Vec::new();
         for rule in self.rules() {
-            if interrupt::is_asked() {
+            if interrupt::is_requested() {
                 break;
             }
             let settings = self.settings.settings();
-            let (label, from_zero, bounds) = (label.clone(), self.from_zero, self.bounds());
             let case = Case {
-                label,
+                label: label.clone(),
                 kind,
                 settings,
                 rule,
-                from_zero,
-                bounds,
+                from_zero: self.from_zero,
+                bounds: self.bounds(),
             };
             let outcome = self.search(case)?;
             if !self.json {
@@ -140,6 +140,7 @@ impl SearchCommand {
             }
             outcomes.push(outcome);
         }
+
         self.print_json(&outcomes)?;
         Ok(interrupt::code(
             outcomes.iter().map(Outcome::exit_code).fold(0, worse),
@@ -148,7 +149,7 @@ impl SearchCommand {
 
     fn run_all(&self) -> Result<u8, Exit> {
         if !self.json {
-            say(format!(
+            print_line(format!(
                 "{}; up to {} attempts per retry loop",
                 self.bounds(),
                 self.attempts
@@ -158,24 +159,28 @@ impl SearchCommand {
                 Rule::Maelstrom => " on Maelstrom's store |",
             });
             let columns: Vec<_> = columns.collect();
-            say(format!(
+            print_line(format!(
                 "\n| counter |{}\n|---|{}",
                 columns.concat(),
                 "---|".repeat(columns.len())
             ));
         }
-        let (mut code, mut outcomes) = (0, Vec::new());
-        for row in ROWS.iter().take_while(|_| !interrupt::is_asked()) {
-            let words: Vec<_> = row.node.iter().map(|word| (*word).to_owned()).collect();
-            let node = NodeFlags::from_words(&words).map_err(Exit::crash)?;
+
+        let mut code = 0;
+        let mut outcomes = Vec::new();
+        for row in ROWS.iter().take_while(|_| !interrupt::is_requested()) {
+            let args: Vec<_> = row.node.iter().map(|word| (*word).to_owned()).collect();
+            let node = NodeFlags::from_args(&args).map_err(Exit::crash)?;
             let (kind, settings) = node
                 .kind_and_settings()
                 .ok_or_else(|| Exit::crash("a row without a node"))?;
+
             let mut line = format!("| {} |", row.name);
             for rule in self.rules() {
                 // The swap from a sum to itself needs a stored sum.
                 let from_zero = settings.fence == Fence::Identity;
-                let (label, settings) = (words[1..].join(" "), settings.clone());
+                let label = args[1..].join(" ");
+                let settings = settings.clone();
                 let bounds = row.within(self.bounds());
                 let case = Case {
                     label,
@@ -185,27 +190,27 @@ impl SearchCommand {
                     from_zero,
                     bounds,
                 };
+
                 let outcome = self.search(case)?;
-                let as_claimed = self.is_as_claimed(row, &outcome);
+                let is_expected = self.is_as_expected(row, &outcome);
                 let _ = write!(
                     line,
                     " {}{} |",
-                    outcome.in_short(),
-                    if as_claimed { "" } else { " (UNEXPECTED)" }
+                    outcome.summary(),
+                    if is_expected { "" } else { " (UNEXPECTED)" }
                 );
-                code = worse(
-                    code,
-                    match outcome.verdict {
-                        Verdict::GivenUp => 2,
-                        _ => u8::from(!as_claimed),
-                    },
-                );
+                let row_code = match outcome.verdict {
+                    Verdict::GivenUp => 2,
+                    _ => u8::from(!is_expected),
+                };
+                code = worse(code, row_code);
                 outcomes.push(outcome);
             }
             if !self.json {
-                say(line);
+                print_line(line);
             }
         }
+
         self.print_json(&outcomes)?;
         Ok(interrupt::code(code))
     }
@@ -244,15 +249,13 @@ impl SearchCommand {
             held: case.from_zero.then_some(0),
             seeds: &seeds,
         };
-        let mut line = LiveLine::new();
-        let started = present();
+
+        let mut line = ProgressLine::new();
+        let started = now();
         let result = search(&searched, &case.bounds, &mut |so_far| {
-            line.tell(|| {
-                let Census {
-                    operations, states, ..
-                } = so_far;
-                let (operations, states) =
-                    (counted(operations, "operation"), counted(states, "state"));
+            line.update(|| {
+                let operations = counted(so_far.operations, "operation");
+                let states = counted(so_far.states, "state");
                 format!(
                     "{}, {}: programs of {operations}, {states}",
                     case.label, case.rule
@@ -261,6 +264,7 @@ impl SearchCommand {
             interrupt::flow()
         });
         line.finish();
+
         let (verdict, census) =
             result.map_err(|error| Exit::usage(format!("{}: {error}", case.label)))?;
         Ok(Outcome {
@@ -272,11 +276,11 @@ impl SearchCommand {
     }
 
     /// True unless the outcome contradicts the expected verdict of the row. Bounds that are too small contradict nothing.
-    fn is_as_claimed(&self, row: &Row, outcome: &Outcome) -> bool {
-        let right = row.is_right(outcome.case.rule, self.lose);
+    fn is_as_expected(&self, row: &Row, outcome: &Outcome) -> bool {
+        let is_correct = row.is_correct(outcome.case.rule, self.lose);
         match outcome.verdict {
-            Verdict::Right => right || self.operations < 3 || self.nodes < 2 || self.lose > 0,
-            Verdict::Wrong(_) => !right,
+            Verdict::Right => is_correct || self.operations < 3 || self.nodes < 2 || self.lose > 0,
+            Verdict::Wrong(_) => !is_correct,
             Verdict::GivenUp => true,
         }
     }
@@ -288,45 +292,50 @@ impl SearchCommand {
             census,
             seconds,
         } = outcome;
-        say(Paint::of_stdout().bold(&format!(
+
+        print_line(Paint::of_stdout().bold(&format!(
             "{} over seq-kv, {}",
             case.label,
-            in_words(case.rule)
+            describe_rule(case.rule)
         )));
         let attempts = counted(self.attempts, "attempt");
-        say(format!(
+        print_line(format!(
             "bounds       {}; up to {attempts} per retry loop",
             self.bounds()
         ));
-        say(format!("required     {}", demanded(case.kind)));
+        print_line(format!("required     {}", requirement(case.kind)));
+
         match verdict {
-            Verdict::Right => say(format!(
+            Verdict::Right => print_line(format!(
                 "right        all {} executions",
                 grouped(census.executions)
             )),
-            Verdict::Wrong(found) => say(format!(
+            Verdict::Wrong(found) => print_line(format!(
                 "wrong        after {}, in {}; nothing shorter is wrong\n\n{found}",
                 counted(found.operations, "client operation"),
                 counted(found.steps, "step")
             )),
-            Verdict::GivenUp if interrupt::is_asked() => {
-                say("unknown      interrupted; no error in the executions searched so far");
+            Verdict::GivenUp if interrupt::is_requested() => {
+                print_line("unknown      interrupted; no error in the executions searched so far");
             }
-            Verdict::GivenUp => say("unknown      there are more states than --states allows"),
+            Verdict::GivenUp => {
+                print_line("unknown      there are more states than --states allows")
+            }
         }
+
         if census.unanswered > 0 {
-            say(format!(
+            print_line(format!(
                 "UNANSWERED   {} executions end with an unanswered request",
                 grouped(census.unanswered)
             ));
         }
         if census.cut > 0 {
-            say(format!(
+            print_line(format!(
                 "truncated    {} executions ended because no more timers may fire",
                 grouped(census.cut)
             ));
         }
-        say(format!(
+        print_line(format!(
             "searched     {} programs, {} states, {} sums read; {seconds:.1} s\n",
             grouped(census.programs.into()),
             grouped(census.states.into()),
@@ -346,7 +355,7 @@ impl SearchCommand {
             "attempts": self.attempts,
             "results": outcomes.iter().map(Outcome::to_json).collect::<Vec<_>>(),
         });
-        say(serde_json::to_string_pretty(&document).map_err(Exit::crash)?);
+        print_line(serde_json::to_string_pretty(&document).map_err(Exit::crash)?);
         Ok(())
     }
 }
@@ -358,7 +367,7 @@ const fn property(kind: BuiltIn) -> Property {
     }
 }
 
-fn demanded(kind: BuiltIn) -> &'static str {
+fn requirement(kind: BuiltIn) -> &'static str {
     match property(kind) {
         Property::Linearizable => {
             "every operation takes effect at one moment between its beginning and its end"
@@ -369,7 +378,7 @@ fn demanded(kind: BuiltIn) -> &'static str {
     }
 }
 
-const fn in_words(rule: Rule) -> &'static str {
+const fn describe_rule(rule: Rule) -> &'static str {
     match rule {
         Rule::Definition => "sequentially consistent by definition",
         Rule::Maelstrom => "like Maelstrom's store",
@@ -394,7 +403,7 @@ impl Outcome {
         }
     }
 
-    fn in_short(&self) -> String {
+    fn summary(&self) -> String {
         match &self.verdict {
             Verdict::Right => format!("right: all {} executions", grouped(self.census.executions)),
             Verdict::Wrong(found) => {
@@ -404,7 +413,7 @@ impl Outcome {
                     counted(found.steps, "step")
                 )
             }
-            Verdict::GivenUp if interrupt::is_asked() => "unknown: interrupted".into(),
+            Verdict::GivenUp if interrupt::is_requested() => "unknown: interrupted".into(),
             Verdict::GivenUp => "unknown: too many states".into(),
         }
     }
@@ -426,11 +435,12 @@ impl Outcome {
             }),
             Verdict::Right | Verdict::GivenUp => Json::Null,
         };
+
         json!({
             "node": case.label,
             "store": case.rule.to_string(),
             "from-zero": case.from_zero,
-            "demanded": demanded(case.kind),
+            "demanded": requirement(case.kind),
             "verdict": match verdict {
                 Verdict::Right => "right",
                 Verdict::Wrong(_) => "wrong",
@@ -466,9 +476,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_parted_at_thousands() {
-        let parted = [0, 999, 1000, 12_345, 1_234_567].map(grouped);
-        assert_eq!(parted, ["0", "999", "1,000", "12,345", "1,234,567"]);
+    fn numbers_have_thousands_separators() {
+        let formatted = [0, 999, 1000, 12_345, 1_234_567].map(grouped);
+        assert_eq!(formatted, ["0", "999", "1,000", "12,345", "1,234,567"]);
     }
 
     #[test]

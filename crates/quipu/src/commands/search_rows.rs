@@ -7,25 +7,25 @@ pub(super) struct Row {
     pub(super) name: &'static str,
     /// The command-line arguments that select it.
     pub(super) node: &'static [&'static str],
-    right: Right,
+    correct_on: CorrectOn,
 }
 
 /// The stores on which a counter is correct.
 #[derive(Clone, Copy)]
-enum Right {
-    Nowhere,
+enum CorrectOn {
+    NoStore,
     /// On Maelstrom's store, if no reply is lost.
-    OnMaelstromsUnlessLost,
-    OnMaelstroms,
-    Everywhere,
+    MaelstromWithoutLoss,
+    Maelstrom,
+    AllStores,
 }
 
 impl Row {
     /// The bounds of a row. They are lower for `chain`, whose nodes wait for each other: each additional operation or timer
     /// would take minutes. The name of the row states its bounds.
     pub(super) fn within(&self, bounds: Bounds) -> Bounds {
-        match self.right {
-            Right::Everywhere => Bounds {
+        match self.correct_on {
+            CorrectOn::AllStores => Bounds {
                 operations: bounds.operations.min(3),
                 timers: 0,
                 ..bounds
@@ -35,76 +35,84 @@ impl Row {
     }
 
     /// True if the counter should be correct when up to `lose` replies are lost.
-    pub(super) const fn is_right(&self, rule: Rule, lose: u8) -> bool {
-        match self.right {
-            Right::Nowhere => false,
-            Right::OnMaelstromsUnlessLost => matches!(rule, Rule::Maelstrom) && lose == 0,
-            Right::OnMaelstroms => matches!(rule, Rule::Maelstrom),
-            Right::Everywhere => true,
+    pub(super) const fn is_correct(&self, rule: Rule, lose: u8) -> bool {
+        match self.correct_on {
+            CorrectOn::NoStore => false,
+            CorrectOn::MaelstromWithoutLoss => matches!(rule, Rule::Maelstrom) && lose == 0,
+            CorrectOn::Maelstrom => matches!(rule, Rule::Maelstrom),
+            CorrectOn::AllStores => true,
         }
     }
 }
 
-const fn row(name: &'static str, node: &'static [&'static str], right: Right) -> Row {
-    Row { name, node, right }
+const fn row(name: &'static str, node: &'static [&'static str], correct_on: CorrectOn) -> Row {
+    Row {
+        name,
+        node,
+        correct_on,
+    }
 }
 
 pub(super) const ROWS: &[Row] = &[
-    row("read, add, write", &["--node", "lossy"], Right::Nowhere),
-    row("CAS loop, plain read", &["--node", "cas"], Right::Nowhere),
+    row("read, add, write", &["--node", "lossy"], CorrectOn::NoStore),
+    row(
+        "CAS loop, plain read",
+        &["--node", "cas"],
+        CorrectOn::NoStore,
+    ),
     row(
         "CAS loop, identity CAS as read check",
         &["--node", "cas", "--fence", "identity"],
-        Right::Nowhere,
+        CorrectOn::NoStore,
     ),
     row(
         "CAS loop, constant written before read",
         &["--node", "cas", "--fence", "constant"],
-        Right::Nowhere,
+        CorrectOn::NoStore,
     ),
     row(
         "CAS loop, random 0..99 before read",
         &["--node", "cas", "--fence", "random"],
-        Right::Nowhere,
+        CorrectOn::NoStore,
     ),
     row(
         "CAS loop, fresh value before read",
         &["--node", "cas", "--fence", "fresh"],
-        Right::OnMaelstroms,
+        CorrectOn::Maelstrom,
     ),
     row(
         "key per node, plain reads",
         &["--node", "keys"],
-        Right::Nowhere,
+        CorrectOn::NoStore,
     ),
     row(
         "key per node, fresh value before reads",
         &["--node", "keys", "--fence", "fresh"],
-        Right::OnMaelstromsUnlessLost,
+        CorrectOn::MaelstromWithoutLoss,
     ),
     row(
         "lock in the store, no fencing",
         &["--node", "locked", "--no-fencing"],
-        Right::OnMaelstromsUnlessLost,
+        CorrectOn::MaelstromWithoutLoss,
     ),
     row(
         "lock in the store",
         &["--node", "locked"],
-        Right::OnMaelstroms,
+        CorrectOn::Maelstrom,
     ),
     row(
         "slots without the swap before reads",
         &["--node", "slots", "--without", "barrier"],
-        Right::Nowhere,
+        CorrectOn::NoStore,
     ),
     row(
         "own key by CAS, then the others' (slots)",
         &["--node", "slots"],
-        Right::OnMaelstroms,
+        CorrectOn::Maelstrom,
     ),
     row(
         "one CAS chain, reads by CAS (chain); up to 3 operations, no timer fires",
         &["--node", "chain"],
-        Right::Everywhere,
+        CorrectOn::AllStores,
     ),
 ];

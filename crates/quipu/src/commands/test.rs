@@ -15,13 +15,13 @@ use quipu_harness::run::{run, simulate_watched};
 use quipu_harness::world::{MakeNode, World};
 use quipu_sim::TraceKind;
 
-use super::report::{Labels, Style, folder, goes_on};
+use super::report::{Labels, Style, create_run_dir, should_continue};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::server_flags::ServerFlags;
-use crate::terminal::{LiveLine, complain};
-use crate::test_flags::{Stock, TestFlags, as_typed, command_words};
+use crate::terminal::{ProgressLine, eprint_line};
+use crate::test_flags::{TestDefaults, TestFlags, option_args, shell_command};
 pub(crate) use program::ProgramFlags;
 pub(crate) use subject::{Subject, Tested, with_command};
 pub(crate) use virtual_program::Repeat;
@@ -83,10 +83,10 @@ impl TestCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
         let mut options = self
             .test
-            .options(self.program.stock(self.servers.stock())?)?;
+            .options(self.program.defaults(self.servers.defaults())?)?;
         self.servers.schedule_faults(&mut options)?;
         if let Some(flag) = self.servers.given() {
-            self.node.refuse_with(flag)?;
+            self.node.reject_with(flag)?;
             self.servers.check(&options)?;
             if self.program.is_virtual {
                 return Err(Exit::usage(format!(
@@ -96,6 +96,7 @@ impl TestCommand {
         } else {
             self.subject().check(options.workload)?;
         }
+
         interrupt::listen();
         for index in 0..self.test_count {
             let out = self.out.as_ref().map(|out| {
@@ -110,8 +111,9 @@ impl TestCommand {
             } else {
                 Repeat::Once
             };
+
             let code = self.run_once(&options, out.as_deref(), repeat)?;
-            if !goes_on(code) {
+            if !should_continue(code) {
                 return Ok(code);
             }
             options.seed = options.seed.wrapping_add(1);
@@ -120,23 +122,29 @@ impl TestCommand {
     }
 
     fn run_once(&self, options: &Options, out: Option<&Path>, repeat: Repeat) -> Result<u8, Exit> {
-        let tested = match self.servers.words().zip(self.servers.label()) {
+        let tested = match self.servers.to_args().zip(self.servers.label()) {
             Some((servers, label)) => {
                 let command = vec!["quipu".to_owned(), "test".into()];
-                let words = [command, command_words(options, Stock::MAELSTROM), servers].concat();
-                let folder = folder(out, options, &label)?;
-                let (run, checked) = self.servers.run(options, &folder)?;
-                let labels = Labels::new(label, as_typed(&words), options, false);
+                let args = [
+                    command,
+                    option_args(options, TestDefaults::MAELSTROM),
+                    servers,
+                ]
+                .concat();
+                let dir = create_run_dir(out, options, &label)?;
+                let (run, checked) = self.servers.run(options, &dir)?;
+                let labels = Labels::new(label, shell_command(&args), options, false);
                 Tested {
                     labels,
                     run,
                     checked,
                     saved: None,
-                    folder,
+                    dir,
                 }
             }
             None => self.subject().run(options, out, repeat)?,
         };
+
         log_net(&tested.run, self.log_net_send, self.log_net_recv);
         tested.finished(options).report(if self.json {
             Style::Json
@@ -166,7 +174,7 @@ pub(crate) fn run_in_virtual_time(
     .map_err(Exit::crash)
 }
 
-/// Runs a test in a world in real time, and shows its progress.
+/// Runs a test against processes or servers in real time, and shows its progress.
 pub(crate) fn run_in_real_time(options: &Options, world: &mut dyn World) -> Result<Run, Exit> {
     with_progress(interrupt::flow, |watch| {
         run(options, &Plan::Random, world, watch)
@@ -182,14 +190,15 @@ fn with_progress<T>(
     stop: Stop,
     run: impl FnOnce(&mut dyn FnMut(Progress<'_>) -> ControlFlow<()>) -> T,
 ) -> T {
-    let mut line = LiveLine::new();
-    let (mut elapsed, mut prefix) = (Duration::ZERO, "");
+    let mut line = ProgressLine::new();
+    let mut elapsed = Duration::ZERO;
+    let mut prefix = "";
     let result = run(&mut |progress: Progress<'_>| {
         // The time starts again when a seed runs for the second time.
         if std::mem::replace(&mut elapsed, progress.elapsed) > progress.elapsed {
             prefix = "checking that the seed repeats: ";
         }
-        line.tell(|| format!("{prefix}{}", words(&progress)));
+        line.update(|| format!("{prefix}{}", describe_progress(&progress)));
         stop()
     });
     line.finish();
@@ -199,26 +208,19 @@ fn with_progress<T>(
 /// Prints the sent or received messages to stderr.
 fn log_net(run: &Run, sent: bool, received: bool) {
     for event in &run.trace {
-        let wanted = match event.kind {
-            TraceKind::Sent => sent,
-            TraceKind::Received => received,
-            _ => false,
+        let direction = match event.kind {
+            TraceKind::Sent if sent => "send",
+            TraceKind::Received if received => "recv",
+            _ => continue,
         };
-        if wanted {
-            let word = if event.kind == TraceKind::Sent {
-                "send"
-            } else {
-                "recv"
-            };
-            complain(format!(
-                "{} {word} {} -> {}: {}",
-                event.at, event.from, event.to, event.label
-            ));
-        }
+        eprint_line(format!(
+            "{} {direction} {} -> {}: {}",
+            event.at, event.from, event.to, event.label
+        ));
     }
 }
 
-fn words(progress: &Progress<'_>) -> String {
+fn describe_progress(progress: &Progress<'_>) -> String {
     let phase = match progress.phase {
         Phase::Load => "load",
         Phase::Recovery => "recovery",
@@ -230,6 +232,7 @@ fn words(progress: &Progress<'_>) -> String {
     } else {
         progress.active_faults.join("; ")
     };
+
     format!(
         "{:5.1} s {phase}: {} succeeded, {} failed or timed out, {} waiting; {faults}",
         progress.elapsed.as_secs_f64(),

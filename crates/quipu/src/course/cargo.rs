@@ -13,66 +13,63 @@ use quipu_harness::world::lockstep::user_cache;
 use serde_json::Value as Json;
 
 use super::project::Project;
-use super::toolchain::Build;
+use super::toolchain::{Build, BuildError};
 
 const LOCKFILE: &str = "Cargo.lock";
 
 /// Builds the project, and returns the path of its own copy of the binary.
-pub(super) fn build(build: &Build) -> Result<PathBuf, String> {
+pub(super) fn build(build: &Build) -> Result<PathBuf, BuildError> {
     let project = &build.project;
     let shared = directory(project)?;
-    let lock = File::create(shared.join("lock")).map_err(failed(&shared))?;
-    lock.lock().map_err(failed(&shared))?;
+    let lock = File::create(shared.join("lock")).map_err(write_error(&shared))?;
+    lock.lock().map_err(write_error(&shared))?;
 
     // With the versions of the previous project, a build needs no network and finds its dependencies compiled.
-    let (own_versions, shared_versions) = (project.path(LOCKFILE), shared.join(LOCKFILE));
-    if !own_versions.exists() && shared_versions.exists() {
-        fs::copy(&shared_versions, &own_versions).map_err(failed(&own_versions))?;
+    let own_lockfile = project.path(LOCKFILE);
+    let shared_lockfile = shared.join(LOCKFILE);
+    if !own_lockfile.exists() && shared_lockfile.exists() {
+        fs::copy(&shared_lockfile, &own_lockfile).map_err(write_error(&own_lockfile))?;
     }
     let target = shared.join("target");
-    take_over(build, &target)?;
-    if !shared_versions.exists() {
-        build.note("building the dependencies, which only the first Rust project does");
+    clean_if_project_changed(build, &target)?;
+    if !shared_lockfile.exists() {
+        build.set_activity("building the dependencies, which only the first Rust project does");
     }
     let artifact = compile(build, &target)?;
     // Without this copy, the next project resolves its versions itself.
-    let _ = fs::copy(&own_versions, &shared_versions);
+    let _ = fs::copy(&own_lockfile, &shared_lockfile);
 
     // Renaming also replaces a binary that is running.
-    let (draft, binary) = (
-        project.path(".quipu/solution.new"),
-        project.path(".quipu/solution"),
-    );
-    fs::copy(artifact, &draft)
-        .and_then(|_| fs::rename(&draft, &binary))
-        .map_err(failed(&binary))?;
+    let temporary = project.path(".quipu/solution.new");
+    let binary = project.path(".quipu/solution");
+    fs::copy(artifact, &temporary)
+        .and_then(|_| fs::rename(&temporary, &binary))
+        .map_err(write_error(&binary))?;
     Ok(binary)
 }
 
 /// Creates `$XDG_CACHE_HOME/quipu/cargo` or `~/.cache/quipu/cargo`, or else a directory in the project.
-fn directory(project: &Project) -> Result<PathBuf, String> {
+fn directory(project: &Project) -> Result<PathBuf, BuildError> {
     let own = project.path(".quipu/cargo");
     let cache = user_cache().map(|cache| cache.join("cargo"));
-    fs::create_dir_all(project.path(".quipu")).map_err(failed(&own))?;
+    fs::create_dir_all(project.path(".quipu")).map_err(write_error(&own))?;
 
     let directory = cache
         .filter(|cache| fs::create_dir_all(cache).is_ok())
         .unwrap_or(own);
     fs::create_dir_all(&directory)
         .and_then(|()| fs::canonicalize(&directory))
-        .map_err(failed(&directory))
+        .map_err(write_error(&directory))
 }
 
 /// Makes Cargo forget the package if another project was built last.
 ///
-/// The mark is in both directories, so it also tells apart two projects that have had the same path.
-fn take_over(build: &Build, target: &Path) -> Result<(), String> {
+/// The marker file is in both directories, so it also distinguishes two projects that have had the same path.
+fn clean_if_project_changed(build: &Build, target: &Path) -> Result<(), BuildError> {
     let project = &build.project;
-    let (own, shared) = (
-        project.path(".quipu/cargo-mark"),
-        target.with_file_name("mark"),
-    );
-    let path = fs::canonicalize(&project.directory).map_err(failed(&project.directory))?;
+    let own = project.path(".quipu/cargo-mark");
+    let shared = target.with_file_name("mark");
+    let path = fs::canonicalize(&project.directory).map_err(write_error(&project.directory))?;
     let mark = path.as_os_str().as_encoded_bytes();
     if [&own, &shared]
         .iter()
@@ -97,12 +94,12 @@ fn take_over(build: &Build, target: &Path) -> Result<(), String> {
         }
         build.run(&mut command)?;
     }
-    [&own, &shared]
-        .iter()
-        .try_for_each(|file| fs::write(file, mark).map_err(failed(file)))
+
+    fs::write(&own, mark).map_err(write_error(&own))?;
+    fs::write(&shared, mark).map_err(write_error(&shared))
 }
 
-fn compile(build: &Build, target: &Path) -> Result<PathBuf, String> {
+fn compile(build: &Build, target: &Path) -> Result<PathBuf, BuildError> {
     let has_colour = stderr().is_terminal() && env::var_os("NO_COLOR").is_none();
     let colour = if has_colour {
         "--color=always"
@@ -119,19 +116,19 @@ fn compile(build: &Build, target: &Path) -> Result<PathBuf, String> {
     let messages = build.run(command.arg("--target-dir").arg(target))?;
 
     let executable = |line| {
-        Some(
-            serde_json::from_str::<Json>(line).ok()?["executable"]
-                .as_str()?
-                .into(),
-        )
+        let message: Json = serde_json::from_str(line).ok()?;
+        message["executable"].as_str().map(PathBuf::from)
     };
     messages
         .lines()
         .rev()
         .find_map(executable)
-        .ok_or_else(|| "`cargo build` has built no program".into())
+        .ok_or(BuildError::NoExecutable)
 }
 
-fn failed(path: &Path) -> impl Fn(io::Error) -> String {
-    move |error| format!("cannot write {}: {error}", path.display())
+fn write_error(path: &Path) -> impl Fn(io::Error) -> BuildError {
+    move |source| BuildError::Write {
+        path: path.to_owned(),
+        source,
+    }
 }

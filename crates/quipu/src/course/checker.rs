@@ -1,4 +1,4 @@
-//! Builds a project, and gives its verdict.
+//! Builds a project, and checks it against its task or challenge.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -18,7 +18,7 @@ use super::project::{Project, failed};
 use super::{child, page, toolchain};
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::{LiveLine, Paint, say};
+use crate::terminal::{Paint, ProgressLine, print_line};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -27,7 +27,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Settings {
     /// The number of seeds, if not the usual one.
     pub(crate) seeds: Option<u64>,
-    /// True if the failure of a task is made short.
+    /// True if the failure of a task is shrunk.
     pub(crate) shrinks: bool,
     /// True if a challenge reports in JSON, and prints nothing.
     pub(crate) as_json: bool,
@@ -51,18 +51,19 @@ pub(crate) struct Outcome {
     challenge: Json,
 }
 
-/// Checks a project, and records it if it is solved. `stop` is asked between runs, and can end the check.
+/// Checks a project, and records it if it is solved. `stop` is polled between runs, and can end the check.
 pub(crate) fn check(
     project: &Project,
     settings: Settings,
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, Exit> {
     toolchain::find(project.language).map_err(Exit::usage)?;
+
     let outcome = match (toolchain::build(project), project.exercise) {
-        _ if interrupt::is_asked() => Outcome::of(Status::Interrupted, Vec::new()),
-        (Err(printed), _) => Outcome::of(
+        _ if interrupt::is_requested() => Outcome::of(Status::Interrupted, Vec::new()),
+        (Err(error), _) => Outcome::of(
             Status::DoesNotBuild,
-            printed.lines().map(str::to_owned).collect(),
+            error.to_string().lines().map(str::to_owned).collect(),
         ),
         (Ok((_, runtime)), Exercise::Task(task)) => {
             check_task(project, task, runtime, settings, stop)?
@@ -71,8 +72,9 @@ pub(crate) fn check(
             check_challenge(challenge, &program, settings, stop)?
         }
     };
+
     if outcome.is_solved() {
-        Progress::of_user(true).note_solved(project.exercise);
+        Progress::of_user(true).record_solved(project.exercise);
     }
     Ok(outcome)
 }
@@ -87,20 +89,14 @@ fn check_task(
     let rules = Rules::parse(task.json).map_err(Exit::crash)?;
     let subject = Subject::program(Program::new(runtime, STEP_TIMEOUT));
     let seeds = settings.seeds.unwrap_or(grade::PROGRAM_RUNS);
-    let mut line = LiveLine::new();
+
+    let mut line = ProgressLine::new();
     let grade = grade::grade(&subject, &rules, seeds, &mut |progress| {
-        line.tell(|| match progress {
-            grade::Progress {
-                stage,
-                done: 0,
-                total: 0,
-            } => stage.to_owned(),
-            grade::Progress {
-                stage,
-                done,
-                total: 0,
-            } => format!("{stage}: run {done}"),
-            grade::Progress { stage, done, total } => format!("{stage}: {done} of {total}"),
+        let grade::Progress { stage, done, total } = progress;
+        line.update(|| match (done, total) {
+            (0, 0) => stage.to_owned(),
+            (_, 0) => format!("{stage}: run {done}"),
+            _ => format!("{stage}: {done} of {total}"),
         });
         let skips = !settings.shrinks && progress.stage == grade::SHRINKING;
         if skips || stop() {
@@ -110,7 +106,8 @@ fn check_task(
         }
     });
     line.finish();
-    if interrupt::is_asked() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
+
+    if interrupt::is_requested() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
         return Ok(Outcome::of(Status::Interrupted, Vec::new()));
     }
     if grade.is_solved() && seeds < grade::PROGRAM_RUNS {
@@ -143,8 +140,8 @@ fn check_challenge(
     settings: Settings,
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, Exit> {
-    let unstarted = |error| Exit::crash(format!("cannot start `quipu challenge`: {error}"));
-    let mut command = Command::new(env::current_exe().map_err(unstarted)?);
+    let spawn_error = |error| Exit::crash(format!("cannot start `quipu challenge`: {error}"));
+    let mut command = Command::new(env::current_exe().map_err(spawn_error)?);
     command
         .args(["challenge", &challenge.to_string(), "--virtual", "--bin"])
         .arg(program);
@@ -154,9 +151,10 @@ fn check_challenge(
     }
 
     let output =
-        child::run(&mut command, &|| stop() || interrupt::is_asked()).map_err(unstarted)?;
-    let Some(output) = output.filter(|_| !interrupt::is_asked()) else {
-        return Ok(Outcome::of(Status::Interrupted, Vec::new()));
+        child::run(&mut command, &|| stop() || interrupt::is_requested()).map_err(spawn_error)?;
+    let output = match output {
+        Some(output) if !interrupt::is_requested() => output,
+        _ => return Ok(Outcome::of(Status::Interrupted, Vec::new())),
     };
     Ok(Outcome {
         status: if output.status.success() {
@@ -187,7 +185,7 @@ impl Outcome {
         self.status == Status::Interrupted
     }
 
-    /// The flag of the command that helps next, and a word for it.
+    /// Returns the label and the flag of the command that the learner should run next.
     pub(crate) const fn next_step(&self) -> Option<(&'static str, &'static str)> {
         match self.status {
             Status::Solved => Some(("Next", "--next")),
@@ -224,22 +222,24 @@ impl Outcome {
 
     /// Prints the verdict. A solved exercise also gets its explanation and the learner's progress.
     pub(crate) fn print(&self, project: &Project) {
-        let (paint, label) = (Paint::of_stdout(), project.exercise.label());
+        let paint = Paint::of_stdout();
+        let label = project.exercise.label();
         let reason = match self.status {
             Status::Interrupted => return,
             Status::Unconfirmed => {
                 let seeds = grade::PROGRAM_RUNS;
-                return say(format!(
+                return print_line(format!(
                     "No failure was found. Solving {label} takes at least {seeds} seeds."
                 ));
             }
             Status::DoesNotBuild => ": the program does not build",
             Status::Solved | Status::Failed => "",
         };
-        self.lines.iter().for_each(say);
-        say("");
+
+        self.lines.iter().for_each(print_line);
+        print_line("");
         if !self.is_solved() {
-            return say(paint.coloured(
+            return print_line(paint.coloured(
                 Validity::Invalid,
                 &format!("You have not solved {label} yet{reason}."),
             ));
@@ -254,17 +254,18 @@ impl Outcome {
                 project.exercise.text().section(name).as_deref(),
             ));
         }
-        say(paint.coloured(Validity::Valid, &format!("You have solved {label}.")));
-        say(Progress::of_user(true).summary());
+        print_line(paint.coloured(Validity::Valid, &format!("You have solved {label}.")));
+        print_line(Progress::of_user(true).summary());
     }
 }
 
 /// Writes the project of the next unsolved exercise, unless it exists, and prints its text.
 pub(crate) fn start_next(project: &Project) -> Result<Option<Project>, Exit> {
     let Some(exercise) = Progress::of_user(true).next(Some(project.exercise)) else {
-        say("You have solved all other tasks and challenges.");
+        print_line("You have solved all other tasks and challenges.");
         return Ok(None);
     };
+
     let mut next = project.sibling(exercise);
     if next.exists() {
         next = Project::find(&next.directory)?;

@@ -9,10 +9,10 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// The time between two calls of `stop`.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The time that a stopped process has to end, before it is killed.
-const GRACE: Duration = Duration::from_secs(2);
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// Runs a command without input, and collects its piped output. Returns `None` if `stop` has ended it.
 pub(crate) fn run(command: &mut Command, stop: &dyn Fn() -> bool) -> io::Result<Option<Output>> {
@@ -20,8 +20,9 @@ pub(crate) fn run(command: &mut Command, stop: &dyn Fn() -> bool) -> io::Result<
     let process = Pid::from_child(&child);
     let (sender, ended) = mpsc::channel();
     thread::spawn(move || sender.send(child.wait_with_output()));
+
     while !stop() {
-        match ended.recv_timeout(POLL) {
+        match ended.recv_timeout(POLL_INTERVAL) {
             Ok(output) => return output.map(Some),
             Err(RecvTimeoutError::Timeout) => {}
             Err(error) => return Err(io::Error::other(error)),
@@ -30,7 +31,7 @@ pub(crate) fn run(command: &mut Command, stop: &dyn Fn() -> bool) -> io::Result<
 
     // A signal fails only if the process has ended.
     let _ = kill_process(process, Signal::TERM);
-    if ended.recv_timeout(GRACE).is_err() {
+    if ended.recv_timeout(GRACE_PERIOD).is_err() {
         let _ = kill_process(process, Signal::KILL);
     }
     Ok(None)

@@ -12,14 +12,14 @@ use quipu_lessons::task::{self, Exercise, Language};
 use super::progress::Progress;
 use super::project::{Project, failed};
 use crate::exit::Exit;
-use crate::terminal::{Paint, say, text_width};
+use crate::terminal::{Paint, print_line, text_width};
 
 /// Prints Markdown, followed by an empty line.
 pub(crate) fn print(markdown: &str) {
     let paint = Paint::of_stdout();
     plain::markdown(markdown, text_width(), &|text| paint.bold(text))
         .iter()
-        .for_each(say);
+        .for_each(print_line);
 }
 
 /// Prints a project's exercise and the messages of its workload.
@@ -35,7 +35,7 @@ pub(crate) fn print_first_steps(project: &Project) {
         project.source().display(),
         project.path("README.md").display()
     ));
-    say(format!("    {}", project.check_command(&["--watch"])));
+    print_line(format!("    {}", project.check_command(&["--watch"])));
 }
 
 /// Prints the hints that the learner has seen, and one more.
@@ -53,9 +53,9 @@ pub(crate) fn print_hints(project: &Project) -> Result<(), Exit> {
         print(&format!("Hint {} of {}: {hint}", index + 1, hints.len()));
     }
     if count == hints.len() {
-        say("There are no more hints.");
+        print_line("There are no more hints.");
         if project.exercise.solution(project.language).is_some() {
-            say(format!(
+            print_line(format!(
                 "`{}` prints the solution.",
                 project.check_command(&["--solution"])
             ));
@@ -66,26 +66,28 @@ pub(crate) fn print_hints(project: &Project) -> Result<(), Exit> {
 
 /// Prints all tasks and challenges, and marks the solved ones.
 pub(crate) fn print_list(progress: &Progress) {
-    let (paint, solved) = (Paint::of_stdout(), progress.solved());
+    let paint = Paint::of_stdout();
+    let solved = progress.solved();
     let print_part = |title: &str, exercises: Vec<Exercise>| {
         if exercises.is_empty() {
             return;
         }
-        say(paint.bold(title));
+        print_line(paint.bold(title));
         for exercise in exercises {
             let mark = if solved.contains(&exercise.id()) {
                 "done"
             } else {
                 ""
             };
-            say(format!(
+            print_line(format!(
                 "{mark:>4}  {:<18}{}",
                 exercise.id(),
                 exercise.title()
             ));
         }
-        say("");
+        print_line("");
     };
+
     for part in task::parts() {
         print_part(&part.title, part.tasks().map(Exercise::Task).collect());
     }
@@ -93,7 +95,7 @@ pub(crate) fn print_list(progress: &Progress) {
         "Gossip Glomers",
         Challenge::all().map(Exercise::Challenge).collect(),
     );
-    say(progress.summary());
+    print_line(progress.summary());
 }
 
 /// Returns the README of a project.
@@ -102,6 +104,7 @@ pub(crate) fn readme(exercise: Exercise, language: Language) -> Result<String, E
         mut markdown,
         has_stores,
     } = Statement::of(exercise)?;
+
     let source = language.source_path();
     let _ = write!(
         markdown,
@@ -157,7 +160,7 @@ impl Statement {
                 "# {} ({})\n\n{}\n\n",
                 exercise.title(),
                 exercise.label(),
-                text.problem()
+                text.error()
             ),
             section("Task", text.section("Task").as_deref()),
             section("The test", conditions.as_deref()),

@@ -1,4 +1,4 @@
-//! The completed lessons and solved exercises: one per line, in a file in the user's state folder.
+//! The completed lessons and solved exercises: one per line, in a file in the user's state directory.
 //!
 //! A lesson's line is its name. An exercise's line is `solved` and its id.
 //! If the file cannot be read or written, the list is empty and no error is reported.
@@ -17,17 +17,17 @@ const SOLVED: &str = "solved ";
 pub(crate) struct Progress(Option<PathBuf>);
 
 impl Progress {
-    /// In `$XDG_STATE_HOME/quipu`, or `~/.local/state/quipu`.
-    pub(crate) fn of_user(wanted: bool) -> Self {
+    /// Returns the list in `$XDG_STATE_HOME/quipu` or `~/.local/state/quipu`. A disabled list is always empty.
+    pub(crate) fn of_user(is_enabled: bool) -> Self {
+        if !is_enabled {
+            return Self(None);
+        }
+
         let given = var_os("XDG_STATE_HOME")
             .map(PathBuf::from)
             .filter(|path| path.is_absolute());
         let state = given.or_else(|| Some(Path::new(&var_os("HOME")?).join(".local/state")));
-        Self(
-            state
-                .filter(|_| wanted)
-                .map(|state| state.join("quipu").join("lessons")),
-        )
+        Self(state.map(|state| state.join("quipu").join("lessons")))
     }
 
     /// The lines of the file, among them the names of the completed lessons.
@@ -51,7 +51,8 @@ impl Progress {
 
     /// Returns the first unsolved exercise after `current`, or else the first one before it.
     pub(crate) fn next(&self, current: Option<Exercise>) -> Option<Exercise> {
-        let (solved, current) = (self.solved(), current.map(Exercise::id));
+        let solved = self.solved();
+        let current = current.map(Exercise::id);
         let is_current = |exercise: &Exercise| Some(exercise.id()) == current;
         let later = Exercise::all().skip_while(|exercise| !is_current(exercise));
         later
@@ -69,7 +70,9 @@ impl Progress {
             .iter()
             .filter(|task| solved.contains(task.id))
             .count();
-        let (task_count, count) = (task::all().len(), Exercise::all().count());
+
+        let task_count = task::all().len();
+        let count = Exercise::all().count();
         format!(
             "Solved: {tasks} of {task_count} tasks, {} of {} challenges.",
             all - tasks,
@@ -78,12 +81,12 @@ impl Progress {
     }
 
     /// Records a solved exercise.
-    pub(crate) fn note_solved(&self, exercise: Exercise) {
-        self.note(&format!("{SOLVED}{}", exercise.id()));
+    pub(crate) fn record_solved(&self, exercise: Exercise) {
+        self.record_line(&format!("{SOLVED}{}", exercise.id()));
     }
 
-    /// Records a lesson whose claims were all confirmed.
-    pub(crate) fn note(&self, name: &str) {
+    /// Appends a line, unless the file has it. A lesson's line is its name.
+    pub(crate) fn record_line(&self, name: &str) {
         let Some(path) = &self.0 else { return };
         if !self.done().contains(name) {
             // Appending loses no line of a command that runs at the same time.

@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 
 use super::page;
 use crate::exit::Exit;
-use crate::test_flags::{as_typed, program_name};
+use crate::test_flags::{program_name, shell_command};
 
 const MARKER: &str = "quipu.json";
 
@@ -20,8 +20,11 @@ const BYTE_ORDER_MARK: &str = "\u{feff}";
 /// Directories that builds and runs create, besides the hidden ones.
 const GENERATED: [&str; 4] = ["__pycache__", "node_modules", "store", "target"];
 
+/// The extensions of modules and manifests, which count as sources besides the language's own.
+const OTHER_EXTENSIONS: [&str; 5] = ["cjs", "mjs", "mod", "sum", "toml"];
+
 /// The number of directory levels that are searched for sources.
-const DEPTH_MAX: usize = 8;
+const MAX_DEPTH: usize = 8;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Project {
@@ -60,6 +63,7 @@ impl Project {
                 program_name()
             )));
         };
+
         let directory = relative(root);
         let marker = directory.join(MARKER);
         let text = fs::read(&marker).map_err(|error| failed("read", &marker, &error))?;
@@ -86,11 +90,16 @@ impl Project {
         })
     }
 
-    /// Returns the project that is run through this file, which Quipu has written or built. Its name tells nothing.
+    /// Returns the project of a generated entry point, such as `runtime/main.py`. The file's own name is the same in
+    /// all projects.
     pub(crate) fn of_entry_point(path: &Path) -> Option<Self> {
         let parent = path.parent()?;
         let is_generated = parent.ends_with("runtime") || parent.ends_with(".quipu");
-        Self::find(path).ok().filter(|_| is_generated)
+        if is_generated {
+            Self::find(path).ok()
+        } else {
+            None
+        }
     }
 
     /// Writes the project with the starter. Changes nothing if one of its files exists.
@@ -98,23 +107,25 @@ impl Project {
         self.write(&self.files()?)
     }
 
-    /// Does the same, but with the learner's sources from an earlier project.
-    pub(crate) fn create_from(&self, earlier: &Self) -> Result<(), Exit> {
+    /// Like [`Self::create`], but copies the learner's sources from a previous project.
+    pub(crate) fn create_from(&self, previous: &Self) -> Result<(), Exit> {
         let mut files = self.files()?;
-        for path in earlier.sources() {
+        for path in previous.sources() {
             let text = fs::read_to_string(&path).map_err(|error| failed("read", &path, &error))?;
-            let name = path.strip_prefix(&earlier.directory).unwrap_or(&path);
+            let name = path.strip_prefix(&previous.directory).unwrap_or(&path);
             files.retain(|(known, _)| known != name);
             files.push((name.to_owned(), text));
         }
         self.write(&files)
     }
 
-    /// Moves the learner's file to the parent directory, followed by `footer`, and leaves a link to it.
+    /// Moves the learner's file to the parent directory, between `header` and `footer`, and leaves a symlink to it.
     pub(crate) fn expose_source(&self, name: &str, header: &str, footer: &str) -> Result<(), Exit> {
-        let (source, exposed) = (self.source(), self.directory.with_file_name(name));
+        let source = self.source();
+        let exposed = self.directory.with_file_name(name);
         let start = fs::read_to_string(&source).map_err(|error| failed("read", &source, &error))?;
         write_new(&exposed, &format!("{header}{start}{footer}"))?;
+
         let target = "../".repeat(self.language.source_path().split('/').count()) + name;
         fs::remove_file(&source)
             .and_then(|()| symlink(target, &source))
@@ -149,19 +160,19 @@ impl Project {
     /// Returns the source files and manifests, sorted.
     pub(crate) fn sources(&self) -> Vec<PathBuf> {
         let mut found = Vec::new();
-        self.collect_sources(&self.directory, DEPTH_MAX, &mut found);
+        self.collect_sources(&self.directory, MAX_DEPTH, &mut found);
         found.sort();
         found
     }
 
     /// Returns the shell command that runs `quipu check` on this project with some flags.
     pub(crate) fn check_command(&self, flags: &[&str]) -> String {
-        let mut words = vec!["quipu".to_owned(), "check".to_owned()];
-        words.extend(
-            (self.directory != Path::new(".")).then(|| self.directory.display().to_string()),
-        );
-        words.extend(flags.iter().map(|flag| (*flag).to_owned()));
-        as_typed(&words)
+        let mut args = vec!["quipu".to_owned(), "check".to_owned()];
+        if self.directory != Path::new(".") {
+            args.push(self.directory.display().to_string());
+        }
+        args.extend(flags.iter().map(|flag| (*flag).to_owned()));
+        shell_command(&args)
     }
 
     /// Returns the project of another exercise beside this one.
@@ -209,40 +220,34 @@ impl Project {
             )));
         }
         if !self.directory.is_dir() {
-            refuse_existing(&self.directory)?;
+            ensure_absent(&self.directory)?;
         }
-        files
-            .iter()
-            .try_for_each(|(name, _)| refuse_existing(&self.directory.join(name)))?;
-        files
-            .iter()
-            .try_for_each(|(name, text)| write_new(&self.directory.join(name), text))
+        for (name, _) in files {
+            ensure_absent(&self.directory.join(name))?;
+        }
+
+        for (name, text) in files {
+            write_new(&self.directory.join(name), text)?;
+        }
+        Ok(())
     }
 
     fn collect_sources(&self, directory: &Path, depth: usize, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-            let (path, name) = (
-                entry.path(),
-                entry.file_name().to_string_lossy().into_owned(),
-            );
+            let path = entry.path();
+            let name = entry.file_name().to_string_lossy().into_owned();
             if name.starts_with('.') || GENERATED.contains(&name.as_str()) {
                 continue;
             }
+
             let extension = name.rsplit_once('.').unwrap_or_default().1;
+            let is_source =
+                extension == self.language.extension() || OTHER_EXTENSIONS.contains(&extension);
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 if depth > 0 {
                     self.collect_sources(&path, depth - 1, found);
                 }
-            } else if [
-                self.language.extension(),
-                "cjs",
-                "mjs",
-                "mod",
-                "sum",
-                "toml",
-            ]
-            .contains(&extension)
-            {
+            } else if is_source {
                 found.push(path);
             }
         }
@@ -250,7 +255,7 @@ impl Project {
 }
 
 /// Fails if something exists at a path.
-pub(crate) fn refuse_existing(path: &Path) -> Result<(), Exit> {
+pub(crate) fn ensure_absent(path: &Path) -> Result<(), Exit> {
     if path.symlink_metadata().is_err() {
         return Ok(());
     }
@@ -278,23 +283,20 @@ fn write_new(path: &Path, text: &str) -> Result<(), Exit> {
     write().map_err(|error| failed("write", path, &error))
 }
 
-/// Returns an absolute path relative to the current directory, if it is near.
+/// Returns an absolute path relative to the current directory, if it is at most two levels up.
 fn relative(full: &Path) -> PathBuf {
     let current = std::env::current_dir().unwrap_or_default();
-    let near = current
-        .ancestors()
-        .take(3)
-        .enumerate()
-        .find_map(|(levels, ancestor)| {
-            let up = std::iter::repeat_n(std::path::Component::ParentDir, levels);
-            Some(
-                up.chain(full.strip_prefix(ancestor).ok()?.components())
-                    .collect::<PathBuf>(),
-            )
-        });
-    match near {
-        Some(path) if path.as_os_str().is_empty() => ".".into(),
-        Some(path) => path,
-        None => full.to_owned(),
+    for (levels, ancestor) in current.ancestors().take(3).enumerate() {
+        let Ok(below) = full.strip_prefix(ancestor) else {
+            continue;
+        };
+        let up = std::iter::repeat_n(std::path::Component::ParentDir, levels);
+        let path: PathBuf = up.chain(below.components()).collect();
+        return if path.as_os_str().is_empty() {
+            ".".into()
+        } else {
+            path
+        };
     }
+    full.to_owned()
 }

@@ -1,18 +1,19 @@
 //! Finds a language's tools, and builds a project with them.
 
+use std::io;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quipu_harness::world::lockstep::Runtime;
+use quipu_harness::world::lockstep::{Runtime, RuntimeError};
 use quipu_lessons::task::Language;
 
 use super::project::Project;
 use super::{cargo, child};
 use crate::interrupt;
-use crate::terminal::{LiveLine, complain, present};
+use crate::terminal::{ProgressLine, eprint_line, now};
 use crate::test_flags::program_name;
 
 /// The time that a tool has to print its version.
@@ -36,21 +37,98 @@ const JAVASCRIPT_SYNTAX_CHECK: &str = r#"
         process.exit(1);
     }"#;
 
-/// A program, the argument that prints its version, the oldest version that works, and its source.
-struct Tool(&'static str, &'static str, [u32; 2], &'static str);
+/// A program that a language needs.
+#[derive(Clone, Copy, Debug)]
+struct Tool {
+    name: &'static str,
+    version_arg: &'static str,
+    /// The major and minor number of the oldest version that works.
+    min_version: [u32; 2],
+    download_url: &'static str,
+}
 
-const GO: Tool = Tool("go", "version", [1, 21], "https://go.dev/dl");
-const NODE: Tool = Tool("node", "--version", [18, 0], "https://nodejs.org");
-const CARGO: Tool = Tool("cargo", "--version", [1, 85], "https://rustup.rs");
-const PYTHON: Tool = Tool(
-    "python3",
-    "--version",
-    [3, 10],
-    "https://www.python.org/downloads",
-);
+const GO: Tool = Tool {
+    name: "go",
+    version_arg: "version",
+    min_version: [1, 21],
+    download_url: "https://go.dev/dl",
+};
+const NODE: Tool = Tool {
+    name: "node",
+    version_arg: "--version",
+    min_version: [18, 0],
+    download_url: "https://nodejs.org",
+};
+const CARGO: Tool = Tool {
+    name: "cargo",
+    version_arg: "--version",
+    min_version: [1, 85],
+    download_url: "https://rustup.rs",
+};
+const PYTHON: Tool = Tool {
+    name: "python3",
+    version_arg: "--version",
+    min_version: [3, 10],
+    download_url: "https://www.python.org/downloads",
+};
 
-/// Checks that the tools of a language are installed. The error says what to install.
-pub(crate) fn find(language: Language) -> Result<(), String> {
+/// A tool that is missing or unusable. The message says what to install.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "a project in {language} needs `{}`, which {fault}; install version {}.{} or later from {}",
+    tool.name, tool.min_version[0], tool.min_version[1], tool.download_url
+)]
+pub(crate) struct ToolError {
+    language: Language,
+    tool: Tool,
+    fault: ToolFault,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ToolFault {
+    #[error("is not on the PATH")]
+    NotFound,
+    #[error("does not answer")]
+    TimedOut,
+    #[error("does not run")]
+    Failed,
+    #[error("is too old")]
+    TooOld,
+}
+
+/// The reason why a project was not built.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BuildError {
+    #[error(
+        "{path} is missing; restore it, or start again with `{} new {exercise}`",
+        program_name()
+    )]
+    MissingSource { path: PathBuf, exercise: String },
+    /// The compiler has rejected the program.
+    #[error("{diagnostics}")]
+    Compiler { diagnostics: String },
+    #[error("`cargo build` has built no program")]
+    NoExecutable,
+    /// The program cannot run in virtual time.
+    #[error(transparent)]
+    Runtime(RuntimeError),
+    #[error("cannot run {program}: {source}")]
+    Spawn { program: PathBuf, source: io::Error },
+    #[error("cannot write {path}: {source}")]
+    Write { path: PathBuf, source: io::Error },
+    #[error(
+        "the build has not ended within {} minutes; check the network and other running builds, and try again",
+        BUILD_TIMEOUT.as_secs() / 60
+    )]
+    TimedOut,
+    #[error("the build has crashed")]
+    Panicked,
+    #[error("interrupted")]
+    Interrupted,
+}
+
+/// Checks that the tools of a language are installed.
+pub(crate) fn find(language: Language) -> Result<(), ToolError> {
     let tools: &[Tool] = match language {
         // Node runs the WebAssembly module that Go builds.
         Language::Go => &[GO, NODE],
@@ -58,24 +136,29 @@ pub(crate) fn find(language: Language) -> Result<(), String> {
         Language::Python => &[PYTHON],
         Language::JavaScript => &[NODE],
     };
-    for Tool(name, argument, oldest @ [major, minor], source) in tools {
-        let (mut command, began) = (Command::new(name), present());
+
+    for &tool in tools {
+        let mut command = Command::new(tool.name);
         command
-            .arg(argument)
+            .arg(tool.version_arg)
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
-        let problem = match child::run(&mut command, &|| began.elapsed() > VERSION_TIMEOUT) {
-            Err(_) => "is not on the PATH",
-            Ok(None) => "does not answer",
-            Ok(Some(output)) if !output.status.success() => "does not run",
-            Ok(Some(output)) if version(&output.stdout).is_some_and(|found| found < *oldest) => {
-                "is too old"
-            }
-            Ok(_) => continue,
+        let is_too_old =
+            |stdout: &[u8]| version(stdout).is_some_and(|found| found < tool.min_version);
+
+        let started = now();
+        let fault = match child::run(&mut command, &|| started.elapsed() > VERSION_TIMEOUT) {
+            Err(_) => ToolFault::NotFound,
+            Ok(None) => ToolFault::TimedOut,
+            Ok(Some(output)) if !output.status.success() => ToolFault::Failed,
+            Ok(Some(output)) if is_too_old(&output.stdout) => ToolFault::TooOld,
+            Ok(Some(_)) => continue,
         };
-        return Err(format!(
-            "a project in {language} needs `{name}`, which {problem}; install version {major}.{minor} or later from {source}"
-        ));
+        return Err(ToolError {
+            language,
+            tool,
+            fault,
+        });
     }
     Ok(())
 }
@@ -83,45 +166,47 @@ pub(crate) fn find(language: Language) -> Result<(), String> {
 fn version(printed: &[u8]) -> Option<[u32; 2]> {
     let text = String::from_utf8_lossy(printed);
     let mut numbers = text
-        .split(|letter: char| !letter.is_ascii_digit())
+        .split(|character: char| !character.is_ascii_digit())
         .filter_map(|part| part.parse().ok());
     Some([numbers.next()?, numbers.next()?])
 }
 
-/// A program's path for `--bin` and its runtime, or the compiler's output.
-pub(super) type Built = Result<(PathBuf, Runtime), String>;
+/// A program's path for `--bin` and its runtime.
+pub(super) type Built = Result<(PathBuf, Runtime), BuildError>;
 
 /// Builds a project, and shows the progress.
 pub(super) fn build(project: &Project) -> Built {
-    let (news, received) = mpsc::channel();
-    let (build, began) = (
-        Build {
-            project: project.clone(),
-            began: present(),
-            news,
-        },
-        present(),
-    );
+    let (events, received) = mpsc::channel();
+    let started = now();
+    let build = Build {
+        project: project.clone(),
+        started,
+        events,
+    };
     // The build has its own thread, because the harness waits for Go, and `cargo` for a lock, without a timeout.
-    thread::spawn(move || build.news.send(News::Ended(Box::new(build.prepare()))));
+    thread::spawn(move || {
+        build
+            .events
+            .send(BuildEvent::Ended(Box::new(build.prepare())))
+    });
 
-    let mut line = LiveLine::new();
+    let mut line = ProgressLine::new();
     let mut activity = format!("building {}", project.source().display());
     let outcome = loop {
-        line.tell(|| format!("{activity}: {} s", began.elapsed().as_secs()));
+        line.update(|| format!("{activity}: {} s", started.elapsed().as_secs()));
         match received.recv_timeout(Duration::from_millis(50)) {
-            Ok(News::Activity(text)) => activity = text,
-            Ok(News::Warnings(text)) => {
+            Ok(BuildEvent::Activity(text)) => activity = text,
+            Ok(BuildEvent::Warnings(text)) => {
                 line.finish();
-                complain(text);
-                line = LiveLine::new();
+                eprint_line(text);
+                line = ProgressLine::new();
             }
-            Ok(News::Ended(outcome)) => break *outcome,
-            Err(RecvTimeoutError::Disconnected) => break Err("the build has crashed".into()),
-            Err(_) if interrupt::is_asked() => break Err("interrupted".into()),
+            Ok(BuildEvent::Ended(outcome)) => break *outcome,
+            Err(RecvTimeoutError::Disconnected) => break Err(BuildError::Panicked),
+            Err(_) if interrupt::is_requested() => break Err(BuildError::Interrupted),
             // The thread gets the time to stop its compiler.
-            Err(_) if began.elapsed() > BUILD_TIMEOUT + Duration::from_secs(5) => {
-                break Err(too_long());
+            Err(_) if started.elapsed() > BUILD_TIMEOUT + Duration::from_secs(5) => {
+                break Err(BuildError::TimedOut);
             }
             Err(_) => {}
         }
@@ -130,15 +215,8 @@ pub(super) fn build(project: &Project) -> Built {
     outcome
 }
 
-fn too_long() -> String {
-    format!(
-        "the build has not ended within {} minutes; check the network and other running builds, and try again",
-        BUILD_TIMEOUT.as_secs() / 60
-    )
-}
-
 /// A message from the thread of a build.
-enum News {
+enum BuildEvent {
     Activity(String),
     Warnings(String),
     Ended(Box<Built>),
@@ -147,15 +225,15 @@ enum News {
 /// A running build.
 pub(super) struct Build {
     pub(super) project: Project,
-    began: Instant,
-    news: Sender<News>,
+    started: Instant,
+    events: Sender<BuildEvent>,
 }
 
 impl Build {
     /// Replaces the text of the progress line.
-    pub(super) fn note(&self, activity: &str) {
-        // Sending fails only after the build was given up.
-        let _ = self.news.send(News::Activity(activity.to_owned()));
+    pub(super) fn set_activity(&self, activity: &str) {
+        // Sending fails only after the build was abandoned.
+        let _ = self.events.send(BuildEvent::Activity(activity.to_owned()));
     }
 
     /// Returns a command that runs in the project.
@@ -169,20 +247,22 @@ impl Build {
     }
 
     /// Runs a compiler, prints its warnings, and returns its stdout.
-    pub(super) fn run(&self, command: &mut Command) -> Result<String, String> {
-        let output = child::run(command, &|| self.began.elapsed() > BUILD_TIMEOUT);
-        let output = output
-            .map_err(|error| format!("cannot run {}: {error}", command.get_program().display()))?;
-        let output = output.ok_or_else(too_long)?;
+    pub(super) fn run(&self, command: &mut Command) -> Result<String, BuildError> {
+        let output = child::run(command, &|| self.started.elapsed() > BUILD_TIMEOUT);
+        let output = output.map_err(|source| BuildError::Spawn {
+            program: command.get_program().into(),
+            source,
+        })?;
+        let output = output.ok_or(BuildError::TimedOut)?;
 
         let diagnostics = String::from_utf8_lossy(&output.stderr)
             .trim_end()
             .to_owned();
         if !output.status.success() {
-            return Err(diagnostics);
+            return Err(BuildError::Compiler { diagnostics });
         }
         if !diagnostics.is_empty() {
-            let _ = self.news.send(News::Warnings(diagnostics));
+            let _ = self.events.send(BuildEvent::Warnings(diagnostics));
         }
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
@@ -191,12 +271,10 @@ impl Build {
         let project = &self.project;
         let source = project.language.source_path();
         if !project.source().is_file() {
-            let (file, id) = (project.source(), project.exercise.id());
-            return Err(format!(
-                "{} is missing; restore it, or start again with `{} new {id}`",
-                file.display(),
-                program_name()
-            ));
+            return Err(BuildError::MissingSource {
+                path: project.source(),
+                exercise: project.exercise.id(),
+            });
         }
 
         let program = match project.language {
@@ -216,17 +294,18 @@ impl Build {
             }
         };
 
-        // An error of the native compiler needs no remarks on WASI.
-        let native_error = || {
+        let error =
+            match Runtime::prepare(&program, &[], &mut |activity| self.set_activity(activity)) {
+                Ok(runtime) => return Ok((program, runtime)),
+                Err(error) => error,
+            };
+
+        // If the native compiler fails too, report its error, which has no remarks on WASI.
+        if project.language == Language::Go {
             let arguments = ["build", "-buildvcs=false", "-o", "/dev/null", "."];
-            (project.language == Language::Go)
-                .then(|| self.run(self.command("go").args(arguments)).err())?
-        };
-        let runtime = Runtime::prepare(&program, &[], &mut |activity| self.note(activity));
-        Ok((
-            program,
-            runtime.map_err(|error| native_error().unwrap_or_else(|| error.to_string()))?,
-        ))
+            self.run(self.command("go").args(arguments))?;
+        }
+        Err(BuildError::Runtime(error))
     }
 }
 

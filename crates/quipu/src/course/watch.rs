@@ -10,15 +10,15 @@ use std::{fs, thread};
 
 use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
 
-use super::judge::Settings;
+use super::checker::Settings;
 use super::progress::Progress;
 use super::project::Project;
-use super::{judge, page};
+use super::{checker, page};
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::{Paint, say};
+use crate::terminal::{Paint, print_line};
 
-const POLL: Duration = Duration::from_millis(150);
+const POLL_INTERVAL: Duration = Duration::from_millis(150);
 const KEYS: &str =
     "Save a file, or press  h: hint  t: task  r: run again  n: next  l: list  q: quit";
 
@@ -26,24 +26,32 @@ const KEYS: &str =
 pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit> {
     let _mode = SingleKeys::enable();
     let keys = Keys::read();
-    let (mut checked, mut seen, mut code) = (None, snapshot(&project), 1);
-    while !interrupt::is_asked() && !keys.has_quit() {
+    let mut checked = None;
+    let mut seen = snapshot(&project);
+    let mut code = 1;
+
+    while !interrupt::is_requested() && !keys.has_quit() {
         // An editor may save in several steps, so wait until the files stay the same.
         let previous = std::mem::replace(&mut seen, snapshot(&project));
         if seen == previous && checked.as_ref() != Some(&seen) {
-            say(Paint::of_stdout().bold(&format!("\nChecking {}\n", project.source().display())));
-            let outcome = judge::check(&project, settings, &|| {
+            print_line(
+                Paint::of_stdout().bold(&format!("\nChecking {}\n", project.source().display())),
+            );
+            let outcome = checker::check(&project, settings, &|| {
                 keys.has_quit() || snapshot(&project) != seen
             })?;
             outcome.print(&project);
             code = outcome.code();
-            checked = (!outcome.is_interrupted()).then(|| seen.clone());
-            if checked.is_some() {
-                say(KEYS);
+            if outcome.is_interrupted() {
+                checked = None;
+            } else {
+                checked = Some(seen.clone());
+                print_line(KEYS);
             }
         }
+
         let Ok(key) = keys.pressed.try_recv() else {
-            thread::park_timeout(POLL);
+            thread::park_timeout(POLL_INTERVAL);
             continue;
         };
         match key.to_ascii_lowercase() {
@@ -52,17 +60,18 @@ pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit
             b't' => page::print_exercise(&project)?,
             b'l' => page::print_list(&Progress::of_user(true)),
             b'n' => {
-                if let Some(next) = judge::start_next(&project)? {
-                    say(format!("Edit {}.", next.source().display()));
+                if let Some(next) = checker::start_next(&project)? {
+                    print_line(format!("Edit {}.", next.source().display()));
                     // The text stays on the screen until the first save.
-                    (checked, code) = (Some(snapshot(&next)), 1);
+                    checked = Some(snapshot(&next));
+                    code = 1;
                     project = next;
                 }
             }
             _ => continue,
         }
         if checked.is_some() {
-            say(KEYS);
+            print_line(KEYS);
         }
     }
     Ok(code)
@@ -90,6 +99,7 @@ impl Keys {
             pressed,
             has_quit: Arc::default(),
         };
+
         let has_quit = Arc::clone(&keys.has_quit);
         thread::spawn(move || {
             stdin()

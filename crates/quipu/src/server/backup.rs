@@ -7,7 +7,7 @@ use clap::Args;
 use quipu_server::backup;
 
 use crate::exit::Exit;
-use crate::terminal::{LiveLine, say};
+use crate::terminal::{ProgressLine, print_line};
 
 /// Back up the data directory of a running server.
 ///
@@ -40,13 +40,14 @@ Examples:
 
 impl BackupCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        let mut line = LiveLine::new();
+        let mut line = ProgressLine::new();
         let size = backup(&self.data, &self.directory, |size| {
-            line.tell(|| format!("{} MB", size >> 20));
+            line.update(|| format!("{} MB", size >> 20));
         });
         line.finish();
+
         let size = size.map_err(Exit::crash)?;
-        say(format!(
+        print_line(format!(
             "{} has {:.1} MB",
             self.directory.display(),
             size as f64 / 1e6

@@ -9,30 +9,9 @@ use std::str::FromStr;
 
 use clap::builder::TypedValueParser;
 use clap::{Arg, Args, Command};
-use quipu_server::{Location, Remote, ServerUrl, Tls, certificate_problem};
+use quipu_server::{Location, Remote, RemoteErrorKind, ServerUrl, Tls, certificate_problem};
 
 use crate::exit::Exit;
-
-/// Parts of errors, with the cause and the cure.
-const CURES: [(&str, &str); 5] = [
-    ("NOAUTH", "requires a password: set --requirepass"),
-    (
-        "accepts only TLS",
-        "accepts only TLS: set --cacert, or use a rediss:// address",
-    ),
-    (
-        "CertificateRequired",
-        "requires a certificate: set --cert and --key",
-    ),
-    (
-        "UnknownIssuer",
-        "has a certificate that is not signed by a CA in --cacert, or without it, by one of the system's",
-    ),
-    (
-        "InvalidContentType",
-        "does not use TLS: omit --cacert, and use no rediss:// address",
-    ),
-];
 
 /// The address of a running server, with the login and the certificates for it.
 #[derive(Args, Clone, Debug)]
@@ -80,7 +59,7 @@ impl Access {
         access
     }
 
-    /// Returns the access to another server. What its URL leaves out is taken from this one.
+    /// Returns the access to another server. It inherits the login and TLS unless its URL has them.
     pub(super) fn to(&self, other: &ServerUrl) -> Self {
         let login = if other.password.is_empty() {
             &self.server
@@ -108,18 +87,19 @@ impl Access {
             ..
         } = &self.server;
         let [user, password] =
-            [(user, &self.user), (password, &self.requirepass)].map(|(in_url, flag)| {
-                flag.as_ref()
-                    .filter(|_| in_url.is_empty())
-                    .unwrap_or(in_url)
+            [(user, &self.user), (password, &self.requirepass)].map(|(in_url, flag)| match flag {
+                Some(flag) if in_url.is_empty() => flag,
+                _ => in_url,
             });
         let remote = Remote::new(location.clone()).with_login(user, password);
+
         let Self {
             cacert, cert, key, ..
         } = self.clone();
         if !uses_tls && cacert.is_none() && cert.is_none() {
             return Ok(remote);
         }
+
         let tls = Tls {
             ca_cert_file: cacert,
             cert_file: cert,
@@ -128,33 +108,52 @@ impl Access {
         };
         remote
             .with_tls(&tls)
-            .map_err(|problem| io::Error::new(ErrorKind::InvalidInput, problem))
+            .map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))
     }
 
     /// Sends a command and returns the texts and numbers of its reply in order.
-    pub(super) fn ask(&self, words: &[&str]) -> Result<Vec<String>, Exit> {
-        self.call(words)
-            .map_err(|error| Exit::usage(self.problem(&error)))
+    pub(super) fn ask(&self, args: &[&str]) -> Result<Vec<String>, Exit> {
+        self.call(args)
+            .map_err(|error| Exit::usage(self.describe_error(&error)))
     }
 
-    /// Does the same. Errors of the kind [`ErrorKind::Other`] are replies of the server.
-    pub(super) fn call(&self, words: &[&str]) -> io::Result<Vec<String>> {
-        self.remote()?.open()?.ask(words)
+    /// Like [`Self::ask`], but returns the raw error. Errors of the kind [`ErrorKind::Other`] are replies of the server.
+    pub(super) fn call(&self, args: &[&str]) -> io::Result<Vec<String>> {
+        self.remote()?.open()?.ask(args)
     }
 
     /// Describes an error of the connection, or one that the server has replied with.
-    pub(super) fn problem(&self, error: &io::Error) -> String {
-        let (server, text) = (self.address(), error.to_string());
-        if let Some((_, cure)) = CURES.iter().find(|(part, _)| text.contains(part)) {
-            return format!("{server} {cure}");
+    pub(super) fn describe_error(&self, error: &io::Error) -> String {
+        let server = self.address();
+        if let Some(hint) = hint(RemoteErrorKind::of(error)) {
+            return format!("{server} {hint}");
         }
+
         match (error.kind(), certificate_problem(error)) {
-            (ErrorKind::Other, _) => format!("{server} refuses: {text}"),
-            (ErrorKind::InvalidInput, _) => format!("cannot connect to {server}: {text}"),
-            (_, Some(problem)) => format!("no TLS with {server}: {problem}"),
-            _ => format!("no answer from {server}: {text}"),
+            (ErrorKind::Other, _) => format!("{server} refuses: {error}"),
+            (ErrorKind::InvalidInput, _) => format!("cannot connect to {server}: {error}"),
+            (_, Some(cause)) => format!("no TLS with {server}: {cause}"),
+            _ => format!("no answer from {server}: {error}"),
         }
     }
+}
+
+/// Returns the cause and the fix of an error that the flags of [`Access`] can resolve.
+const fn hint(kind: RemoteErrorKind) -> Option<&'static str> {
+    Some(match kind {
+        RemoteErrorKind::PasswordRequired => "requires a password: set --requirepass",
+        RemoteErrorKind::TlsRequired => {
+            "accepts only TLS: set --cacert, or use a rediss:// address"
+        }
+        RemoteErrorKind::CertificateRequired => "requires a certificate: set --cert and --key",
+        RemoteErrorKind::UnknownIssuer => {
+            "has a certificate that is not signed by a CA in --cacert, or without it, by one of the system's"
+        }
+        RemoteErrorKind::TlsUnsupported => {
+            "does not use TLS: omit --cacert, and use no rediss:// address"
+        }
+        _ => return None,
+    })
 }
 
 /// Parses a value that may contain a password. Unlike clap's own errors, its errors do not repeat the value.
@@ -171,9 +170,9 @@ impl<T: FromStr<Err: Display> + Clone + Send + Sync + 'static> TypedValueParser 
     type Value = T;
 
     fn parse_ref(&self, _: &Command, arg: Option<&Arg>, value: &OsStr) -> Result<T, clap::Error> {
-        value.to_string_lossy().parse().map_err(|problem| {
+        value.to_string_lossy().parse().map_err(|error| {
             let message = format!(
-                "invalid value for --{}: {problem}\n",
+                "invalid value for --{}: {error}\n",
                 arg.and_then(Arg::get_long).unwrap_or_default()
             );
             clap::Error::raw(clap::error::ErrorKind::ValueValidation, message)
@@ -181,11 +180,11 @@ impl<T: FromStr<Err: Display> + Clone + Send + Sync + 'static> TypedValueParser 
     }
 }
 
-/// Fails if a URL stands in place of a file. A message about the missing file would show its password.
-pub(super) fn refuse_url(files: &[PathBuf], cure: &str) -> Result<(), Exit> {
+/// Fails if a URL is given instead of a file. A message about the missing file would show its password.
+pub(super) fn reject_url(files: &[PathBuf], hint: &str) -> Result<(), Exit> {
     let is_url = |file: &PathBuf| file.to_string_lossy().contains("://") && !file.exists();
     if files.iter().any(is_url) {
-        Err(Exit::usage(format!("expected a file, not a URL: {cure}")))
+        Err(Exit::usage(format!("expected a file, not a URL: {hint}")))
     } else {
         Ok(())
     }

@@ -18,7 +18,7 @@ use clap::Args;
 
 use super::connection::Access;
 use crate::exit::Exit;
-use crate::terminal::say;
+use crate::terminal::print_line;
 use report::Report;
 use survey::Survey;
 
@@ -61,7 +61,7 @@ impl DoctorCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let survey = Survey::take(&self.access, self.reset)?;
         let report = diagnose(&survey, &self.ignore);
-        say(if self.json {
+        print_line(if self.json {
             format!("{:#}", report.json())
         } else {
             report.text()

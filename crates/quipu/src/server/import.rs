@@ -10,13 +10,13 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use quipu_server::Remote;
 use quipu_server::migration::{Import, ImportError, Summary, import_files, with_slots};
+use quipu_server::{Remote, RemoteErrorKind};
 
-use super::connection::{Access, refuse_url};
+use super::connection::{Access, reject_url};
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::{LiveLine, complain, present, say};
+use crate::terminal::{ProgressLine, eprint_line, now, print_line};
 
 /// Import RDB or AOF files from Redis or Valkey into a running server.
 ///
@@ -46,7 +46,7 @@ Examples:
 
 impl ImportCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        refuse_url(
+        reject_url(
             &self.files,
             "name the target with --server, or use REPLICAOF to read from a running Redis",
         )?;
@@ -55,11 +55,14 @@ impl ImportCommand {
                 "keys keep the databases that they have in the file: remove the number from --server",
             ));
         }
-        let begin = present();
+
+        let begin = now();
         interrupt::listen_with_sigterm();
-        let (mut line, mut summary, mut result) = (LiveLine::new(), Summary::default(), Ok(()));
+        let mut line = ProgressLine::new();
+        let mut summary = Summary::default();
+        let mut result = Ok(());
         for (access, slots) in self.servers()? {
-            let failed = |error| Exit::usage(access.problem(&error));
+            let failed = |error| Exit::usage(access.describe_error(&error));
             let remote = access.remote().map_err(failed)?;
             let mut server = remote.open().map_err(failed)?;
             server.wait_while_alive(&remote).map_err(failed)?;
@@ -67,17 +70,20 @@ impl ImportCommand {
             if let Some(slots) = slots {
                 import.take_only(slots);
             }
+
+            // The watcher stops when `_running` is dropped.
             let (_running, end) = channel();
             thread::spawn(move || watch(&access.address(), &remote, &end));
             result = self.import(&mut import, &mut line);
             summary.add(import.summary());
-            if result.is_err() || interrupt::is_asked() {
+            if result.is_err() || interrupt::is_requested() {
                 break;
             }
         }
         line.finish();
+
         if self.json {
-            say(json(&summary, result.as_ref().err()));
+            print_line(json(&summary, result.as_ref().err()));
         } else {
             report(&summary, begin.elapsed().as_secs_f64());
         }
@@ -88,8 +94,8 @@ impl ImportCommand {
     }
 }
 
-/// Time between two looks at a server that may not be able to write.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The polling interval for a server that may not be able to write.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of slots of a cluster.
 const SLOTS: usize = 16_384;
@@ -102,12 +108,13 @@ impl ImportCommand {
     fn servers(&self) -> Result<Vec<(Access, Option<Slots>)>, Exit> {
         let nodes = match self.access.call(&["CLUSTER", "NODES"]) {
             Ok(nodes) => nodes.concat(),
-            // A server without a cluster refuses. The import reports all other refusals.
+            // A server without a cluster replies with an error. The import reports other error replies later.
             Err(error) if error.kind() == ErrorKind::Other => {
                 return Ok(vec![(self.access.clone(), None)]);
             }
-            Err(error) => return Err(Exit::usage(self.access.problem(&error))),
+            Err(error) => return Err(Exit::usage(self.access.describe_error(&error))),
         };
+
         let servers: Vec<_> = nodes.lines().filter_map(with_slots).collect();
         let served: usize = servers
             .iter()
@@ -119,16 +126,17 @@ impl ImportCommand {
                 "the cluster serves {served} of {SLOTS} slots: start all its servers first"
             )));
         }
+
         Ok(servers
             .into_iter()
             .map(|(address, slots)| (self.access.at(&address), Some(slots)))
             .collect())
     }
 
-    fn import(&self, import: &mut Import, line: &mut LiveLine) -> Result<(), ImportError> {
+    fn import(&self, import: &mut Import, line: &mut ProgressLine) -> Result<(), ImportError> {
         let size: u64 = self.files.iter().map(|file| size(file)).sum();
         import_files(import, &self.files, &mut |summary, read| {
-            line.tell(|| {
+            line.update(|| {
                 format!(
                     "{}, {} of {} MB",
                     contents(summary),
@@ -141,20 +149,24 @@ impl ImportCommand {
     }
 }
 
-/// Says why an import stands still, until it has ended. A server that cannot write its log replies to earlier writes only when it can.
+/// Reports why an import is stalled, until `end` closes. A server that cannot write its log holds back the replies to
+/// earlier writes, so this probes it on another connection.
 fn watch(address: &str, remote: &Remote, end: &Receiver<()>) {
-    let refusal = || {
+    let probe = || {
         let mut connection = remote.open()?;
-        connection.set_timeout(LOOK_EVERY)?;
+        connection.set_timeout(POLL_INTERVAL)?;
         // This write changes nothing.
         connection.ask(&["SETRANGE", "", "0", ""])
     };
-    let mut told = String::new();
-    while end.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
-        let problem = refusal().map_or_else(|error| error.to_string(), |_| String::new());
-        if problem.starts_with("MISCONF") && problem != told {
-            complain(format!("waiting for {address}: {problem}"));
-            told = problem;
+
+    let mut reported = String::new();
+    while end.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        if let Err(error) = probe()
+            && RemoteErrorKind::of(&error) == RemoteErrorKind::CannotWrite
+            && error.to_string() != reported
+        {
+            reported = error.to_string();
+            eprint_line(format!("waiting for {address}: {reported}"));
         }
     }
 }
@@ -169,7 +181,7 @@ fn size(path: &Path) -> u64 {
     }
 }
 
-/// Says what is imported.
+/// Describes the imported data: `5 keys, 1 function libraries`.
 fn contents(summary: &Summary) -> String {
     let mut parts = vec![format!("{} keys", summary.keys)];
     for (count, what) in [
@@ -184,12 +196,12 @@ fn contents(summary: &Summary) -> String {
 }
 
 fn report(summary: &Summary, seconds: f64) {
-    say(format!("imported {} in {seconds:.1} s", contents(summary)));
+    print_line(format!("imported {} in {seconds:.1} s", contents(summary)));
     if summary.expired > 0 {
-        say(format!("{} keys had expired", summary.expired));
+        print_line(format!("{} keys had expired", summary.expired));
     }
     for (reason, left_out) in &summary.left_out {
-        complain(format!("left out: {}", left_out.describe(reason)));
+        eprint_line(format!("left out: {}", left_out.describe(reason)));
     }
 }
 
@@ -203,7 +215,7 @@ fn json(summary: &Summary, error: Option<&ImportError>) -> String {
         "commands": summary.commands,
         "expired": summary.expired,
         "left_out": left_out.collect::<Vec<_>>(),
-        "interrupted": interrupt::is_asked(),
+        "interrupted": interrupt::is_requested(),
         "error": error.map(ToString::to_string),
     })
     .to_string()

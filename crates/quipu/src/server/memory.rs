@@ -12,7 +12,7 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: Cap<MiMalloc> = Cap::new(MiMalloc, usize::MAX);
 
 /// Interval at which unused memory is returned to the system.
-const RETURN_EVERY: Duration = Duration::from_secs(1);
+const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the allocated memory, in bytes.
 pub(crate) fn allocated() -> u64 {
@@ -27,7 +27,7 @@ pub(crate) fn allocated() -> u64 {
 pub(crate) fn spawn_purger() {
     std::thread::spawn(|| {
         loop {
-            std::thread::sleep(RETURN_EVERY);
+            std::thread::sleep(PURGE_INTERVAL);
             mimalloc::collect(false);
         }
     });

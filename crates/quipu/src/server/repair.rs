@@ -1,4 +1,4 @@
-//! `quipu repair`: recovers a damaged data directory.
+//! `quipu repair`: recovers a corrupt data directory.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -7,18 +7,18 @@ use clap::Args;
 use quipu_server::{Repaired, repair};
 
 use crate::exit::Exit;
-use crate::terminal::{LiveLine, complain, say};
+use crate::terminal::{ProgressLine, eprint_line, print_line};
 
-/// Recover the valid data from a damaged data directory.
+/// Recover the valid data from a corrupt data directory.
 ///
-/// The data is written to a new directory, and the damaged one is not changed. After its start, a site (a replica that
+/// The data is written to a new directory, and the corrupt one is not changed. After its start, a site (a replica that
 /// accepts writes) fetches the missing data from the other sites. If there is no other site, use --alone.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct RepairCommand {
-    /// Damaged data directory
+    /// Corrupt data directory
     directory: PathBuf,
-    /// Directory for the recovered data [default: FOLDER-repaired]
+    /// Directory for the recovered data [default: DIRECTORY-repaired]
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
     /// Name of the site, if it is missing from the directory
@@ -44,8 +44,9 @@ impl RepairCommand {
             name.push("-repaired");
             name.into()
         });
-        let mut line = LiveLine::new();
-        let progress = |file: &str| line.tell(|| format!("reading {file}"));
+
+        let mut line = ProgressLine::new();
+        let progress = |file: &str| line.update(|| format!("reading {file}"));
         let result = repair(
             &self.directory,
             &new,
@@ -54,10 +55,11 @@ impl RepairCommand {
             progress,
         );
         line.finish();
+
         let repaired = result.map_err(Exit::usage)?;
         let new = new.display().to_string();
         if self.json {
-            say(json(&repaired, &new));
+            print_line(json(&repaired, &new));
         } else {
             self.report(&repaired, &new);
         }
@@ -65,42 +67,45 @@ impl RepairCommand {
     }
 
     fn report(&self, repaired: &Repaired, new: &str) {
-        say(format!("{new} has {} valid records", repaired.records));
+        print_line(format!("{new} has {} valid records", repaired.records));
         for lost in &repaired.lost {
             let part = match lost.until {
                 0 => "the whole file".to_owned(),
                 until => format!("bytes {} to {until}", lost.from),
             };
-            say(format!("lost: {part} of {}", lost.file));
+            print_line(format!("lost: {part} of {}", lost.file));
         }
         if repaired.lacks_snapshot {
-            say(
+            print_line(
                 "lost: data older than the write-ahead log, because the snapshot is missing or damaged",
             );
         }
         if repaired.lacks_manifest {
-            say(
+            print_line(
                 "unknown: whether the write-ahead log is complete, because the manifest `folder` is missing or damaged",
             );
         }
+
         if !repaired.keys.is_empty() {
-            say(
+            print_line(
                 "These keys may be wrong. Keys that were changed only in the lost part cannot be listed:",
             );
-            repaired
-                .keys
-                .iter()
-                .for_each(|key| say(format!("  {}", key.escape_ascii())));
+            for key in &repaired.keys {
+                print_line(format!("  {}", key.escape_ascii()));
+            }
         }
+
         if !self.alone && (repaired.lacks_snapshot || !repaired.lost.is_empty()) {
-            say("The other sites will send the missing data. If there are none, use --alone.");
+            print_line(
+                "The other sites will send the missing data. If there are none, use --alone.",
+            );
         }
         let peer = if repaired.lacks_snapshot && !self.alone {
             " --peer HOST:PORT"
         } else {
             ""
         };
-        complain(format!("start it with: quipu serve --data {new}{peer}"));
+        eprint_line(format!("start it with: quipu serve --data {new}{peer}"));
     }
 }
 
@@ -116,6 +121,7 @@ fn json(repaired: &Repaired, new: &str) -> String {
         .iter()
         .map(|key| key.escape_ascii().to_string())
         .collect();
+
     serde_json::json!({
         "folder": new,
         "records": repaired.records,

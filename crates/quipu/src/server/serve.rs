@@ -30,15 +30,15 @@ use quipu_server::{
     serve,
 };
 
-use super::connection::{Unechoed, refuse_url};
+use super::connection::{Unechoed, reject_url};
 use crate::exit::Exit;
 use crate::server::memory::{allocated, spawn_purger};
-use crate::terminal::say;
+use crate::terminal::print_line;
 use failover::FailoverFlags;
 use help::{EXAMPLES, LIMITS, LOGGING, NETWORK, REPLICATION, RESTORING, SECURITY, STORAGE};
 use http::HttpFlags;
 use introduction::Introduction;
-use messages::{Form, Messages};
+use messages::{LogFormat, Messages};
 use ranges::{RangeFlags, check_directory};
 use redis_flags::RedisFlags;
 use service::{Permissions, ServiceFlags};
@@ -48,8 +48,8 @@ pub(crate) use spelling::respell;
 use tls::TlsFlags;
 use tunables::TunableFlags;
 use values::{
-    Address, Given, Interfaces, Memory, Peer, PrefixMode, SiteName, first, first_list, resolve,
-    value, values,
+    Address, Given, Interfaces, InvalidValue, Memory, Peer, PrefixMode, SiteName, first,
+    first_list, resolve, value, values,
 };
 
 /// Run a Redis-compatible server with active-active replication.
@@ -198,7 +198,7 @@ struct Settings {
     /// Format of log messages: text or json, both with timestamp and level [default: text, and only the message on a
     /// terminal]
     #[arg(long, value_name = "FORMAT", env = "QUIPU_LOG_FORMAT", help_heading = LOGGING)]
-    log_format: Option<Given<Form>>,
+    log_format: Option<Given<LogFormat>>,
     #[command(flatten)]
     service: ServiceFlags,
 }
@@ -206,7 +206,7 @@ struct Settings {
 impl ServeCommand {
     pub(crate) fn run(self) -> Result<ExitCode, Exit> {
         let file = self.file.or_else(|| value(self.config));
-        refuse_url(
+        reject_url(
             file.as_slice(),
             "write --peer before each address of a site",
         )?;
@@ -217,28 +217,31 @@ impl ServeCommand {
         } = sources::combine(self.settings, self.redis, file)?;
         settings.log.check()?;
         settings.failover.check()?;
+
         let mut messages = Messages::new(value(settings.log_format), value(settings.logfile));
-        messages.check().map_err(Exit::usage)?;
+        messages.check()?;
         if !ranges::is_child() {
             messages.write(Level::Warning, &warnings.join("\n"));
         }
+
         let service = Rc::new(settings.service.service());
         let plan = settings.ranges.plan(&config)?;
         check_directory(&config.data, plan.as_ref().map_or(0, |plan| plan.count))?;
-        let is_one_of_several = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
+        let is_worker = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
         let config = match plan {
             None => config,
             Some(plan) => {
-                let Some(place) = plan.place()? else {
+                let Some(index) = plan.process_index()? else {
                     return processes::run(&config, &plan, &messages, &service);
                 };
-                if is_one_of_several {
+                if is_worker {
                     processes::end_with_parent();
-                    messages.name(&format!("process {place}: "));
+                    messages.set_prefix(&format!("process {index}: "));
                 }
-                plan.config(config, place)
+                plan.config(config, index)
             }
         };
+
         let messages = Rc::new(messages);
         let previous_site = match (self.rename, self.beside) {
             (true, _) => PreviousSite::Leaves,
@@ -251,22 +254,25 @@ impl ServeCommand {
             previous_site,
             ..config
         };
-        let (at_start, later) = (Rc::clone(&messages), Rc::clone(&messages));
-        let (level, introduction) = (config.level, Introduction::of(&config));
+
+        let at_start = Rc::clone(&messages);
+        let later = Rc::clone(&messages);
+        let level = config.level;
+        let introduction = Introduction::of(&config);
         let running = Rc::clone(&service);
         let ready = move |ready: &Ready| {
-            ready
-                .notes
-                .iter()
-                .for_each(|note| at_start.write(Level::Warning, note));
-            if is_one_of_several {
-                return say(processes::READY);
+            for note in &ready.notes {
+                at_start.write(Level::Warning, note);
+            }
+            if is_worker {
+                return print_line(processes::READY);
             }
             running.report_ready(&at_start);
             if level <= Level::Notice {
                 at_start.write(Level::Notice, &introduction.text(ready));
             }
         };
+
         spawn_purger();
         serve(config, ready, move |level, text| later.write(level, &text)).map_err(|error| {
             match error {
@@ -274,7 +280,7 @@ impl ServeCommand {
                 _ => Exit::usage(error),
             }
         })?;
-        if !is_one_of_several && level <= Level::Notice {
+        if !is_worker && level <= Level::Notice {
             messages.write(Level::Notice, STOPPED);
         }
         Ok(ExitCode::SUCCESS)
@@ -343,6 +349,7 @@ impl Settings {
         let mode = value(self.unixsocketperm)
             .map(|permissions| permissions.0)
             .filter(|mode| *mode != 0);
+
         Config {
             site: value(self.site).map(|name| name.0),
             bind: if bind.is_empty() {

@@ -9,18 +9,19 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use clap::Args;
-use quipu_server::ServerUrl;
+use quipu_server::{RemoteErrorKind, ServerUrl};
 use serde_json::json;
 
 use super::connection::{Access, Unechoed};
 use crate::exit::Exit;
-use crate::terminal::{LiveLine, present, say};
+use crate::terminal::{ProgressLine, now, print_line};
 use election::{Election, fields_of, wait_for_elections};
 pub(crate) use home::HomeCommand;
 
-/// Longest time in which a server must receive a range, and the interval between two looks.
-const PATIENCE: Duration = Duration::from_mins(10);
-const LOOK: Duration = Duration::from_millis(100);
+/// The time within which a server must receive a range.
+const MOVE_TIMEOUT: Duration = Duration::from_mins(10);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Longest time for which the link to a stopped site can last. Sites end a link after five silent seconds.
 const LINK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -76,7 +77,7 @@ pub struct MoveCommand {
 
 impl MembersCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        let words = self.access.ask(&["QUIPU.MEMBERS"])?;
+        let reply = self.access.ask(&["QUIPU.MEMBERS"])?;
         let info = self.access.ask(&["INFO", "replication"])?.concat();
         let fields = fields_of(&info);
         // Earlier releases lack some fields.
@@ -86,6 +87,7 @@ impl MembersCommand {
                 .find(|(name, _)| *name == wanted)
                 .map_or("", |(_, value)| value)
         };
+
         let elections = Election::parse(&fields);
         // A site can have another role in each range.
         let role = |name| {
@@ -95,7 +97,8 @@ impl MembersCommand {
                 None
             }
         };
-        // Witnesses are no members, and have no lasting address.
+
+        // Witnesses are not members, and have no lasting address.
         let witnesses = (0..fields.len()).map_while(|index| {
             let (name, link) = field(&format!("witness{index}"))
                 .strip_prefix("name=")?
@@ -103,7 +106,7 @@ impl MembersCommand {
             Some([name, "-", if link == "up" { "linked" } else { "away" }])
         });
         // A server lists the members of each of its ranges.
-        let rows = words.as_chunks::<3>().0;
+        let rows = reply.as_chunks::<3>().0;
         let members = rows
             .iter()
             .enumerate()
@@ -111,6 +114,7 @@ impl MembersCommand {
         let members = members.map(|(_, member)| member.each_ref().map(String::as_str));
         let members = members.map(|member| (member, role(member[0])));
         let members = members.chain(witnesses.map(|witness| (witness, Some("witness"))));
+
         let outdated: Vec<_> = field("format_kept_for").split_terminator(',').collect();
         let problems: Vec<_> = field("home_problem").split_terminator("; ").collect();
         if self.json {
@@ -123,22 +127,27 @@ impl MembersCommand {
                 "format_kept_for": outdated,
                 "problems": problems,
             });
-            say(report.to_string());
+            print_line(report.to_string());
             return Ok(ExitCode::SUCCESS);
         }
+
         for ([name, address, state], role) in members {
-            say(format!("{name}  {address}  {state}  {}", role.unwrap_or_default()).trim_end());
+            print_line(
+                format!("{name}  {address}  {state}  {}", role.unwrap_or_default()).trim_end(),
+            );
         }
-        elections.iter().map(Election::text).for_each(say);
+        elections.iter().map(Election::text).for_each(print_line);
         if field("slave_read_only") == "1" {
-            say("this server is a read-only replica that follows the shared log of these sites");
+            print_line(
+                "this server is a read-only replica that follows the shared log of these sites",
+            );
         }
         for site in outdated {
-            say(format!(
+            print_line(format!(
                 "{site} keeps the older format: it runs an older Quipu, or is not linked"
             ));
         }
-        problems.into_iter().for_each(say);
+        problems.into_iter().for_each(print_line);
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -151,31 +160,34 @@ impl ForgetCommand {
                 "there is no site `{site}`; see `quipu members`"
             )));
         }
+
         let failure = format!("{site} was removed from the members, but is still a voter");
         let elections = wait_for_elections(&self.access, &failure, &|election| {
             !election.has_voter(site)
         })?;
-        say(format!("{site} was removed from the cluster"));
+        print_line(format!("{site} was removed from the cluster"));
         if elections.iter().any(Election::lacks_voters) {
-            say(
+            print_line(
                 "fewer than three voters remain: the home is fixed until there is a third site or a witness",
             );
         }
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Removes the site once its link has ended. Returns false if it is no member.
+    /// Removes the site once its link has ended. Returns false if it is not a member.
     #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
     fn remove(&self) -> Result<bool, Exit> {
-        let (site, begin, mut line) = (&self.site, present(), LiveLine::new());
+        let site = &self.site;
+        let begin = now();
+        let mut line = ProgressLine::new();
         loop {
             match self.access.call(&["QUIPU.FORGET", site]) {
                 Ok(reply) => {
                     line.finish();
                     return Ok(reply.concat() != "0");
                 }
-                Err(error) if !error.to_string().contains("is linked") => {
-                    return Err(Exit::usage(self.access.problem(&error)));
+                Err(error) if RemoteErrorKind::of(&error) != RemoteErrorKind::SiteLinked => {
+                    return Err(Exit::usage(self.access.describe_error(&error)));
                 }
                 Err(_) if begin.elapsed() > LINK_TIMEOUT => {
                     return Err(Exit::usage(format!(
@@ -183,8 +195,8 @@ impl ForgetCommand {
                     )));
                 }
                 Err(_) => {
-                    line.tell(|| format!("waiting for the link to {site} to end"));
-                    sleep(LOOK);
+                    line.update(|| format!("waiting for the link to {site} to end"));
+                    sleep(POLL_INTERVAL);
                 }
             }
         }
@@ -194,27 +206,29 @@ impl ForgetCommand {
 impl MoveCommand {
     #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        let (range, from) = (self.range.to_string(), &self.access);
+        let range = self.range.to_string();
+        let from = &self.access;
         let to = from.to(&self.to);
         let id = ["CLUSTER", "MYID"];
         if from.ask(&id)? == to.ask(&id)? {
             return Err(Exit::usage("--server and --to are the same server"));
         }
-        let mut left = from.held()?;
-        if !left.contains(&range) {
-            let problem = format!(
+
+        let mut remaining = from.held()?;
+        if !remaining.contains(&range) {
+            return Err(Exit::usage(format!(
                 "{} does not hold range {range}, only {}",
                 from.address(),
-                left.join(",")
-            );
-            return Err(Exit::usage(problem));
+                remaining.join(",")
+            )));
         }
-        left.retain(|held| *held != range);
-        if left.is_empty() {
+        remaining.retain(|held| *held != range);
+        if remaining.is_empty() {
             return Err(Exit::usage(
                 "this is the last range of its server: start another server with --hold, and stop this one",
             ));
         }
+
         let held = to.held()?;
         to.ask(&[
             "CONFIG",
@@ -222,11 +236,13 @@ impl MoveCommand {
             "hold",
             &format!("{},{range}", held.join(",")),
         ])?;
-        let (begin, mut line) = (present(), LiveLine::new());
+
+        let begin = now();
+        let mut line = ProgressLine::new();
         // The server refuses until another one has the content.
-        while let Err(problem) = from.ask(&["CONFIG", "SET", "hold", &left.join(",")]) {
-            if begin.elapsed() > PATIENCE {
-                return Err(problem);
+        while let Err(error) = from.ask(&["CONFIG", "SET", "hold", &remaining.join(",")]) {
+            if begin.elapsed() > MOVE_TIMEOUT {
+                return Err(error);
             }
             if !to.held()?.contains(&range) {
                 return Err(Exit::usage(format!(
@@ -234,23 +250,25 @@ impl MoveCommand {
                     to.address()
                 )));
             }
-            line.tell(|| format!("{} is receiving range {range}", to.address()));
-            sleep(LOOK);
+            line.update(|| format!("{} is receiving range {range}", to.address()));
+            sleep(POLL_INTERVAL);
         }
+
         while from.still_has(&range)? {
-            if begin.elapsed() > PATIENCE {
+            if begin.elapsed() > MOVE_TIMEOUT {
                 return Err(Exit::crash(format!(
                     "{} has not released range {range}",
                     from.address()
                 )));
             }
-            line.tell(|| format!("{} is handing over range {range}", from.address()));
-            sleep(LOOK);
+            line.update(|| format!("{} is handing over range {range}", from.address()));
+            sleep(POLL_INTERVAL);
         }
         line.finish();
-        say(format!("{} holds range {range}", to.address()));
+
+        print_line(format!("{} holds range {range}", to.address()));
         if held.contains(&range) {
-            say(
+            print_line(
                 "it was a holder before, so the range has one copy less: failover needs three voters",
             );
         }

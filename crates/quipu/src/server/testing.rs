@@ -24,14 +24,14 @@ pub(crate) fn run_test(
     start: Option<&str>,
     running: &[Address],
     options: &Options,
-    folder: &RunFolder,
+    dir: &RunFolder,
 ) -> Result<Run, Exit> {
     let config = match start {
         Some(command) => {
             let start = Start {
                 command: command.to_owned(),
-                logs: folder.node_logs(),
-                folders: folder.node_files(),
+                logs: dir.node_logs(),
+                folders: dir.node_files(),
             };
             ServerConfig::Start(start, options.node_count)
         }

@@ -8,7 +8,7 @@ use quipu_server::{Claims, MIN_TOKEN_SECRET};
 use serde_json::json;
 
 use crate::exit::Exit;
-use crate::terminal::say;
+use crate::terminal::print_line;
 
 /// Sign a token with which a web page may use some keys over HTTP.
 ///
@@ -54,6 +54,7 @@ impl TokenCommand {
                 "the secret has fewer than {MIN_TOKEN_SECRET} bytes: pass the server's --token-secret"
             )));
         }
+
         #[expect(clippy::disallowed_methods, reason = "a token expires in real time")]
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
@@ -67,7 +68,8 @@ impl TokenCommand {
             write: self.write.clone(),
         };
         let token = claims.sign(&self.token_secret);
-        say(if self.json {
+
+        print_line(if self.json {
             json!({ "token": token, "expires": expires }).to_string()
         } else {
             token

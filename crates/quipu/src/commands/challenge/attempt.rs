@@ -7,11 +7,11 @@ use quipu_harness::history::{Challenge, ExtraRun, Options};
 use quipu_harness::report::results;
 use serde_json::{Value as Json, json};
 
-use crate::commands::report::{CRASH, Style, place};
+use crate::commands::report::{CRASH, Style, run_dir_path};
 use crate::commands::test::{Repeat, Subject, Tested};
 use crate::exit::Exit;
 use crate::interrupt::INTERRUPTED;
-use crate::terminal::{Paint, complain, say};
+use crate::terminal::{Paint, eprint_line, print_line};
 
 /// The runs of a challenge with one seed.
 pub(super) struct Attempt<'a> {
@@ -49,7 +49,7 @@ pub(super) struct Outcome {
 }
 
 impl Attempt<'_> {
-    /// Does the runs, until one crashes or is interrupted. `out` replaces the default directory.
+    /// Executes the runs, until one crashes or is interrupted. `out` replaces the default directory.
     pub(super) fn run(&self, out: Option<&Path>, output: Output, repeat: Repeat) -> Outcome {
         let mut outcome = Outcome {
             code: 0,
@@ -58,12 +58,15 @@ impl Attempt<'_> {
             unmet: Vec::new(),
             results: Vec::new(),
         };
-        let (mut worst, mut is_wrong) = (Validity::Valid, false);
+        let mut worst = Validity::Valid;
+        let mut is_wrong = false;
+
         for (index, options) in self.runs.iter().enumerate() {
             // An extra run would show the same failure again, under a misleading name.
             if options.extra_run.is_some() && is_wrong {
                 break;
             }
+
             let repeat = if index == 0 { repeat } else { Repeat::Once };
             let tested = match self.run_one(index, &self.directory(out, index), output, repeat) {
                 Ok(tested) => tested,
@@ -75,14 +78,17 @@ impl Attempt<'_> {
                     };
                 }
             };
-            outcome.note(options, &tested);
-            let (code, checked) = (tested.finished(options).exit_code(), &tested.checked);
+
+            outcome.record_run(options, &tested);
+            let code = tested.finished(options).exit_code();
+            let checked = &tested.checked;
             if code != checked.verdict.exit_code() {
                 return Outcome { code, ..outcome };
             }
             worst = worst.max(checked.verdict);
             is_wrong |= checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
         }
+
         Outcome {
             code: worst.exit_code(),
             ..outcome
@@ -94,7 +100,7 @@ impl Attempt<'_> {
         json!({
             "challenge": self.challenge.to_string(),
             "title": self.challenge.title(),
-            "result": result_word(outcome.code),
+            "result": result_name(outcome.code),
             "maelstrom-valid?": outcome.maelstrom.map(Validity::to_json),
             "node": self.label(),
             "built-in?": self.subject.program.bin.is_none(),
@@ -121,19 +127,23 @@ impl Attempt<'_> {
         if self.runs.len() > 1 {
             heading = format!("{heading} (run {} of {})", index + 1, self.runs.len());
         }
+
         match output {
             Output::Summary => {
-                say(format!(
+                print_line(format!(
                     "{}{}",
                     if index > 0 { "\n" } else { "" },
                     Paint::of_stdout().bold(&heading)
                 ));
-                options.extra_run.map(description).into_iter().for_each(say);
-                say("");
+                if let Some(extra_run) = options.extra_run {
+                    print_line(description(extra_run));
+                }
+                print_line("");
             }
-            Output::Files => complain(heading),
+            Output::Files => eprint_line(heading),
             Output::Nothing => {}
         }
+
         let tested = self
             .subject
             .run_as(self.command.clone(), options, Some(directory), repeat)?;
@@ -161,11 +171,12 @@ impl Attempt<'_> {
             .iter()
             .filter(|run| run.extra_run.is_none())
             .count();
+
         match out {
             Some(out) if options.extra_run.is_some() => out.join(variant),
             Some(out) if official == 1 => out.to_owned(),
             Some(out) => out.join((index + 1).to_string()),
-            None => place(
+            None => run_dir_path(
                 None,
                 options,
                 &format!("challenge {} {variant} {}", self.challenge, self.label()),
@@ -177,15 +188,18 @@ impl Attempt<'_> {
 impl Outcome {
     /// The last lines: advice, both verdicts, and the result with the goals that were not met.
     pub(super) fn conclusion(&self, challenge: Challenge) -> Vec<String> {
-        let (validity, words) = match self.code {
+        let (validity, result) = match self.code {
             0 => (Validity::Valid, "passed"),
             1 => (Validity::Invalid, "failed"),
             2 => (Validity::Unknown, "has no verdict: a run was inconclusive"),
             INTERRUPTED => (Validity::Unknown, "was interrupted"),
             _ => (Validity::Invalid, "failed: a node crashed"),
         };
+
         let mut lines = Vec::new();
-        if let Some(maelstrom) = self.maelstrom.filter(|_| self.code <= 2) {
+        if let Some(maelstrom) = self.maelstrom
+            && self.code <= 2
+        {
             lines.push(format!(
                 "Maelstrom    {}, by its own checks of the official test",
                 maelstrom.word()
@@ -195,54 +209,54 @@ impl Outcome {
                 validity.word()
             ));
         }
-        for goal in self.unmet.iter().filter(|_| self.code != INTERRUPTED) {
+
+        let unmet: &[Goal] = if self.code == INTERRUPTED {
+            &[]
+        } else {
+            &self.unmet
+        };
+        for goal in unmet {
             let is_missed = goal.validity == Some(Validity::Invalid);
             lines.push(format!(
                 "{:<12} {}",
                 if is_missed { "not met" } else { "not checked" },
                 goal.quoted()
             ));
-            lines.extend(
-                advice(goal.name)
-                    .filter(|_| is_missed)
-                    .map(|advice| format!("{:13}{advice}", "")),
-            );
+            if is_missed && let Some(advice) = advice(goal.name) {
+                lines.push(format!("{:13}{advice}", ""));
+            }
         }
         lines.push(
-            Paint::of_stdout().coloured(validity, &format!("Challenge {challenge} {words}.")),
+            Paint::of_stdout().coloured(validity, &format!("Challenge {challenge} {result}.")),
         );
         lines
     }
 
     /// Adds a finished run.
-    fn note(&mut self, options: &Options, tested: &Tested) {
+    fn record_run(&mut self, options: &Options, tested: &Tested) {
         let Tested {
             labels,
             run,
             checked,
-            folder,
+            dir,
             ..
         } = tested;
         if options.extra_run.is_none() {
             self.maelstrom = self.maelstrom.max(Some(checked.maelstrom));
         }
-        for goal in checked
-            .goals
-            .iter()
-            .filter(|goal| goal.validity > Some(Validity::Valid))
-        {
-            if !self
-                .unmet
-                .iter()
-                .any(|known| (known.name, known.validity) == (goal.name, goal.validity))
-            {
+
+        for goal in &checked.goals {
+            let is_listed =
+                |known: &Goal| known.name == goal.name && known.validity == goal.validity;
+            if goal.validity > Some(Validity::Valid) && !self.unmet.iter().any(is_listed) {
                 self.unmet.push(goal.clone());
             }
         }
+
         let all = results::to_json(options, &labels.node, run, checked);
         let mut result = json!({
-            "result": result_word(tested.finished(options).exit_code()),
-            "directory": folder.path().display().to_string(),
+            "result": result_name(tested.finished(options).exit_code()),
+            "directory": dir.path().display().to_string(),
             "goals": checked.goals.iter().map(Goal::to_json).collect::<Json>(),
         });
         for name in [
@@ -258,8 +272,8 @@ impl Outcome {
     }
 }
 
-/// The result that an exit code stands for.
-pub(super) const fn result_word(code: u8) -> &'static str {
+/// Returns the name of the result with this exit code.
+pub(super) const fn result_name(code: u8) -> &'static str {
     match code {
         0 => "passed",
         1 => "failed",
@@ -284,7 +298,7 @@ const fn description(run: ExtraRun) -> &'static str {
     }
 }
 
-/// The usual cure for a missed goal whose wording does not tell it.
+/// Returns the usual fix for a missed goal, unless the goal's own text implies it.
 fn advice(goal: &str) -> Option<&'static str> {
     Some(match goal {
         "seq-kv-requests" => "Keep the count in seq-kv, not in memory or in another store.",

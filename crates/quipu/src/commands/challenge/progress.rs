@@ -10,27 +10,28 @@ use quipu_harness::report::catalog;
 use quipu_harness::words::printable;
 use serde_json::{Value as Json, json};
 
-use crate::terminal::{Paint, complain, say};
+use crate::terminal::{Paint, eprint_line, print_line};
 use crate::test_flags::program_name;
 
-/// Keeps the report of an attempt, unless that of a built-in node would replace that of the user's program.
+/// Saves the report of an attempt. A built-in node's report never replaces that of the user's program.
 ///
-/// A failure is only a warning, because the attempt has its verdict all the same.
+/// A failure is only a warning, because the attempt still has its verdict.
 pub(super) fn save(challenge: Challenge, report: &Json) {
     if report["built-in?"] == true && load(challenge).is_some_and(|last| last["built-in?"] == false)
     {
         return;
     }
+
     let file = file(challenge);
     // Several attempts may end at once. Each replaces the whole file.
-    let draft = file.with_extension(format!("draft-{}", std::process::id()));
+    let temporary = file.with_extension(format!("draft-{}", std::process::id()));
     let write = || -> io::Result<()> {
         fs::create_dir_all(directory())?;
-        fs::write(&draft, format!("{report:#}\n"))?;
-        fs::rename(&draft, &file)
+        fs::write(&temporary, format!("{report:#}\n"))?;
+        fs::rename(&temporary, &file)
     };
     if let Err(error) = write() {
-        complain(format!(
+        eprint_line(format!(
             "warning: cannot write {}: {error}; the list will not show this result",
             file.display()
         ));
@@ -49,31 +50,34 @@ pub(super) fn list(as_json: bool) {
                 "last": load(challenge),
             })
         };
-        return say(format!(
+        return print_line(format!(
             "{:#}",
             Challenge::all().map(entry).collect::<Json>()
         ));
     }
+
     let paint = Paint::of_stdout();
-    say(paint.bold(&format!("{:<3} {:<30} {}", "", "challenge", "last result")));
+    print_line(paint.bold(&format!("{:<3} {:<30} {}", "", "challenge", "last result")));
+
     for challenge in Challenge::all() {
         let last =
             load(challenge).map_or_else(|| "not run".into(), |report| describe(&report, paint));
-        say(format!(
+
+        print_line(format!(
             "{:<3} {:<30} {last}",
             challenge.to_string(),
             challenge.title()
         ));
     }
-    say(format!(
+    print_line(format!(
         "\nStart a solution with `{} new NUMBER --lang go|rust|python|js`.",
         program_name()
     ));
-    say(format!(
+    print_line(format!(
         "Test any program with `{} challenge NUMBER --bin PROGRAM`.",
         program_name()
     ));
-    say("Without --bin, Quipu's own solution runs.");
+    print_line("Without --bin, Quipu's own solution runs.");
 }
 
 /// A result with its node and seed: `passed   my-counter, seed 7`.
@@ -90,6 +94,7 @@ fn describe(report: &Json, paint: Paint) -> String {
     } else {
         ""
     };
+
     format!(
         "{} {origin}{}, seed {}",
         paint.coloured(validity, &format!("{result:<8}")),
@@ -101,7 +106,7 @@ fn describe(report: &Json, paint: Paint) -> String {
 /// The report of the last attempt, if there is a readable one.
 fn load(challenge: Challenge) -> Option<Json> {
     let file = file(challenge);
-    let problem = match fs::read(&file) {
+    let error = match fs::read(&file) {
         Err(error) if error.kind() == ErrorKind::NotFound => return None,
         Err(error) => error.to_string(),
         Ok(bytes) => match serde_json::from_slice(&bytes) {
@@ -109,8 +114,8 @@ fn load(challenge: Challenge) -> Option<Json> {
             Err(error) => error.to_string(),
         },
     };
-    complain(format!(
-        "warning: cannot read {}: {problem}; run the challenge again to replace it",
+    eprint_line(format!(
+        "warning: cannot read {}: {error}; run the challenge again to replace it",
         file.display()
     ));
     None

@@ -8,11 +8,11 @@ use quipu_harness::run::program::Scratch;
 use quipu_harness::words::counted;
 use serde_json::{Value as Json, json};
 
-use super::attempt::{Attempt, Outcome, Output, result_word};
+use super::attempt::{Attempt, Outcome, Output, result_name};
 use crate::commands::test::Repeat;
 use crate::exit::Exit;
 use crate::interrupt::{self, INTERRUPTED};
-use crate::terminal::Steps;
+use crate::terminal::StepProgress;
 
 /// The results of the seeds so far.
 #[derive(Default)]
@@ -36,7 +36,8 @@ impl Tally {
         count: u64,
         out: Option<&Path>,
     ) -> Result<(Self, Attempt<'a>, Outcome), Exit> {
-        let (mut tally, steps) = (Self::default(), Steps::new(count));
+        let mut tally = Self::default();
+        let steps = StepProgress::new(count);
         let mut worst: Option<(Attempt<'a>, Outcome)> = None;
         for attempt in attempts {
             let outcome = if attempt.subject.is_real_time() {
@@ -51,19 +52,22 @@ impl Tally {
                 })?;
                 attempt.run(Some(scratch.path()), Output::Nothing, Repeat::Once)
             };
-            let ends = outcome.error.is_some() || interrupt::is_asked();
-            tally.note(attempt.seed, &outcome);
+
+            let should_stop = outcome.error.is_some() || interrupt::is_requested();
+            tally.record(attempt.seed, &outcome);
             if worst
                 .as_ref()
                 .is_none_or(|(_, worst)| severity(outcome.code) > severity(worst.code))
             {
                 worst = Some((attempt, outcome));
             }
-            steps.tell(tally.seeds, || format!("{} passed", tally.passed));
-            if ends {
+
+            steps.update(tally.seeds, || format!("{} passed", tally.passed));
+            if should_stop {
                 break;
             }
         }
+
         steps.finish();
         let (attempt, outcome) = worst.ok_or_else(|| Exit::usage("--seeds: must be at least 1"))?;
         Ok((tally, attempt, outcome))
@@ -83,10 +87,10 @@ impl Tally {
         lines
     }
 
-    /// The counts in the form used in the report.
+    /// The counts as JSON, for the report.
     pub(super) fn to_json(&self) -> Json {
         let failure =
-            |(seed, code): &(u64, u8)| json!({ "seed": seed, "result": result_word(*code) });
+            |(seed, code): &(u64, u8)| json!({ "seed": seed, "result": result_name(*code) });
         json!({
             "count": self.seeds,
             "passed": self.passed,
@@ -96,12 +100,13 @@ impl Tally {
         })
     }
 
-    fn note(&mut self, seed: u64, outcome: &Outcome) {
+    fn record(&mut self, seed: u64, outcome: &Outcome) {
         match outcome.code {
             INTERRUPTED => return,
             0 => self.passed += 1,
             code => self.failures.push((seed, code)),
         }
+
         self.seeds += 1;
         self.maelstrom_passed +=
             u64::from(outcome.maelstrom == Some(Validity::Valid) && outcome.code <= 2);

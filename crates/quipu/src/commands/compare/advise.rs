@@ -6,7 +6,7 @@ use clap::Args;
 use quipu_study::Mechanism;
 use quipu_study::advise::{Advice, Application, Candidate, Invariant, Search};
 
-use crate::terminal::{Paint, say};
+use crate::terminal::{Paint, print_line};
 
 /// Recommend a mechanism for an application.
 #[derive(Args, Debug)]
@@ -59,18 +59,19 @@ impl AdviseCommand {
             invariant: self.invariant,
         };
         let advice = application.advise();
-        tell_choice(&application, &advice);
-        tell_costs(&advice);
+
+        print_choice(&application, &advice);
+        print_costs(&advice);
         if let Some(refutation) = &advice.refutation {
-            tell_search(refutation, application.invariant);
+            print_search(refutation, application.invariant);
         }
         if let Some(confirmation) = &advice.confirmation {
-            tell_search(confirmation, application.invariant);
+            print_search(confirmation, application.invariant);
         }
     }
 }
 
-fn tell_choice(application: &Application, advice: &Advice) {
+fn print_choice(application: &Application, advice: &Advice) {
     let paint = Paint::of_stdout();
     let cost = |candidate: &Candidate| {
         format!(
@@ -80,65 +81,70 @@ fn tell_choice(application: &Application, advice: &Advice) {
             rounded(candidate.operations)
         )
     };
+
     match (&advice.choice, &advice.next_best) {
         (Some(choice), _) => {
-            say(paint.bold(&format!("Recommended: {}", choice.mechanism.title())));
-            say(format!("Predicted: {}.", cost(choice)));
+            print_line(paint.bold(&format!("Recommended: {}", choice.mechanism.title())));
+            print_line(format!("Predicted: {}.", cost(choice)));
             if application.invariant == Invariant::ReadYourWrites && choice.mechanism.is_local() {
-                say(
+                print_line(
                     "This requires that a user always uses the same node. The search below shows a user \
                      who does not.",
                 );
             }
         }
         (None, Some(next)) => {
-            say(paint.bold(&format!(
+            print_line(paint.bold(&format!(
                 "None: no mechanism keeps `{}` and serves both sides of a partition.",
                 application.invariant
             )));
-            say(format!(
+            print_line(format!(
                 "If only the side of the home node must be served: {}. Predicted: {}.",
                 next.mechanism.title(),
                 cost(next)
             ));
         }
-        (None, None) => return say(paint.bold("None of the mechanisms keeps this invariant.")),
+        (None, None) => {
+            return print_line(paint.bold("None of the mechanisms keeps this invariant."));
+        }
     }
-    say(
+
+    print_line(
         "The model counts waiting for messages, disks and other clients, but no CPU time. Real nodes \
          are slower.",
     );
-    let taken = advice
+    let chosen = advice
         .choice
         .or(advice.next_best)
         .map(|candidate| candidate.mechanism);
-    if taken == Some(Mechanism::Escrow) {
-        say(
+    if chosen == Some(Mechanism::Escrow) {
+        print_line(
             "The cost of escrow: a node can sell only the items that it has rights for. It refuses buyers \
              while other nodes still have items, until rights are transferred.",
         );
     }
 }
 
-/// A figure rounded to two significant digits, with commas between thousands: 710,000.
-fn rounded(figure: f64) -> String {
-    let unit = 10_f64.powf((figure.max(1.0).log10().floor() - 1.0).max(0.0));
-    let mut text = format!("{:.0}", (figure / unit).round() * unit);
-    for place in (1..text.len())
-        .rev()
-        .filter(|place| (text.len() - place).is_multiple_of(3))
-        .collect::<Vec<_>>()
-    {
-        text.insert(place, ',');
+/// Formats a number with two significant digits, with commas between thousands: 710,000.
+fn rounded(number: f64) -> String {
+    let unit = 10_f64.powf((number.max(1.0).log10().floor() - 1.0).max(0.0));
+    let mut text = format!("{:.0}", (number / unit).round() * unit);
+
+    let digits = text.len();
+    for index in (1..digits).rev() {
+        if (digits - index).is_multiple_of(3) {
+            text.insert(index, ',');
+        }
     }
     text
 }
 
-fn tell_costs(advice: &Advice) {
-    say("");
-    say(
+fn print_costs(advice: &Advice) {
+    print_line("");
+    print_line(
         "mechanism            change ms  read ms  operations /s  attempts  invariant  both sides served",
     );
+
     for candidate in &advice.candidates {
         let kept = if candidate.keeps_invariant {
             "kept"
@@ -150,7 +156,7 @@ fn tell_costs(advice: &Advice) {
         } else {
             "no"
         };
-        say(format!(
+        print_line(format!(
             "{:<20} {:>9.1} {:>8.1} {:>14} {:>9.2}  {kept:<9}  {sides}",
             candidate.mechanism.title(),
             candidate.changes.latency_ms,
@@ -161,21 +167,23 @@ fn tell_costs(advice: &Advice) {
     }
 }
 
-fn tell_search(search: &Search, invariant: Invariant) {
-    say("");
+fn print_search(search: &Search, invariant: Invariant) {
+    print_line("");
     if search.story.is_empty() {
-        say(format!(
+        print_line(format!(
             "Searched {}: none of {} schedules with up to {} steps breaks `{invariant}`.",
             search.subject, search.schedules, search.steps
         ));
+
         return;
     }
-    say(format!(
+
+    print_line(format!(
         "Searched {}: `{invariant}` breaks. The shortest such schedule, after {} schedules:",
         search.subject, search.schedules
     ));
     for (number, step) in (1..).zip(&search.story) {
-        say(format!("  {number}. {step}"));
+        print_line(format!("  {number}. {step}"));
     }
 }
 
@@ -184,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_have_two_significant_digits() {
+    fn numbers_have_two_significant_digits() {
         let shown = [0.0, 7.4, 85.4, 1234.0, 709_423.0, 12_345_678.0].map(rounded);
         assert_eq!(shown, ["0", "7", "85", "1,200", "710,000", "12,000,000"]);
     }

@@ -17,7 +17,7 @@ use self::row::{Row, Setting};
 use super::consent::may_install;
 use super::write;
 use crate::exit::Exit;
-use crate::terminal::{Steps, complain, say};
+use crate::terminal::{StepProgress, eprint_line, print_line};
 
 /// The flags for engines.
 #[derive(Args, Debug)]
@@ -32,7 +32,7 @@ pub(super) struct EngineFlags {
     #[arg(long, value_delimiter = ',', default_values_t = [8, 64], value_parser = clap::value_parser!(u16).range(1..=128))]
     clients: Vec<u16>,
     /// Duration of each run, in seconds
-    #[arg(long, default_value_t = 2.0, value_parser = seconds)]
+    #[arg(long, default_value_t = 2.0, value_parser = parse_seconds)]
     seconds: f64,
     /// Wait for the disk before each acknowledgement: on, off, both; for engines started by this command
     #[arg(long, default_value = "both")]
@@ -64,13 +64,18 @@ enum Target {
     /// An engine that this command starts.
     Started(EngineKind),
     /// A running server, by its URL.
-    Own(String),
+    Running(String),
 }
 
-fn seconds(text: &str) -> Result<f64, String> {
+/// An invalid value of `--seconds`.
+#[derive(Debug, thiserror::Error)]
+#[error("must be a number of seconds from 0.05 to 600")]
+struct InvalidSeconds;
+
+fn parse_seconds(text: &str) -> Result<f64, InvalidSeconds> {
     match text.parse::<f64>() {
         Ok(seconds) if (0.05..=600.0).contains(&seconds) => Ok(seconds),
-        _ => Err("must be a number of seconds from 0.05 to 600".to_owned()),
+        _ => Err(InvalidSeconds),
     }
 }
 
@@ -86,37 +91,41 @@ impl EngineFlags {
         let targets = self.targets()?;
         let started: Vec<_> = targets.iter().filter_map(Target::kind_to_start).collect();
         self.install(&started)?;
-        let span = Duration::from_secs_f64(if quick {
+
+        let duration = Duration::from_secs_f64(if quick {
             self.seconds.min(0.3)
         } else {
             self.seconds
         });
-        let busy = load_average();
+        let system_load = load_average();
         let mut rows = Rows {
             all: Vec::new(),
-            bar: Steps::new(self.runs(&targets)),
+            bar: StepProgress::new(self.run_count(&targets)),
             done: 0,
         };
+
         for round in 0..self.rounds {
             for target in &targets {
                 for setting in self.settings(target) {
-                    self.measure_one(&mut rows, target, &setting, span, round)?;
+                    self.measure_one(&mut rows, target, &setting, duration, round)?;
                 }
             }
         }
         rows.bar.finish();
+
         for row in &mut rows.all {
             row.runs.sort_by(|a, b| a.goodput().total_cmp(&b.goodput()));
         }
-        self.tell(&rows.all, span, busy.as_deref(), out)
+        self.report(&rows.all, duration, system_load.as_deref(), out)
     }
 
     /// Lists the packages that these engines lack, and installs them unless the user declines.
     fn install(&self, kinds: &[EngineKind]) -> Result<(), Exit> {
-        let Some(installation) = Installation::of(kinds) else {
+        let Some(installation) = Installation::with_fsync(kinds) else {
             return Ok(());
         };
-        complain(installation.to_string());
+
+        eprint_line(installation.to_string());
         let is_terminal = io::stdin().is_terminal() && io::stderr().is_terminal();
         if !may_install(self.yes, is_terminal, ask) {
             let command = installation.command();
@@ -124,33 +133,37 @@ impl EngineFlags {
                 "nothing was installed; to install the packages yourself, run: {command}"
             )));
         }
+
         installation.run().map_err(Exit::crash)
     }
 
-    fn tell(
+    /// Writes the report to `out`, or prints the rows.
+    fn report(
         &self,
         rows: &[Row],
-        span: Duration,
-        busy: Option<&str>,
+        duration: Duration,
+        system_load: Option<&str>,
         out: Option<&Path>,
     ) -> Result<(), Exit> {
-        if let Some(folder) = out {
+        if let Some(dir) = out {
             let kinds: BTreeSet<EngineKind> = rows.iter().map(|row| row.setting.kind).collect();
             let versions: Vec<String> = kinds.into_iter().filter_map(version).collect();
-            for (path, content) in report::files(rows, span, self.rounds, &versions, busy) {
-                write(&folder.join(path), &content)?;
+            for (path, content) in
+                report::files(rows, duration, self.rounds, &versions, system_load)
+            {
+                write(&dir.join(path), &content)?;
             }
-            say(format!(
+            print_line(format!(
                 "measured {} rows; open {}",
                 rows.len(),
-                folder.join(report::PAGE).display()
+                dir.join(report::PAGE).display()
             ));
         } else if self.json {
-            say(row::json(rows));
+            print_line(row::json(rows));
         } else if self.csv {
-            say(row::csv(rows).trim_end());
+            print_line(row::csv(rows).trim_end());
         } else {
-            say(row::table(rows));
+            print_line(row::table(rows));
         }
         Ok(())
     }
@@ -163,7 +176,7 @@ impl EngineFlags {
             } else if name.contains("://") {
                 EngineKind::of_url(name)
                     .map_err(|error| Exit::usage(format!("--engine: {error}")))?;
-                targets.push(Target::Own(name.clone()));
+                targets.push(Target::Running(name.clone()));
             } else {
                 let kind = name
                     .parse()
@@ -178,28 +191,30 @@ impl EngineFlags {
     fn settings(&self, target: &Target) -> Vec<Setting> {
         let (name, kind) = match target {
             Target::Started(kind) => (kind.name().to_owned(), *kind),
-            Target::Own(url) => (
+            Target::Running(url) => (
                 without_password(url),
                 EngineKind::of_url(url).unwrap_or(EngineKind::Memory),
             ),
         };
-        let of = |fsync| Setting {
+        let with_fsync = |fsync| Setting {
             name: name.clone(),
             kind,
             fsync,
         };
+
         match (target, self.fsync) {
             (Target::Started(kind), Fsync::Both) if obeys_fsync(*kind) => {
-                vec![of(Some(true)), of(Some(false))]
+                vec![with_fsync(Some(true)), with_fsync(Some(false))]
             }
             (Target::Started(kind), fsync) if obeys_fsync(*kind) => {
-                vec![of(Some(fsync == Fsync::On))]
+                vec![with_fsync(Some(fsync == Fsync::On))]
             }
-            _ => vec![of(None)],
+            _ => vec![with_fsync(None)],
         }
     }
 
-    fn runs(&self, targets: &[Target]) -> u64 {
+    /// Returns the total number of measurements.
+    fn run_count(&self, targets: &[Target]) -> u64 {
         let groups = targets.iter().flat_map(|target| self.settings(target));
         let mechanisms = groups.map(|setting| Mechanism::all(setting.kind.own()).len() as u64);
         mechanisms.sum::<u64>() * self.clients.len() as u64 * u64::from(self.rounds)
@@ -211,7 +226,7 @@ impl EngineFlags {
         rows: &mut Rows,
         target: &Target,
         setting: &Setting,
-        span: Duration,
+        duration: Duration,
         round: u16,
     ) -> Result<(), Exit> {
         // Each client has its own connection, so that it waits for the engine and not for another client.
@@ -221,7 +236,7 @@ impl EngineFlags {
             ..Settings::default()
         };
         let (url, _running) = match target {
-            Target::Own(url) => (url.clone(), None),
+            Target::Running(url) => (url.clone(), None),
             Target::Started(EngineKind::Memory) => ("memory://".to_owned(), None),
             Target::Started(kind) => {
                 let mut engine =
@@ -230,6 +245,7 @@ impl EngineFlags {
                 (engine.url(), Some(engine))
             }
         };
+
         // The clients of a store in memory share its handle, because it has no address.
         let memory = Memory::new(&client);
         let connect = || async {
@@ -238,9 +254,10 @@ impl EngineFlags {
             }
             Engine::connect(&url, &client).await
         };
+
         for clients in &self.clients {
             for mechanism in Mechanism::all(setting.kind.own()) {
-                rows.bar.tell(rows.done, || {
+                rows.bar.update(rows.done, || {
                     format!("{setting} {mechanism} {clients} clients")
                 });
                 let load = Load {
@@ -250,9 +267,10 @@ impl EngineFlags {
                     ),
                     mechanism,
                     clients: usize::from(*clients),
-                    span,
+                    duration,
                     seed: SEED,
                 };
+
                 let measured = wait(measure(&load, connect))?;
                 let measured = measured.map_err(|error: KvError| {
                     Exit::crash(format!("{setting}, {mechanism}: {error}"))
@@ -267,17 +285,17 @@ impl EngineFlags {
 /// The rows measured so far.
 struct Rows {
     all: Vec<Row>,
-    bar: Steps,
+    bar: StepProgress,
     done: u64,
 }
 
 impl Rows {
     fn add(&mut self, setting: &Setting, mechanism: Mechanism, clients: u16, measured: Measured) {
         self.done += 1;
-        let of_this = |row: &&mut Row| {
+        let is_same_row = |row: &&mut Row| {
             row.setting == *setting && row.mechanism == mechanism && row.clients == clients
         };
-        match self.all.iter_mut().find(of_this) {
+        match self.all.iter_mut().find(is_same_row) {
             Some(row) => row.runs.push(measured),
             None => {
                 self.all.push(Row {
@@ -295,7 +313,7 @@ impl Target {
     const fn kind_to_start(&self) -> Option<EngineKind> {
         match self {
             Self::Started(kind) => Some(*kind),
-            Self::Own(_) => None,
+            Self::Running(_) => None,
         }
     }
 }
@@ -316,8 +334,8 @@ fn wait<F: Future>(future: F) -> Result<F::Output, Exit> {
 
 /// The load average of the last minute, if the system provides it.
 fn load_average() -> Option<String> {
-    let told = std::fs::read_to_string("/proc/loadavg").ok()?;
-    told.split(' ').next().map(str::to_owned)
+    let text = std::fs::read_to_string("/proc/loadavg").ok()?;
+    text.split(' ').next().map(str::to_owned)
 }
 
 /// The URL without its password.

@@ -12,12 +12,12 @@ use crate::exit::Exit;
 const PAGE: &[u8] = include_bytes!("course.html.z");
 
 /// The beginning of the page, by which an earlier version is recognized.
-const MARK: &str = "<!doctype html>\n<!-- quipu learn -->";
+const MARKER: &str = "<!doctype html>\n<!-- quipu learn -->";
 
-/// The folder for a course that is only opened.
-pub(super) const FOLDER: &str = "store/learn";
+/// The directory of the course if `--html` names none.
+pub(super) const DEFAULT_DIR: &str = "store/learn";
 
-/// The element of the page that holds the tasks as JSON. No `<` is in it.
+/// The element of the page that holds the tasks as JSON. The JSON contains no `<`.
 const TASKS: &str = "<script id=\"tasks\" type=\"application/json\">";
 
 /// Returns the page, with or without the solutions of its tasks.
@@ -27,6 +27,7 @@ pub(super) fn text(with_solutions: bool) -> Result<String, Exit> {
     if with_solutions {
         return Ok(page);
     }
+
     let (before, tasks, after) = split(&page)?;
     let mut course: Json = serde_json::from_str(tasks).map_err(Exit::crash)?;
     for task in course["tasks"]
@@ -47,59 +48,62 @@ pub(super) fn text(with_solutions: bool) -> Result<String, Exit> {
 
 /// Splits the page before and after the JSON of its tasks.
 fn split(page: &str) -> Result<(&str, &str, &str), Exit> {
-    let lacking = || Exit::crash("the page of the course has no tasks");
-    let begin = page.find(TASKS).ok_or_else(lacking)? + TASKS.len();
-    let end = begin + page[begin..].find('<').ok_or_else(lacking)?;
+    let no_tasks = || Exit::crash("the page of the course has no tasks");
+    let begin = page.find(TASKS).ok_or_else(no_tasks)? + TASKS.len();
+    let end = begin + page[begin..].find('<').ok_or_else(no_tasks)?;
     Ok((&page[..begin], &page[begin..end], &page[end..]))
 }
 
-/// Returns the part of an address after `#` for a link of the course, or for the name of a lesson or task.
-pub(super) fn place(page: &str, link: &str) -> Result<String, Exit> {
-    let (is_link, place) = link
+/// Returns the URL fragment for a link of the course, or for the name of a lesson or task.
+pub(super) fn fragment(page: &str, link: &str) -> Result<String, Exit> {
+    let (is_link, fragment) = link
         .split_once('#')
-        .map_or((false, link), |(_, place)| (true, place));
-    let is_sound = |letter: char| letter.is_ascii_alphanumeric() || "-_./?=&%~".contains(letter);
-    if place.is_empty() || !place.chars().all(is_sound) {
+        .map_or((false, link), |(_, fragment)| (true, fragment));
+    let is_allowed =
+        |character: char| character.is_ascii_alphanumeric() || "-_./?=&%~".contains(character);
+    if fragment.is_empty() || !fragment.chars().all(is_allowed) {
         return Err(Exit::usage(format!(
             "`{link}` is not a course link; copy the whole link again"
         )));
     }
+
     let (_, tasks, _) = split(page)?;
-    if !is_link && !tasks.contains(&format!("\"name\":\"{place}\"")) {
+    if !is_link && !tasks.contains(&format!("\"name\":\"{fragment}\"")) {
         return Err(Exit::usage(format!(
             "there is no lesson or task `{link}`; `{} learn` lists the lessons, and a link contains a `#`",
             crate::test_flags::program_name()
         )));
     }
-    Ok(format!("#/{}", place.trim_start_matches('/')))
+    Ok(format!("#/{}", fragment.trim_start_matches('/')))
 }
 
-/// Writes a page that leads to a place in the course, and returns its path. Some systems drop the part after `#` when
+/// Writes a page that redirects to a fragment of the course, and returns its path. Some systems drop the fragment when
 /// they open a file.
-pub(super) fn write_pointer(folder: &Path, place: &str) -> Result<PathBuf, Exit> {
-    let address = format!("index.html{}", place.replace('&', "&amp;"));
+pub(super) fn write_redirect(dir: &Path, fragment: &str) -> Result<PathBuf, Exit> {
+    let address = format!("index.html{}", fragment.replace('&', "&amp;"));
     let page = format!(
-        "{MARK}\n<meta charset=\"utf-8\">\n<title>Quipu</title>\n\
+        "{MARKER}\n<meta charset=\"utf-8\">\n<title>Quipu</title>\n\
          <meta http-equiv=\"refresh\" content=\"0; url={address}\">\n<a href=\"{address}\">Open the course</a>\n"
     );
-    replace(folder, "open.html", &page)
+    replace(dir, "open.html", &page)
 }
 
-/// Writes the page into a folder, and returns its path.
-pub(super) fn write(folder: &Path, page: &str) -> Result<PathBuf, Exit> {
-    replace(folder, "index.html", page)
+/// Writes the page into a directory, and returns its path.
+pub(super) fn write(dir: &Path, page: &str) -> Result<PathBuf, Exit> {
+    replace(dir, "index.html", page)
 }
 
-/// Writes a file in place of its earlier version. Any other file with this name is kept.
-fn replace(folder: &Path, name: &str, page: &str) -> Result<PathBuf, Exit> {
-    let path = folder.join(name);
-    if fs::read(&path).is_ok_and(|old| !old.starts_with(MARK.as_bytes())) {
-        let folder = folder.display();
+/// Writes a page, and returns its path. Fails if a file with this name exists that this command did not write.
+fn replace(dir: &Path, name: &str, page: &str) -> Result<PathBuf, Exit> {
+    let path = dir.join(name);
+    if fs::read(&path).is_ok_and(|old| !old.starts_with(MARKER.as_bytes())) {
+        let dir = dir.display();
         return Err(Exit::usage(format!(
-            "{folder}: the directory contains other files, which could be overwritten"
+            "{dir}: the directory contains other files, which could be overwritten"
         )));
     }
-    let written = fs::create_dir_all(folder).and_then(|()| fs::write(&path, page));
+
+    let written = fs::create_dir_all(dir).and_then(|()| fs::write(&path, page));
     written.map_err(|error| Exit::usage(format!("cannot write {}: {error}", path.display())))?;
     Ok(path)
 }
@@ -117,24 +121,26 @@ mod tests {
     #[test]
     fn the_page_is_whole_and_begins_with_its_mark() {
         let page = text(true).expect("the page was compressed with zlib");
-        assert!(page.starts_with(MARK));
+        assert!(page.starts_with(MARKER));
         for part in ["<script id=\"module\"", "<script id=\"worker\"", "</html>"] {
             assert!(page.contains(part), "the page lacks {part}");
         }
-        // It must work without a network, and from any folder.
+        // It must work without a network, and from any directory.
         assert!(!page.contains("<link rel=\"stylesheet\"") && !page.contains("<script src"));
     }
 
     #[test]
     fn the_page_without_solutions_has_all_tasks_and_no_solution() {
-        let (all, some) = (text(true).unwrap(), text(false).unwrap());
-        let tasks = |page: &str| {
-            serde_json::from_str::<Json>(split(page).unwrap().1).unwrap()["tasks"].clone()
+        let tasks = |with_solutions| {
+            let page = text(with_solutions).unwrap();
+            let course: Json = serde_json::from_str(split(&page).unwrap().1).unwrap();
+            course["tasks"].as_array().unwrap().clone()
         };
-        let (all, some) = (tasks(&all), tasks(&some));
-        let (all, some) = (all.as_array().unwrap(), some.as_array().unwrap());
+        let all = tasks(true);
+        let some = tasks(false);
+
         assert!(all.len() >= 20 && all.len() == some.len());
-        for (task, without) in all.iter().zip(some) {
+        for (task, without) in all.iter().zip(&some) {
             let solution = task["solution"]["javascript"].as_str().unwrap();
             assert!(
                 !solution.is_empty()
@@ -149,18 +155,18 @@ mod tests {
     #[test]
     fn links_and_names_lead_to_pages() {
         let page = text(true).unwrap();
-        let place = |link| place(&page, link).ok();
+        let fragment = |link| fragment(&page, link).ok();
         let run = "#/task/locks?run=q1-_bQ";
         for link in [
             run,
             "https://example.org/course/#/task/locks?run=q1-_bQ",
             "#task/locks?run=q1-_bQ",
         ] {
-            assert_eq!(place(link).as_deref(), Some(run), "{link}");
+            assert_eq!(fragment(link).as_deref(), Some(run), "{link}");
         }
-        assert_eq!(place("or-set").as_deref(), Some("#/or-set"));
+        assert_eq!(fragment("or-set").as_deref(), Some("#/or-set"));
         assert_eq!(
-            place("linearizability").as_deref(),
+            fragment("linearizability").as_deref(),
             Some("#/linearizability")
         );
         for link in [
@@ -169,7 +175,7 @@ mod tests {
             "#/task/locks\"><script>",
             "https://example.org/",
         ] {
-            assert_eq!(place(link), None, "{link}");
+            assert_eq!(fragment(link), None, "{link}");
         }
     }
 }

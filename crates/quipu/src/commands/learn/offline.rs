@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::course::child;
 use crate::exit::Exit;
-use crate::terminal::say;
+use crate::terminal::print_line;
 
 /// The version of the npm package `pyodide`, as in `web/package-lock.json`.
 const VERSION: &str = "0.28.3";
@@ -49,13 +49,14 @@ impl Pyodide {
         let no_home = || Exit::usage("there is no home directory for a cache; set XDG_CACHE_HOME");
         let cache = cache().ok_or_else(no_home)?;
         if Self::read(&cache).is_none() {
-            say(format!("downloading Pyodide {VERSION} with npm"));
+            print_line(format!("downloading Pyodide {VERSION} with npm"));
             download(&cache)?;
         }
+
         let incomplete =
             || Exit::crash(format!("the package in {} is incomplete", cache.display()));
         let pyodide = Self::read(&cache).ok_or_else(incomplete)?;
-        say(format!("Pyodide {VERSION} is in {}", cache.display()));
+        print_line(format!("Pyodide {VERSION} is in {}", cache.display()));
         Ok(pyodide)
     }
 
@@ -96,15 +97,17 @@ fn download(cache: &Path) -> Result<(), Exit> {
             "cannot write {cache}: {error}; set XDG_CACHE_HOME to another directory"
         ))
     };
+
     let project = cache.with_file_name(format!("download-{}", process::id()));
     let installed = write_project(&project)
         .map_err(unwritable)
         .and_then(|()| npm_ci(&project));
     let moved = installed.and_then(|()| {
-        // A damaged copy may be in the way. If it stays, the renaming reports that.
+        // Remove a corrupt copy. If that fails, the rename reports it.
         let _ = fs::remove_dir_all(cache);
         fs::rename(project.join("node_modules/pyodide"), cache).map_err(unwritable)
     });
+
     // A leftover only takes space in the cache.
     let _ = fs::remove_dir_all(&project);
     moved
@@ -132,6 +135,7 @@ fn npm_ci(project: &Path) -> Result<(), Exit> {
         "--loglevel=error",
     ]);
     command.current_dir(project).stdout(Stdio::null());
+
     let deadline = Instant::now() + NPM_TIMEOUT;
     let ended = child::run(&mut command, &|| Instant::now() >= deadline).map_err(|error| {
         Exit::usage(format!(
@@ -139,13 +143,13 @@ fn npm_ci(project: &Path) -> Result<(), Exit> {
         ))
     })?;
 
-    let problem = match ended {
+    let reason = match ended {
         Some(output) if output.status.success() => return Ok(()),
         Some(output) => output.status.to_string(),
         None => format!("no result within {} seconds", NPM_TIMEOUT.as_secs()),
     };
     Err(Exit::usage(format!(
-        "npm could not download pyodide@{VERSION} ({problem}); connect to the internet, and try again"
+        "npm could not download pyodide@{VERSION} ({reason}); connect to the internet, and try again"
     )))
 }
 

@@ -19,10 +19,10 @@ use crate::commands::read_text;
 use crate::course::project::Project;
 use crate::exit::Exit;
 use crate::node_flags::check_serving;
-use crate::test_flags::Stock;
+use crate::test_flags::TestDefaults;
 
 /// The time limit for a node's answer to `init`, the same as Maelstrom's.
-const INIT_WITHIN: Duration = Duration::from_secs(10);
+const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An external program as the node.
 #[derive(Args, Clone, Debug)]
@@ -100,6 +100,7 @@ impl ProgramFlags {
                     .filter(|line| !line.is_empty())
                     .map(str::to_owned),
             );
+
             if names.is_empty() {
                 return Err(Exit::usage(format!(
                     "{} contains no node names",
@@ -107,6 +108,7 @@ impl ProgramFlags {
                 )));
             }
         }
+
         names.extend(
             self.nodes
                 .iter()
@@ -124,12 +126,12 @@ impl ProgramFlags {
     }
 
     /// The defaults of a test, with one node for each given name.
-    pub(crate) fn stock(&self, stock: Stock) -> Result<Stock, Exit> {
+    pub(crate) fn defaults(&self, defaults: TestDefaults) -> Result<TestDefaults, Exit> {
         Ok(match self.names()?.given().len() {
-            0 => stock,
-            count => Stock {
+            0 => defaults,
+            count => TestDefaults {
                 node_count: u16::try_from(count).unwrap_or(u16::MAX),
-                ..stock
+                ..defaults
             },
         })
     }
@@ -146,57 +148,59 @@ impl ProgramFlags {
         if let Some(project) = Project::of_entry_point(&full) {
             return Some(project.language.source_path().to_owned());
         }
+
         let name = bin
             .file_name()
             .or(full.file_name())
             .unwrap_or(bin.as_os_str());
-        let mut words = vec![name.to_string_lossy().into_owned()];
-        words.extend(self.args.iter().cloned());
-        Some(words.join(" "))
+        let mut args = vec![name.to_string_lossy().into_owned()];
+        args.extend(self.args.iter().cloned());
+        Some(args.join(" "))
     }
 
     /// The command-line arguments that select the same program, if there is one.
-    pub(crate) fn words(&self) -> Option<Vec<String>> {
-        let mut words = Vec::new();
+    pub(crate) fn to_args(&self) -> Option<Vec<String>> {
+        let mut args = Vec::new();
         if self.like_maelstrom {
-            words.push("--like-maelstrom".to_owned());
+            args.push("--like-maelstrom".to_owned());
         }
         let names = self.names().unwrap_or_default();
         if !names.given().is_empty() {
-            words.extend(["--nodes".into(), names.given().join(",")]);
+            args.extend(["--nodes".into(), names.given().join(",")]);
         }
         if self.is_virtual {
-            words.push("--virtual".to_owned());
+            args.push("--virtual".to_owned());
         }
         if let Some(seconds) = self.step_timeout {
-            words.extend(["--step-timeout".into(), seconds.to_string()]);
+            args.extend(["--step-timeout".into(), seconds.to_string()]);
         }
-        words.extend(["--bin".into(), self.bin.as_ref()?.display().to_string()]);
+        args.extend(["--bin".into(), self.bin.as_ref()?.display().to_string()]);
         if !self.args.is_empty() {
-            words.push("--".into());
-            words.extend(self.args.iter().cloned());
+            args.push("--".into());
+            args.extend(self.args.iter().cloned());
         }
-        Some(words)
+        Some(args)
     }
 
     /// Runs a test of child processes, in real time.
     pub(crate) fn run_real(
         &self,
         options: &Options,
-        folder: &RunFolder,
+        dir: &RunFolder,
     ) -> Result<(Run, Checked), Exit> {
         let launch = self.launch(self.path()?)?;
-        let directories = (folder.node_logs(), folder.node_files());
+        let directories = (dir.node_logs(), dir.node_files());
         let config = self.config(launch, options, world_seed(options.seed), directories)?;
         let mut world = ProcessWorld::start(config).map_err(|error| {
             if error.is_usage() {
                 Exit::usage(error)
             } else {
-                crash_with_logs(&error, folder)
+                crash_with_logs(&error, dir)
             }
         })?;
+
         let run = run_in_real_time(options, &mut world)?;
-        let checked = self.judge(options, &run);
+        let checked = self.check_run(options, &run);
         Ok((run, checked))
     }
 
@@ -206,7 +210,7 @@ impl ProgramFlags {
         launch: P,
         options: &Options,
         world_seed: u64,
-        (logs, folders): (PathBuf, PathBuf),
+        (logs, files): (PathBuf, PathBuf),
     ) -> Result<ProcessConfig<P>, Exit> {
         // Real processes take their own time to handle a message.
         let hop = if self.is_virtual {
@@ -222,16 +226,16 @@ impl ProgramFlags {
             seq_kv: seq_kv_model(options.seq_kv),
             seed: world_seed,
             logs,
-            folders,
-            init_within: INIT_WITHIN,
+            folders: files,
+            init_within: INIT_TIMEOUT,
             trace: true,
             like_maelstrom: self.like_maelstrom,
             echo_stderr: self.log_stderr,
         })
     }
 
-    /// Judges a run, including the nodes' protocol mistakes.
-    pub(super) fn judge(&self, options: &Options, run: &Run) -> Checked {
+    /// Checks a run, including the nodes' protocol mistakes.
+    pub(super) fn check_run(&self, options: &Options, run: &Run) -> Checked {
         let mut checked = judge(options, run);
         if !self.like_maelstrom {
             checked.heed(&run.mistakes);
@@ -247,9 +251,9 @@ impl ProgramFlags {
 }
 
 /// A crash whose message points to the nodes' logs.
-pub(super) fn crash_with_logs(error: &dyn std::fmt::Display, folder: &RunFolder) -> Exit {
+pub(super) fn crash_with_logs(error: &dyn std::fmt::Display, dir: &RunFolder) -> Exit {
     Exit::crash(format!(
         "{error}\nthe stderr of the nodes is in {}/",
-        folder.node_logs().display()
+        dir.node_logs().display()
     ))
 }

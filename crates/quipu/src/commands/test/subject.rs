@@ -9,11 +9,11 @@ use quipu_harness::run::saved::{SavedRun, VERSION};
 use quipu_harness::run::{simulate_watched, world_seed};
 
 use super::{ProgramFlags, Repeat, Stop, with_progress};
-use crate::commands::report::{Finished, Labels, folder};
+use crate::commands::report::{Finished, Labels, create_run_dir};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
-use crate::test_flags::{Stock, as_typed, command_words};
+use crate::test_flags::{TestDefaults, option_args, shell_command};
 
 /// The flags that select the nodes of a test. `--bin` takes precedence.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +29,7 @@ pub(crate) struct Tested {
     pub checked: Checked,
     /// The saved run, if it can be repeated.
     pub saved: Option<SavedRun>,
-    pub folder: RunFolder,
+    pub dir: RunFolder,
 }
 
 impl Tested {
@@ -40,7 +40,7 @@ impl Tested {
             run,
             checked,
             saved,
-            folder,
+            dir,
         } = self;
         Finished {
             options,
@@ -48,7 +48,7 @@ impl Tested {
             run,
             checked,
             saved: saved.as_ref(),
-            folder,
+            dir,
         }
     }
 }
@@ -59,7 +59,7 @@ impl Subject<'_> {
         if self.program.bin.is_none() {
             return self.node.check(workload);
         }
-        self.node.refuse_with("--bin")?;
+        self.node.reject_with("--bin")?;
         self.program.check(workload)
     }
 
@@ -81,18 +81,19 @@ impl Subject<'_> {
         out: Option<&Path>,
         repeat: Repeat,
     ) -> Result<Tested, Exit> {
-        let folder = folder(out, options, &self.label(options.workload))?;
+        let dir = create_run_dir(out, options, &self.label(options.workload))?;
         if !self.is_real_time() {
             let saved = self.saved(options.clone(), world_seed(options.seed), None)?;
-            return self.run_saved(saved, command, folder, repeat, interrupt::flow);
+            return self.run_saved(saved, command, dir, repeat, interrupt::flow);
         }
-        let (run, checked) = self.program.run_real(options, &folder)?;
+
+        let (run, checked) = self.program.run_real(options, &dir)?;
         Ok(Tested {
             labels: self.labels(options, command)?,
             run,
             checked,
             saved: None,
-            folder,
+            dir,
         })
     }
 
@@ -101,27 +102,29 @@ impl Subject<'_> {
         self,
         saved: SavedRun,
         command: String,
-        folder: RunFolder,
+        dir: RunFolder,
         repeat: Repeat,
         stop: Stop,
     ) -> Result<Tested, Exit> {
         let options = &saved.options;
         let (run, checked) = if self.program.bin.is_some() {
-            let result = self.program.run_virtual(&saved, repeat, &folder, stop);
+            let result = self.program.run_virtual(&saved, repeat, &dir, stop);
             result.map_err(|exit| with_command(exit, &command))?
         } else {
-            let (plan, make) = (saved.plan(), self.node.make(options.workload));
+            let plan = saved.plan();
+            let make = self.node.make(options.workload);
             with_progress(stop, |watch| {
                 simulate_watched(options, &plan, saved.world_seed, &make, true, watch)
             })
             .map_err(Exit::crash)?
         };
+
         Ok(Tested {
             labels: self.labels(options, command)?,
             run,
             checked,
             saved: Some(saved),
-            folder,
+            dir,
         })
     }
 
@@ -132,13 +135,12 @@ impl Subject<'_> {
         world_seed: u64,
         script: Option<Script>,
     ) -> Result<SavedRun, Exit> {
-        let program = self
-            .program
-            .bin
-            .as_ref()
-            .map(|_| self.program.to_saved())
-            .transpose()?;
-        let node_arguments = self.words(options.workload);
+        let program = if self.program.bin.is_some() {
+            Some(self.program.to_saved()?)
+        } else {
+            None
+        };
+        let node_arguments = self.to_args(options.workload);
         Ok(SavedRun {
             version: VERSION,
             node_arguments,
@@ -163,17 +165,17 @@ impl Subject<'_> {
 
     /// The shell command that runs this subject with the options: `quipu SUBCOMMAND ...`.
     pub(crate) fn command(self, subcommand: &str, options: &Options) -> String {
-        let mut words = vec!["quipu".to_owned(), subcommand.into()];
-        words.extend(command_words(options, Stock::MAELSTROM));
-        words.extend(self.words(options.workload));
-        as_typed(&words)
+        let mut args = vec!["quipu".to_owned(), subcommand.into()];
+        args.extend(option_args(options, TestDefaults::MAELSTROM));
+        args.extend(self.to_args(options.workload));
+        shell_command(&args)
     }
 
     /// The command-line arguments that select this subject.
-    pub(crate) fn words(self, workload: Workload) -> Vec<String> {
+    pub(crate) fn to_args(self, workload: Workload) -> Vec<String> {
         self.program
-            .words()
-            .unwrap_or_else(|| self.node.words(workload))
+            .to_args()
+            .unwrap_or_else(|| self.node.to_args(workload))
     }
 
     fn labels(self, options: &Options, command: String) -> Result<Labels, Exit> {
@@ -192,7 +194,7 @@ impl Subject<'_> {
 /// Adds the command that reproduces a crash to its message.
 pub(crate) fn with_command(exit: Exit, command: &str) -> Exit {
     match exit {
-        Exit::Crash(problem) => Exit::Crash(format!("{problem}\nto run it again: {command}")),
+        Exit::Crash(message) => Exit::Crash(format!("{message}\nto run it again: {command}")),
         other => other,
     }
 }

@@ -17,7 +17,7 @@ use super::program::{ProgramFlags, crash_with_logs};
 use super::{Stop, with_progress};
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::complain;
+use crate::terminal::eprint_line;
 
 /// The default of `--step-timeout`, in seconds.
 const STEP_TIMEOUT: u64 = 10;
@@ -33,7 +33,7 @@ pub(crate) enum Repeat {
 /// The program flags of a saved run.
 #[derive(Debug, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
-struct ProgramWords {
+struct SavedProgramArgs {
     #[command(flatten)]
     flags: ProgramFlags,
 }
@@ -41,22 +41,22 @@ struct ProgramWords {
 impl ProgramFlags {
     /// The program of a saved run. Its paths refer to the directory of the original command, if they still exist there,
     /// and otherwise to the current directory.
-    pub(crate) fn from_saved(words: &[String], saved: &SavedProgram) -> Result<Self, Exit> {
-        let parsed = ProgramWords::try_parse_from(words)
-            .ok()
-            .map(|words| words.flags);
-        let mut flags = parsed
-            .filter(|flags| flags.is_virtual && flags.bin.is_some())
-            .ok_or_else(|| {
-                Exit::usage(format!(
-                    "the saved run has an invalid program (`{}`)",
-                    words.join(" ")
-                ))
-            })?;
+    pub(crate) fn from_saved(args: &[String], saved: &SavedProgram) -> Result<Self, Exit> {
+        let mut flags = match SavedProgramArgs::try_parse_from(args) {
+            Ok(SavedProgramArgs { flags }) if flags.is_virtual && flags.bin.is_some() => flags,
+            _ => {
+                let args = args.join(" ");
+                return Err(Exit::usage(format!(
+                    "the saved run has an invalid program (`{args}`)"
+                )));
+            }
+        };
+
         let directory = Path::new(&saved.directory);
         if std::env::current_dir().is_ok_and(|current| current == directory) {
             return Ok(flags);
         }
+
         let original = |path: &Path| Some(directory.join(path)).filter(|path| path.exists());
         flags.bin = flags.bin.map(|bin| original(&bin).unwrap_or(bin));
         for argument in flags
@@ -82,30 +82,32 @@ impl ProgramFlags {
         })
     }
 
-    /// Runs a test whose results are saved in `folder`. Prints its progress if it takes long.
+    /// Runs a test whose results are saved in `dir`. Prints its progress if it takes long.
     pub(super) fn run_virtual(
         &self,
         saved: &SavedRun,
         repeat: Repeat,
-        folder: &RunFolder,
+        dir: &RunFolder,
         stop: Stop,
     ) -> Result<(Run, Checked), Exit> {
         let options = &saved.options;
-        let directories = (folder.node_logs(), folder.node_files());
+        let directories = (dir.node_logs(), dir.node_files());
         let config = self.config(
             self.prepare()?.clone(),
             options,
             saved.world_seed,
             directories,
         )?;
+
         let result = with_progress(stop, |watch| {
             repeat.run(options, &saved.plan(), config, watch)
         });
         let run = result.map_err(|error| match &error {
             ProgramError::Start(start) if start.is_usage() => Exit::usage(start),
-            _ => crash_with_logs(&with_remedy(&error), folder),
+            _ => crash_with_logs(&with_hint(&error), dir),
         })?;
-        let checked = self.judge(options, &run);
+
+        let checked = self.check_run(options, &run);
         Ok((run, checked))
     }
 
@@ -129,12 +131,13 @@ impl ProgramFlags {
             trace: false,
             ..config
         };
+
         let mut run = repeat
             .run(options, plan, config, &mut |_| interrupt::flow())
-            .map_err(|error| Exit::crash(with_remedy(&error)))?;
+            .map_err(|error| Exit::crash(with_hint(&error)))?;
         // Only a repeated run has a trace. Its causes would single it out from the other seeds.
         run.trace.clear();
-        let checked = self.judge(options, &run);
+        let checked = self.check_run(options, &run);
         Ok((run, checked))
     }
 
@@ -143,14 +146,16 @@ impl ProgramFlags {
         if let Some(program) = self.prepared.get() {
             return Ok(program);
         }
+
         let path = self.path()?;
-        let runtime =
-            Runtime::prepare(path, &self.args, &mut |note| complain(note)).map_err(Exit::usage)?;
-        complain(format!(
+        let runtime = Runtime::prepare(path, &self.args, &mut |note| eprint_line(note))
+            .map_err(Exit::usage)?;
+        eprint_line(format!(
             "Running {} in virtual time ({})",
             path.display(),
             runtime.description()
         ));
+
         let step_timeout = Duration::from_secs(self.step_timeout.unwrap_or(STEP_TIMEOUT));
         Ok(self
             .prepared
@@ -158,8 +163,8 @@ impl ProgramFlags {
     }
 }
 
-/// The message of an error. If virtual time is its cause, the message also names the way around it.
-fn with_remedy(error: &ProgramError) -> String {
+/// The message of an error. If virtual time is its cause, a hint follows.
+fn with_hint(error: &ProgramError) -> String {
     match error {
         ProgramError::Escape(_) | ProgramError::Divergence(_) => {
             format!("{error}\nto run the program in real time, leave out --virtual")

@@ -1,4 +1,4 @@
-//! The page of the demo and its server, which only pages of its own address can use.
+//! The page of the demo and its server, which accepts only same-origin requests.
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, TcpListener};
@@ -17,11 +17,11 @@ use quipu_server::{StartError, serve_router};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use super::folder::Folder;
 use super::sites::Sites;
+use super::temp_dir::TempDir;
 use crate::browser;
 use crate::exit::Exit;
-use crate::terminal::{complain, say};
+use crate::terminal::{eprint_line, print_line};
 
 /// The page: one file without other resources.
 const PAGE: &str = concat!(
@@ -45,22 +45,26 @@ const SITES: usize = super::state::NAMES.len();
 pub(crate) fn show(port: Option<u16>, opens: bool) -> Result<u8, Exit> {
     let listener = listen(port)?;
     let port = listener.local_addr().map_err(Exit::crash)?.port();
-    let folder = Folder::new()
+
+    let dir = TempDir::new()
         .map_err(|error| Exit::crash(format!("cannot create a temporary directory: {error}")))?;
-    // Until here, Ctrl-C ends this process, and the guards of the sites and of the folder do the rest.
-    let sites = Arc::new(Sites::start(&folder)?);
+    // Until here, Ctrl-C ends this process, and the guards of the sites and of the directory do the rest.
+    let sites = Arc::new(Sites::start(&dir)?);
+
     let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP]).map_err(Exit::crash)?;
     let watched = Arc::clone(&sites);
     thread::spawn(move || watched.watch());
     let served = Arc::clone(&sites);
     thread::spawn(move || serve(listener, port, served));
+
     let address = format!("http://127.0.0.1:{port}/");
-    say(format!(
+    print_line(format!(
         "Paris, Tokyo and Oslo run on this machine. Dashboard: {address}\nCtrl-C stops them and removes their data."
     ));
-    if opens && let Err(problem) = browser::open(&address) {
-        complain(problem);
+    if opens && let Err(error) = browser::open(&address) {
+        eprint_line(error);
     }
+
     signals.forever().next();
     sites.stop();
     Ok(0)
@@ -91,44 +95,48 @@ fn serve(listener: TcpListener, port: u16, sites: Arc<Sites>) -> Result<(), Star
         .route("/sites/{site}/kill", post(kill))
         .route("/sites/{site}/start", post(start))
         .route("/links/{one}/{other}/{state}", post(link))
-        .layer(from_fn_with_state(port, admit))
+        .layer(from_fn_with_state(port, check_origin))
         .with_state(sites);
     serve_router(listener, router)
 }
 
-/// Refuses requests of other pages.
-async fn admit(State(port): State<u16>, request: Request, next: Next) -> Response {
-    if is_own(&request, port) {
-        protect(next.run(request).await)
+/// Rejects cross-origin requests.
+async fn check_origin(State(port): State<u16>, request: Request, next: Next) -> Response {
+    if is_same_origin(&request, port) {
+        add_security_headers(next.run(request).await)
     } else {
         StatusCode::FORBIDDEN.into_response()
     }
 }
 
-/// Returns true if a request comes from this page, or asks for it. A page whose host name leads to this machine sends that name.
-fn is_own(request: &Request, port: u16) -> bool {
+/// Returns true if a request comes from this page, or loads it. The check of `Host` prevents DNS rebinding.
+fn is_same_origin(request: &Request, port: u16) -> bool {
     let text = |name| {
         request
             .headers()
             .get(name)
             .and_then(|value: &HeaderValue| value.to_str().ok())
     };
+
     let Some(host) = text(header::HOST) else {
         return false;
     };
-    let is_here = ["127.0.0.1", "localhost"].iter().any(|name| match port {
+    let is_loopback = ["127.0.0.1", "localhost"].iter().any(|name| match port {
         80 => host == *name,
         _ => host == format!("{name}:{port}"),
     });
-    is_here
-        && match text(header::ORIGIN) {
-            Some(origin) => origin.strip_prefix("http://") == Some(host),
-            None => request.method() == Method::GET,
-        }
+    if !is_loopback {
+        return false;
+    }
+
+    match text(header::ORIGIN) {
+        Some(origin) => origin.strip_prefix("http://") == Some(host),
+        None => request.method() == Method::GET,
+    }
 }
 
-/// Adds headers with which browsers protect the page.
-fn protect(mut response: Response) -> Response {
+/// Adds the security headers.
+fn add_security_headers(mut response: Response) -> Response {
     let policy = "default-src 'none'; connect-src 'self'; img-src data:; style-src 'unsafe-inline'; \
                   script-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
     let headers: &mut HeaderMap = response.headers_mut();
@@ -144,16 +152,16 @@ fn protect(mut response: Response) -> Response {
     response
 }
 
-/// Sends the present state, and then each change.
+/// Sends the current state, and then each change.
 async fn events(
     State(sites): State<Arc<Sites>>,
 ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
-    let mut news = sites.subscribe();
-    news.mark_changed();
-    let events = unfold(news, async |mut news| {
-        news.changed().await.ok()?;
-        let event = Event::default().data(&*news.borrow_and_update());
-        Some((Ok(event), news))
+    let mut updates = sites.subscribe();
+    updates.mark_changed();
+    let events = unfold(updates, async |mut updates| {
+        updates.changed().await.ok()?;
+        let event = Event::default().data(&*updates.borrow_and_update());
+        Some((Ok(event), updates))
     });
     Sse::new(events).keep_alive(KeepAlive::default())
 }
@@ -189,7 +197,7 @@ async fn start(State(sites): State<Arc<Sites>>, Path(site): Path<usize>) -> Stat
     if site >= SITES {
         return StatusCode::NOT_FOUND;
     }
-    sites.start_again(site);
+    sites.restart(site);
     StatusCode::NO_CONTENT
 }
 

@@ -1,4 +1,4 @@
-//! The running sites: real servers in a temporary folder, watched by a client.
+//! The running sites: real servers in a temporary directory, watched by a client.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,29 +12,29 @@ use quipu_harness::world::servers::{Cluster, Start};
 use quipu_server::{Location, Remote, RemoteConnection};
 use tokio::sync::watch;
 
-use super::folder::Folder;
 use super::state::{Content, Fence, NAMES, Phase, State};
 use super::story::Story;
+use super::temp_dir::TempDir;
 use crate::exit::Exit;
-use crate::terminal::present;
+use crate::terminal::now;
 
 /// The ports from here on belong to the sites, if they are free.
 const FIRST_PORT: u16 = 7001;
 
-/// Interval at which the sites are looked at after the page has done something.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The polling interval after an action on the page.
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The number of such looks.
-const QUICK_LOOKS: u32 = 40;
+/// The number of fast polls after an action.
+const FAST_POLLS: u32 = 40;
 
-/// Interval at which the sites are looked at otherwise, while a page is open.
-const LOOK_CALMLY: Duration = Duration::from_millis(250);
+/// The polling interval at other times, while a page is open.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Number of looks within which the sites must be ready.
-const START_LOOKS: u32 = 600;
+/// The number of polls within which the sites must be ready.
+const STARTUP_POLLS: u32 = 600;
 
 /// Time after which a site that does not show its content counts as stopped.
-const PATIENCE: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Longest time for the reply to a command. A buyer waits up to 10 seconds for other sites.
 const LONG_TIMEOUT: Duration = Duration::from_secs(12);
@@ -42,8 +42,8 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(12);
 /// Longest time for the home to report a fencing token. One that is cut off never does.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// The variables that each site gets.
-const GIVEN: [&str; 5] = [
+/// The environment variables that the cluster sets for each site.
+const SITE_VARIABLES: [&str; 5] = [
     "QUIPU_SITE",
     "QUIPU_PORT",
     "QUIPU_DATA",
@@ -74,40 +74,42 @@ pub(super) struct Sites {
     cluster: Mutex<Cluster>,
     ports: Vec<u16>,
     board: Mutex<(State, Story)>,
-    /// The text for the page.
-    news: watch::Sender<String>,
-    /// Tells the watcher that there is something to see.
-    calls: Sender<()>,
-    called: Mutex<Receiver<()>>,
+    /// The page's state, as JSON.
+    updates: watch::Sender<String>,
+    /// Wakes the polling thread.
+    wake_sender: Sender<()>,
+    wake_receiver: Mutex<Receiver<()>>,
 }
 
 impl Sites {
     /// Starts the sites, and waits until they serve.
-    pub(super) fn start(folder: &Folder) -> Result<Self, Exit> {
-        let sites = Self::launch(folder, Some(FIRST_PORT))?;
-        if sites.become_ready(folder).is_ok() {
+    pub(super) fn start(dir: &TempDir) -> Result<Self, Exit> {
+        let sites = Self::launch(dir, Some(FIRST_PORT))?;
+        if sites.initialize(dir).is_ok() {
             return Ok(sites);
         }
+
         // Another program may have taken a port before its site did.
         drop(sites);
-        let sites = Self::launch(folder, None)?;
-        sites.become_ready(folder)?;
+        let sites = Self::launch(dir, None)?;
+        sites.initialize(dir)?;
         Ok(sites)
     }
 
-    fn launch(folder: &Folder, first_port: Option<u16>) -> Result<Self, Exit> {
+    fn launch(dir: &TempDir, first_port: Option<u16>) -> Result<Self, Exit> {
         let program = std::env::current_exe()
             .map_err(Exit::crash)?
             .display()
             .to_string();
+
         // The settings of other servers of the user do not apply.
         let is_plain = |name: &str| {
             name.chars()
-                .all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+                .all(|character| character.is_ascii_alphanumeric() || character == '_')
         };
         let others = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
         let others = others.filter(|name| {
-            name.starts_with("QUIPU_") && is_plain(name) && !GIVEN.contains(&&**name)
+            name.starts_with("QUIPU_") && is_plain(name) && !SITE_VARIABLES.contains(&&**name)
         });
         let unset = others.fold("unset QUIPU_CONFIG".to_owned(), |line, name| {
             line + " " + &name
@@ -116,31 +118,32 @@ impl Sites {
             "{unset}\nexec '{}' serve --failover",
             program.replace('\'', r"'\''")
         );
+
         let start = Start {
             command,
-            logs: folder.path.clone(),
-            folders: folder.path.clone(),
+            logs: dir.path.clone(),
+            folders: dir.path.clone(),
         };
         let names = NAMES.map(str::to_owned).to_vec();
         let cluster = Cluster::start(start, names, first_port).map_err(Exit::crash)?;
         let ports = cluster.ports().to_vec();
-        let (news, _) = watch::channel(String::new());
-        let (calls, called) = channel();
+        let (updates, _) = watch::channel(String::new());
+        let (wake_sender, wake_receiver) = channel();
         Ok(Self {
             cluster: Mutex::new(cluster),
             ports,
             board: Mutex::default(),
-            news,
-            calls,
-            called: called.into(),
+            updates,
+            wake_sender,
+            wake_receiver: wake_receiver.into(),
         })
     }
 
-    fn become_ready(&self, folder: &Folder) -> Result<(), Exit> {
-        self.wait_until(folder, |state| state.is_settled() && state.can_fail_over())?;
-        self.furnish().map_err(Exit::crash)?;
+    fn initialize(&self, dir: &TempDir) -> Result<(), Exit> {
+        self.wait_until(dir, |state| state.is_settled() && state.can_fail_over())?;
+        self.load_demo_data().map_err(Exit::crash)?;
         // A share replicates only once it is on disk. An earlier partition would leave a site without lamps.
-        self.wait_until(folder, |state| {
+        self.wait_until(dir, |state| {
             state
                 .sites
                 .iter()
@@ -150,28 +153,29 @@ impl Sites {
     }
 
     #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
-    fn wait_until(&self, folder: &Folder, is_ready: fn(&State) -> bool) -> Result<(), Exit> {
+    fn wait_until(&self, dir: &TempDir, is_ready: fn(&State) -> bool) -> Result<(), Exit> {
         let mut connections = [const { None }; 3];
-        for _ in 0..START_LOOKS {
-            self.look(&mut connections);
+        for _ in 0..STARTUP_POLLS {
+            self.poll(&mut connections);
             let state = self.board().0.clone();
             // Check the process: if a site could not bind its port, another demo may answer there.
             if let Some(site) = (0..3).find(|site| !self.cluster().is_running(number(*site))) {
-                let log = fs::read_to_string(folder.path.join(format!("n{site}.log")))
-                    .unwrap_or_default();
-                let problem = format!("{} exited during startup:\n{}", NAMES[site], log.trim_end());
-                return Err(Exit::crash(problem));
+                let log =
+                    fs::read_to_string(dir.path.join(format!("n{site}.log"))).unwrap_or_default();
+                let message = format!("{} exited during startup:\n{}", NAMES[site], log.trim_end());
+                return Err(Exit::crash(message));
             }
             if is_ready(&state) {
                 return Ok(());
             }
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(FAST_POLL_INTERVAL);
         }
+
         Err(Exit::crash("the sites did not become ready in time"))
     }
 
     /// Gives the sites ten lamps to sell, and the function that releases a lock.
-    fn furnish(&self) -> io::Result<()> {
+    fn load_demo_data(&self) -> io::Result<()> {
         let mut home = self.connect(0, LONG_TIMEOUT)?;
         home.ask(&["FUNCTION", "LOAD", RELEASE])?;
         home.ask(&["QUIPU.STOCK", "ADD", "lamps", "10"])?;
@@ -188,59 +192,66 @@ impl Sites {
 
     /// Returns a receiver of the page's text.
     pub(super) fn subscribe(&self) -> watch::Receiver<String> {
-        let news = self.news.subscribe();
-        self.call();
-        news
+        let updates = self.updates.subscribe();
+        self.wake_poller();
+        updates
     }
 
-    /// Looks at the sites for ever: often after the page has done something, and not at all while no page is open.
+    /// Polls the sites forever: often after an action on the page, and not at all while no page is open.
     pub(super) fn watch(&self) {
-        let called = self.called.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut connections, mut quick_looks) = ([const { None }; 3], 0);
+        let wake_receiver = self
+            .wake_receiver
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let mut connections = [const { None }; 3];
+        let mut fast_polls = 0;
         loop {
-            self.look(&mut connections);
-            let pause = if quick_looks > 0 {
-                LOOK_EVERY
+            self.poll(&mut connections);
+
+            let pause = if fast_polls > 0 {
+                FAST_POLL_INTERVAL
             } else {
-                LOOK_CALMLY
+                SLOW_POLL_INTERVAL
             };
-            let is_called = match self.news.receiver_count() {
-                0 => called.recv().is_ok(),
-                _ => called.recv_timeout(pause).is_ok(),
+            let was_woken = match self.updates.receiver_count() {
+                0 => wake_receiver.recv().is_ok(),
+                _ => wake_receiver.recv_timeout(pause).is_ok(),
             };
-            quick_looks = if is_called {
-                QUICK_LOOKS
+            fast_polls = if was_woken {
+                FAST_POLLS
             } else {
-                quick_looks.saturating_sub(1)
+                fast_polls.saturating_sub(1)
             };
         }
     }
 
-    fn call(&self) {
-        // The watcher ends only with this program.
-        let _ = self.calls.send(());
+    fn wake_poller(&self) {
+        // The polling thread ends only with this program.
+        let _ = self.wake_sender.send(());
     }
 
     /// Runs a command of the page at a site. Returns false if there is no such command.
     pub(super) fn run(&self, site: usize, line: &str) -> bool {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let Some(name) = words.first().filter(|name| COMMANDS.contains(name)) else {
+        let args: Vec<&str> = line.split_whitespace().collect();
+        let Some(name) = args.first().filter(|name| COMMANDS.contains(name)) else {
             return false;
         };
+
         let reply = self
             .connect(site, LONG_TIMEOUT)
-            .and_then(|mut connection| connection.ask(&words));
+            .and_then(|mut connection| connection.ask(&args));
         let story = &mut self.board().1;
         match reply {
-            Ok(_) if *name == "INCR" => story.count(site),
-            Ok(parts) if *name == "SET" && parts.is_empty() => story.refuse(site, None),
+            Ok(_) if *name == "INCR" => story.record_like(site),
+            Ok(parts) if *name == "SET" && parts.is_empty() => story.record_rejection(site, None),
             Err(error) if error.kind() == io::ErrorKind::Other => {
-                story.refuse(site, Some(&error.to_string()));
+                story.record_rejection(site, Some(&error.to_string()));
             }
             // A site that has stopped is shown as such.
             _ => {}
         }
-        self.call();
+
+        self.wake_poller();
         true
     }
 
@@ -249,74 +260,87 @@ impl Sites {
         let state = self.board().0.clone();
         let is_survivor =
             |other: &usize| *other != site && state.sites[*other].phase == Phase::Running;
-        let survivor = (0..3)
-            .find(is_survivor)
-            .filter(|_| state.home() == Some(site));
+        let survivor = if state.home() == Some(site) {
+            (0..3).find(is_survivor)
+        } else {
+            None
+        };
         let connection = survivor.and_then(|survivor| self.connect(survivor, LONG_TIMEOUT).ok());
-        self.board().1.note_kill(site);
-        let killed = present();
+
+        self.board().1.record_kill(site);
+        let killed = now();
         self.cluster().kill_site(number(site));
-        self.call();
+        self.wake_poller();
+
         let Some(mut connection) = connection else {
             return;
         };
         self.board().0.failover = None;
-        // This fails if the other sites are no majority.
+        // This fails if the other sites are not a majority.
         if connection
             .ask(&["SET", "failover", "1", "NX", "PX", "1"])
             .is_ok()
         {
             self.board().0.failover = Some(killed.elapsed());
         }
-        self.call();
+        self.wake_poller();
     }
 
     /// Starts a site that has stopped.
-    pub(super) fn start_again(&self, site: usize) {
+    pub(super) fn restart(&self, site: usize) {
         // If this fails, the site is shown as stopped.
         let _ = self.cluster().start_again(number(site));
-        self.call();
+        self.wake_poller();
     }
 
     /// Cuts or heals the link between two sites.
     pub(super) fn set_cut(&self, one: usize, other: usize, is_cut: bool) {
         let pair = (one.min(other), one.max(other));
-        // Lock first, so that the watcher never sees merged values while the link is still listed as cut.
+        // Lock first, so that the polling thread never sees merged values while the link is still listed as cut.
         let cuts = &mut self.board().0.cuts;
         self.cluster().set_cut(number(one), number(other), is_cut);
         if is_cut {
-            cuts.insert(pair)
+            cuts.insert(pair);
         } else {
-            cuts.remove(&pair)
-        };
-        self.call();
+            cuts.remove(&pair);
+        }
+        self.wake_poller();
     }
 
-    /// Looks at all sites and tells the page what has changed. `connections` are kept between two calls.
-    fn look(&self, connections: &mut [Option<RemoteConnection>; 3]) {
-        let looks: Vec<(Phase, Option<Content>)> = (0..3)
+    /// Polls all sites, and sends the page its state if that has changed. `connections` are kept between two calls.
+    fn poll(&self, connections: &mut [Option<RemoteConnection>; 3]) {
+        let results: Vec<(Phase, Option<Content>)> = (0..3)
             .zip(connections)
-            .map(|(site, connection)| self.look_at(site, connection))
+            .map(|(site, connection)| self.poll_site(site, connection))
             .collect();
+
         let mut seen = self.board().0.clone();
         let expiry = |state: &State| Some(state.sites[state.home()?].content.lock.as_ref()?.1);
         let old_expiry = expiry(&seen);
-        for ((site, (phase, content)), port) in seen.sites.iter_mut().zip(looks).zip(&self.ports) {
-            (site.phase, site.port) = (phase, *port);
-            site.content = content.unwrap_or_else(|| std::mem::take(&mut site.content));
+        for ((site, (phase, content)), port) in seen.sites.iter_mut().zip(results).zip(&self.ports)
+        {
+            site.phase = phase;
+            site.port = *port;
+            if let Some(content) = content {
+                site.content = content;
+            }
         }
+
         // The same holder may have taken the lock again.
         if seen.current_fence().is_none() || expiry(&seen) > old_expiry {
             seen.fence = self.fence(&seen).or(seen.fence);
         }
+
         let (state, story) = &mut *self.board();
-        (state.sites, state.fence) = (seen.sites, seen.fence);
+        state.sites = seen.sites;
+        state.fence = seen.fence;
         story.observe(state);
+
         let mut page = state.json();
         page["story"] = story.json();
         page["common"] = story.common();
         let page = page.to_string();
-        self.news.send_if_modified(|old| {
+        self.updates.send_if_modified(|old| {
             let is_new = *old != page;
             *old = page;
             is_new
@@ -341,17 +365,18 @@ impl Sites {
         })
     }
 
-    fn look_at(
+    fn poll_site(
         &self,
         site: usize,
         connection: &mut Option<RemoteConnection>,
     ) -> (Phase, Option<Content>) {
         if connection.is_none() {
-            *connection = self.connect(site, PATIENCE).ok();
+            *connection = self.connect(site, POLL_TIMEOUT).ok();
         }
         if let Some(Ok(content)) = connection.as_mut().map(content) {
             return (Phase::Running, Some(content));
         }
+
         *connection = None;
         let is_running = self.cluster().is_running(number(site));
         (
@@ -389,34 +414,37 @@ fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
             .and_then(|text| text.parse().ok())
             .unwrap_or(0)
     };
+
     let likes = number(&ask("GET likes")?);
     let mut cart = BTreeMap::new();
     for line in ask("HGETALL cart")?.chunks_exact(2) {
         cart.insert(line[0].clone(), number(&line[1..]));
     }
+
     // The reply names each number: left, here, others, lost.
     let stock = ask("QUIPU.STOCK SHOW lamps")?;
     let part = |at: usize| number(stock.get(at..).unwrap_or_default());
     let stock = (part(1), part(3));
+
     let holder = ask("GET lock")?.pop();
-    let rest = number(&ask("PTTL lock")?);
-    let lock = holder.map(|holder| (holder, u64::try_from(rest).unwrap_or(0).div_ceil(1000)));
+    let ttl_ms = number(&ask("PTTL lock")?);
+    let lock = holder.map(|holder| (holder, u64::try_from(ttl_ms).unwrap_or(0).div_ceil(1000)));
+
     let info = ask("INFO replication")?.concat();
     let field = |name: &str| {
         info.lines()
             .find_map(|line| line.strip_prefix(name))
             .unwrap_or_default()
     };
-    let (home, term) = (
-        field("home_leader:").to_owned(),
-        field("home_term:").parse().unwrap_or(0),
-    );
+    let home = field("home_leader:").to_owned();
+    let term = field("home_term:").parse().unwrap_or(0);
     let voters = field("home_voters:").split_terminator(',').count();
     let up_to_date = info
         .lines()
         .filter(|line| line.contains(",link=up,lag_bytes=0,"));
     let up_to_date = up_to_date
         .filter_map(|line| Some(line.split_once("name=")?.1.split_once(',')?.0.to_owned()));
+
     Ok(Content {
         likes,
         cart,

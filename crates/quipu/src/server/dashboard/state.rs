@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-/// The names of the sites. The first one founds the cluster, and is the first home.
+/// The names of the sites. The first one bootstraps the cluster, and is the first home.
 pub(super) const NAMES: [&str; 3] = ["Paris", "Tokyo", "Oslo"];
 
 /// The sites and the links that are cut.
@@ -76,6 +76,8 @@ impl State {
                 .all(|site| self.sites[*site].phase == Phase::Running)
                 && !self.cuts.contains(&(one, other))
         };
+
+        // Two passes propagate the smallest number along any path of three sites.
         for _ in 0..2 {
             for (one, other) in [(0, 1), (0, 2), (1, 2)] {
                 if is_open(one, other) {
@@ -160,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sites_are_together_while_a_way_leads_from_one_to_the_other() {
+    fn sites_are_in_one_group_while_a_path_connects_them() {
         let mut state = State::default();
         assert_eq!(state.groups(), [0, 1, 2], "none has started");
         state

@@ -18,13 +18,13 @@ pub(super) struct Story {
     seen: State,
     /// The latest home, and its term.
     home: Option<(usize, u64)>,
-    /// The sites that the page has killed, until that is told.
+    /// The sites that the page has killed, until a sentence reports it.
     killed: [bool; 3],
     /// The content that all sites had when they last were equal.
     common: Content,
     /// Likes that the page has counted at each site since then.
     counted: [i64; 3],
-    /// The content of the sites and their groups when they last were apart.
+    /// The content of the sites and their groups during the last partition.
     apart: Option<([Content; 3], [usize; 3])>,
 }
 
@@ -39,21 +39,23 @@ impl Story {
         json!({"likes": self.common.likes, "cart": self.common.cart, "left": self.common.stock.0})
     }
 
-    /// Notes that the page has counted a like at a site.
-    pub(super) fn count(&mut self, site: usize) {
+    /// Records that the page has counted a like at a site.
+    pub(super) fn record_like(&mut self, site: usize) {
         self.counted[site] += 1;
     }
 
-    /// Notes that the page kills a site.
-    pub(super) const fn note_kill(&mut self, site: usize) {
+    /// Records that the page kills a site.
+    pub(super) const fn record_kill(&mut self, site: usize) {
         self.killed[site] = true;
     }
 
-    /// Tells about a client that did not get the lock or a lamp. `refusal` is the server's error. Without one, another client has the
+    /// Reports a client that did not get the lock or a lamp. Without an `error` of the server, another client has the
     /// lock.
-    pub(super) fn refuse(&mut self, site: usize, refusal: Option<&str>) {
-        let (name, content) = (NAMES[site], &self.seen.sites[site].content);
-        let text = match refusal {
+    pub(super) fn record_rejection(&mut self, site: usize, error: Option<&str>) {
+        let name = NAMES[site];
+        let content = &self.seen.sites[site].content;
+        let code = error.map(|reply| reply.split_once(' ').map_or(reply, |(code, _)| code));
+        let text = match code {
             None => {
                 let holder = content
                     .lock
@@ -61,36 +63,32 @@ impl Story {
                     .map_or("another client", |(holder, _)| holder);
                 format!("{name} does not get the lock, because {holder} has it.")
             }
-            Some(error) if error.starts_with("LOADING") => format!(
+            Some("LOADING") => format!(
                 "{name} can neither take nor release the lock: it reaches no home, and cannot elect one without a majority. This keeps two clients from holding it."
             ),
-            Some(error) if error.starts_with("TIMEOUT") => {
+            Some("TIMEOUT") => {
                 format!("No home has answered {name} in time. A home needs two of the three sites.")
             }
-            Some(error) if error.starts_with("SOLDOUT") => {
-                "All lamps are sold, and none twice.".into()
-            }
-            Some(error) if error.starts_with("UNREACHABLE") => format!(
+            Some("SOLDOUT") => "All lamps are sold, and none twice.".into(),
+            Some("UNREACHABLE") => format!(
                 "{name} has no lamp of its own left to sell. It cannot ask for more, and a site sells only its own share."
             ),
             Some(_) => format!("{name} refuses."),
         };
-        self.tell(&text, refusal);
+        self.push_line(&text, error);
     }
 
-    /// Compares the state with the previous one, and tells what has happened.
+    /// Compares the state with the previous one, and reports what has happened.
     pub(super) fn observe(&mut self, state: &State) {
         let groups = state.groups();
-        for text in [
-            stopped(&self.seen, state, &mut self.killed),
-            parted(&self.seen, state),
-        ]
-        .into_iter()
-        .flatten()
-        {
-            self.tell(&text, None);
+        if let Some(text) = stopped(&self.seen, state, &mut self.killed) {
+            self.push_line(&text, None);
         }
-        let is_whole = groups == [0; 3];
+        if let Some(text) = partitioned(&self.seen, state) {
+            self.push_line(&text, None);
+        }
+
+        let is_connected = groups == [0; 3];
         let [first, others @ ..] = &state.sites;
         let shared = |site: &Site| {
             (
@@ -99,18 +97,20 @@ impl Story {
                 site.content.stock.0,
             )
         };
-        if !is_whole && state.sites.iter().all(|site| site.phase != Phase::Starting) {
+        if !is_connected && state.sites.iter().all(|site| site.phase != Phase::Starting) {
             self.apart = Some((
                 state.sites.each_ref().map(|site| site.content.clone()),
                 groups,
             ));
         } else if state.is_settled() && others.iter().all(|site| shared(site) == shared(first)) {
             if let Some((contents, groups)) = self.apart.take() {
-                let text = self.met(&first.content, &contents, groups);
-                self.tell(&text, None);
+                let text = self.converged(&first.content, &contents, groups);
+                self.push_line(&text, None);
             }
-            (self.common, self.counted) = (first.content.clone(), [0; 3]);
+            self.common = first.content.clone();
+            self.counted = [0; 3];
         }
+
         // The story of an election needs the fencing token, which a new home reports a moment later.
         let is_ready = |home: &usize| {
             state.sites[*home].content.lock.is_none() || state.current_fence().is_some()
@@ -121,13 +121,13 @@ impl Story {
                 .home
                 .is_some_and(|(old, old_term)| old != home && old_term < term)
             {
-                self.tell(&self.elected(state, home, term), None);
+                self.push_line(&self.elected(state, home, term), None);
             }
-            self.home = self
-                .home
-                .filter(|(_, old_term)| *old_term > term)
-                .or(Some((home, term)));
+            if self.home.is_none_or(|(_, old_term)| old_term <= term) {
+                self.home = Some((home, term));
+            }
         }
+
         self.seen = state.clone();
     }
 
@@ -152,8 +152,8 @@ impl Story {
         }
     }
 
-    /// Describes how sites that were apart have become equal.
-    fn met(&self, now: &Content, contents: &[Content; 3], groups: [usize; 3]) -> String {
+    /// Describes how the sites have converged after a partition.
+    fn converged(&self, now: &Content, contents: &[Content; 3], groups: [usize; 3]) -> String {
         let mut sentences = Vec::new();
         if let Some(text) = self.likes(now.likes, contents, groups) {
             sentences.push(text);
@@ -171,6 +171,7 @@ impl Story {
             let left = counted(now.stock.0, "lamp");
             sentences.push(format!("No lamp was sold twice, and {left} are left."));
         }
+
         if sentences.is_empty() {
             sentences
                 .push("All sites reach each other again. There were no changes to merge.".into());
@@ -178,10 +179,11 @@ impl Story {
         sentences.join(" ")
     }
 
-    /// Says who has counted how many likes while the sites were apart.
+    /// Describes which sites have counted how many likes during the partition.
     fn likes(&self, total: i64, contents: &[Content; 3], groups: [usize; 3]) -> Option<String> {
         let before = self.common.likes;
         let gain = total - before;
+
         // Clients other than the page may have counted, too. Then only the sum of each group is known.
         let mut parts: Vec<(String, i64)> = if self.counted.iter().sum::<i64>() == gain {
             NAMES
@@ -200,6 +202,7 @@ impl Story {
             (0..3).filter_map(sum).collect()
         };
         parts.retain(|(_, likes)| *likes != 0);
+
         let known: i64 = parts.iter().map(|(_, likes)| likes).sum();
         let all = format!("all three now show {total}");
         let earlier = if before == 0 {
@@ -207,6 +210,7 @@ impl Story {
         } else {
             format!(", including the {before} from before")
         };
+
         Some(match &*parts {
             _ if known != gain => format!("The likes have converged: {all}."),
             [(name, likes)] => {
@@ -237,7 +241,7 @@ impl Story {
         })
     }
 
-    fn tell(&mut self, text: &str, detail: Option<&str>) {
+    fn push_line(&mut self, text: &str, detail: Option<&str>) {
         self.count += 1;
         self.lines
             .push_front(json!({"id": self.count, "text": text, "detail": detail}));
@@ -245,7 +249,7 @@ impl Story {
     }
 }
 
-/// Says which sites have stopped, and which ones go on. Clears their entries in `killed`.
+/// Describes which sites have stopped, and which keep running. Clears their entries in `killed`.
 fn stopped(old: &State, new: &State, killed: &mut [bool; 3]) -> Option<String> {
     let names = |is_wanted: &dyn Fn(usize) -> bool| -> Vec<&str> {
         (0..3)
@@ -255,7 +259,13 @@ fn stopped(old: &State, new: &State, killed: &mut [bool; 3]) -> Option<String> {
     };
     let is_stopped = |state: &State, site: usize| state.sites[site].phase == Phase::Stopped;
     let has_stopped = |site| !is_stopped(old, site) && is_stopped(new, site);
+
     let stopped = names(&has_stopped);
+
+    if stopped.is_empty() {
+        return None;
+    }
+
     let kills = (0..3)
         .filter(|site| has_stopped(*site) && std::mem::take(&mut killed[*site]))
         .count();
@@ -274,21 +284,20 @@ fn stopped(old: &State, new: &State, killed: &mut [bool; 3]) -> Option<String> {
         [other] => format!("{other} keeps running"),
         _ => "the others keep running".to_owned(),
     };
-    (!stopped.is_empty()).then(|| {
-        format!(
-            "{} {have} {how}. {data} on disk, and {others}.",
-            list(&stopped)
-        )
-    })
+    Some(format!(
+        "{} {have} {how}. {data} on disk, and {others}.",
+        list(&stopped)
+    ))
 }
 
-/// Says what a new cut means for the sites.
-fn parted(old: &State, new: &State) -> Option<String> {
+/// Describes the effect of a newly cut link.
+fn partitioned(old: &State, new: &State) -> Option<String> {
     let (one, other) = *new.cuts.difference(&old.cuts).next()?;
     let pair = [NAMES[one], NAMES[other]];
     if new.sites.iter().any(|site| site.phase != Phase::Running) {
         return Some(format!("{} have no link now.", list(&pair)));
     }
+
     let groups = new.groups();
     let members = |group: usize| groups.iter().filter(|other| **other == group).count();
     let alone: Vec<usize> = (0..3).filter(|site| members(groups[*site]) == 1).collect();
@@ -354,7 +363,7 @@ mod tests {
     }
 
     /// The last sentence after Tokyo was cut off with `before` likes, showed `apart`, and came back. `clicks` are those of the page.
-    fn told(before: i64, apart: [i64; 3], clicks: [i64; 3]) -> String {
+    fn last_sentence(before: i64, apart: [i64; 3], clicks: [i64; 3]) -> String {
         let mut story = Story::default();
         story.observe(&state([before; 3], false));
         story.observe(&state([before; 3], true));
@@ -363,7 +372,7 @@ mod tests {
             "Tokyo is cut off. All three still accept every write."
         );
         for (site, clicks) in clicks.into_iter().enumerate() {
-            (0..clicks).for_each(|_| story.count(site));
+            (0..clicks).for_each(|_| story.record_like(site));
         }
         story.observe(&state(apart, true));
         // The sites need a moment to connect and to exchange what they have.
@@ -378,31 +387,31 @@ mod tests {
     }
 
     #[test]
-    fn a_meeting_is_told_with_what_each_site_has_counted() {
+    fn convergence_is_reported_with_the_count_of_each_site() {
         let cases = [
             (
-                told(0, [3, 3, 3], [3, 3, 0]),
+                last_sentence(0, [3, 3, 3], [3, 3, 0]),
                 "Paris and Tokyo each counted 3 likes during the partition: all three now show 6.",
             ),
             (
-                told(2, [3, 4, 3], [0, 2, 1]),
+                last_sentence(2, [3, 4, 3], [0, 2, 1]),
                 "Tokyo counted 2 likes and Oslo 1 during the partition: all three now show 5, including the 2 from before.",
             ),
             (
-                told(0, [0, 1, 0], [0, 1, 0]),
+                last_sentence(0, [0, 1, 0], [0, 1, 0]),
                 "Tokyo counted 1 like during the partition: all three now show 1.",
             ),
             // Redis clients have counted.
             (
-                told(0, [2, 1, 2], [0, 0, 0]),
+                last_sentence(0, [2, 1, 2], [0, 0, 0]),
                 "Paris and Oslo together counted 2 likes and Tokyo 1 during the partition: all three now show 3.",
             ),
             (
-                told(0, [2, 2, 2], [0, 0, 0]),
+                last_sentence(0, [2, 2, 2], [0, 0, 0]),
                 "Paris and Oslo together counted 2 likes and Tokyo 2 during the partition: all three now show 4.",
             ),
             (
-                told(4, [4, 4, 4], [0, 0, 0]),
+                last_sentence(4, [4, 4, 4], [0, 0, 0]),
                 "All sites reach each other again. There were no changes to merge.",
             ),
         ];
@@ -415,7 +424,7 @@ mod tests {
     fn a_refused_lock_is_explained_in_plain_words() {
         let mut story = Story::default();
         story.observe(&state([0; 3], true));
-        story.refuse(1, Some("LOADING no home can be reached"));
+        story.record_rejection(1, Some("LOADING no home can be reached"));
         let line = &story.json()[0];
         assert!(
             line["text"]
@@ -431,7 +440,7 @@ mod tests {
         let mut story = Story::default();
         let mut state = state([0; 3], false);
         story.observe(&state);
-        let mut told = |stopping: &[usize]| {
+        let mut last_sentence = |stopping: &[usize]| {
             // A site that is stopping does not answer, and its process still runs.
             for phase in [Phase::Starting, Phase::Stopped] {
                 for site in stopping {
@@ -442,19 +451,20 @@ mod tests {
             story.json()[0]["text"].as_str().unwrap().to_owned()
         };
         assert_eq!(
-            told(&[0]),
+            last_sentence(&[0]),
             "Paris has stopped. Its data is on disk, and the others keep running."
         );
         assert_eq!(
-            told(&[1, 2]),
+            last_sentence(&[1, 2]),
             "Tokyo and Oslo have stopped. Their data is on disk, and no site runs now."
         );
     }
 
     #[test]
-    fn a_failover_is_told_with_the_holder_and_its_token() {
-        let told = |new_token: &str| {
-            let (mut story, mut state) = (Story::default(), state([0; 3], false));
+    fn a_failover_is_reported_with_the_holder_and_its_token() {
+        let last_sentence = |new_token: &str| {
+            let mut story = Story::default();
+            let mut state = state([0; 3], false);
             let elect = |state: &mut State, home: &str, term, token: &str| {
                 for Site { content, .. } in &mut state.sites {
                     (content.home, content.term, content.lock) =
@@ -468,7 +478,7 @@ mod tests {
             };
             elect(&mut state, "Paris", 1, "7");
             story.observe(&state);
-            story.note_kill(0);
+            story.record_kill(0);
             state.sites[0].phase = Phase::Stopped;
             story.observe(&state);
             assert!(
@@ -488,10 +498,10 @@ mod tests {
         };
         let elected = "Tokyo has been elected as the home, in term 2. Oslo";
         assert_eq!(
-            told("7"),
+            last_sentence("7"),
             format!("{elected} still holds the lock, with the same fencing token.")
         );
-        assert_eq!(told("8"), format!("{elected} holds the lock."));
+        assert_eq!(last_sentence("8"), format!("{elected} holds the lock."));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The temporary folder of the demo.
+//! The temporary directory of the demo.
 
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -7,19 +7,20 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-/// A folder that is removed when it is dropped, or when this process has ended for any other reason.
-pub(super) struct Folder {
+/// A directory that is removed when it is dropped, or when this process has ended for any other reason.
+pub(super) struct TempDir {
     pub(super) path: PathBuf,
     guard: Option<Child>,
 }
 
-impl Folder {
+impl TempDir {
     pub(super) fn new() -> io::Result<Self> {
         let path = std::env::temp_dir().join(format!("quipu-demo-{}", std::process::id()));
-        // Other users of this machine cannot read it, and have not prepared it.
+        // Other users cannot read it, and `create` fails if one of them has created it in advance.
         DirBuilder::new().mode(0o700).create(&path)?;
+
         let mut guard = Command::new("/bin/sh");
-        // The end of this process closes the pipe. The sites are killed at the same time, and may write for a moment.
+        // The guard's stdin closes when this process exits. It then sleeps, because the sites may write until they die.
         guard
             .args(["-c", r#"read -r _; sleep 1; rm -rf -- "$0""#])
             .arg(&path)
@@ -28,6 +29,7 @@ impl Folder {
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
+
         Ok(Self {
             path,
             guard: guard.spawn().ok(),
@@ -35,12 +37,12 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         if fs::remove_dir_all(&self.path).is_ok()
             && let Some(guard) = &mut self.guard
         {
-            // Without a folder, it has nothing to do.
+            // The guard has nothing left to remove.
             let _ = guard.kill();
             let _ = guard.wait();
         }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_server::migration::OK_WITH_WARNING;
+
 use super::report::Severity::{Note, Unknown, Warning};
 use super::report::{Finding, shell_word, size};
 use super::survey::{SiteStatus, Survey};
@@ -18,51 +20,42 @@ const MAX_LEADER_CHANGES: u64 = 6;
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let mut findings = gaps(survey);
     findings.extend(homes(survey));
-    findings.extend(
-        [fixed_home(survey), unstable_leader(survey)]
-            .into_iter()
-            .flatten(),
-    );
+    findings.extend(fixed_home(survey));
+    findings.extend(unstable_leader(survey));
     findings.extend(missing_links(survey));
     findings.extend(skew(survey));
+
     for site in &survey.sites {
         findings.extend(lags(site));
-        findings.extend(
-            [weakened_channels(site), migration(site)]
-                .into_iter()
-                .flatten(),
-        );
-        findings.extend(
-            [
-                clock(site),
-                disk(site),
-                shared_log(site),
-                memory(site),
-                loading(site),
-            ]
-            .into_iter()
-            .flatten(),
-        );
+        findings.extend(weakened_channels(site));
+        findings.extend(migration(site));
+        findings.extend(clock(site));
+        findings.extend(disk(site));
+        findings.extend(shared_log(site));
+        findings.extend(memory(site));
+        findings.extend(loading(site));
     }
-    let kept_for = survey
-        .sites
-        .iter()
-        .map(|site| site.text("format_kept_for"))
-        .find(|names| !names.is_empty());
-    findings.extend(kept_for.map(|names| {
-        let detail =
-            "These sites run an older Quipu, or are not linked. Newer features are unavailable meanwhile.";
-        Finding::new(Note, "format", format!("the cluster keeps an older format for {names}"), detail)
-    }));
+
+    findings.extend(legacy_format(survey));
     findings
 }
 
-/// Reports the sites that have not answered, or not all questions.
+/// Reports the sites for which the cluster keeps writing an older format.
+fn legacy_format(survey: &Survey) -> Option<Finding> {
+    let mut lists = survey.sites.iter().map(|site| site.text("format_kept_for"));
+    let names = lists.find(|names| !names.is_empty())?;
+
+    let summary = format!("the cluster keeps an older format for {names}");
+    let detail = "These sites run an older Quipu, or are not linked. Newer features are unavailable meanwhile.";
+    Some(Finding::new(Note, "format", summary, detail))
+}
+
+/// Reports the sites that have not answered, or have rejected some commands.
 fn gaps(survey: &Survey) -> Vec<Finding> {
     let silent = survey.silent.iter().map(|site| {
         let detail = format!(
             "{}. If it runs, check it with --server and an address that reaches it.",
-            site.problem
+            site.reason
         );
         Finding::new(
             Unknown,
@@ -71,19 +64,20 @@ fn gaps(survey: &Survey) -> Vec<Finding> {
             &detail,
         )
     });
-    let refusing = survey
+
+    let partial = survey
         .sites
         .iter()
-        .filter(|site| !site.refusals.is_empty())
+        .filter(|site| !site.gaps.is_empty())
         .map(|site| {
             Finding::new(
                 Unknown,
                 "unchecked",
                 format!("{} was checked in part", site.name()),
-                &site.refusals.join("; "),
+                &site.gaps.join("; "),
             )
         });
-    silent.chain(refusing).collect()
+    silent.chain(partial).collect()
 }
 
 /// Reports each problem of a home once, with the sites that see it.
@@ -98,6 +92,7 @@ fn homes(survey: &Survey) -> Vec<Finding> {
             problems.entry(problem).or_default().push(site.name());
         }
     }
+
     let finding = |(problem, sites): (&str, Vec<&str>)| {
         Finding::new(
             Warning,
@@ -132,10 +127,14 @@ fn unstable_leader(survey: &Survey) -> Option<Finding> {
         .iter()
         .map(|site| site.number("home_recent_leader_changes"))
         .max()?;
+    if changes < MAX_LEADER_CHANGES {
+        return None;
+    }
+
     let summary = format!("the leader has changed {changes} times in 15 minutes");
     let detail = "Decisions pause during each election. Look for a slow disk, a busy server or a failing link, \
                   and raise --failover-after at all sites if such delays are normal.";
-    (changes >= MAX_LEADER_CHANGES).then(|| Finding::new(Warning, "failover", summary, detail))
+    Some(Finding::new(Warning, "failover", summary, detail))
 }
 
 /// Reports each member to which some site has no link.
@@ -153,6 +152,7 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
             *lag = link.lag_bytes.max(*lag);
         }
     }
+
     let finding = |(member, (sites, lag)): (&str, (BTreeSet<&str>, u64))| {
         let summary = format!(
             "{member} has no link to {}",
@@ -195,6 +195,7 @@ fn skew(survey: &Survey) -> Option<Finding> {
         .start()
         .checked_sub(*earliest.end())
         .filter(|skew| *skew > MAX_SKEW)?;
+
     let summary = format!("the clock of {ahead} is at least {skew} ms ahead of that of {behind}");
     let detail = "Keys expire at different times, and an earlier write can win over a later one. Synchronize \
                   the clocks with NTP.";
@@ -219,6 +220,7 @@ fn clock(site: &SiteStatus) -> Option<Finding> {
         (_, "") => (Note, format!("the clock of {name} was wrong earlier")),
         (_, others) => (Warning, format!("{name} finds the clock of {others} wrong")),
     };
+
     let detail = "A site with a wrong clock keeps the time of its cluster, and cannot become the home. \
                   Synchronize the clocks with NTP.";
     Some(Finding::new(severity, "clock", summary, detail))
@@ -251,54 +253,61 @@ fn shared_log(site: &SiteStatus) -> Option<Finding> {
 }
 
 fn memory(site: &SiteStatus) -> Option<Finding> {
-    let (used, limit) = (site.number("used_memory"), site.number("maxmemory"));
+    let used = site.number("used_memory");
+    let limit = site.number("maxmemory");
     let is_full =
         limit > 0 && used > limit / 10 * 9 && site.text("maxmemory_policy") == "noeviction";
-    is_full.then(|| {
-        let summary = format!(
-            "{} uses {} of its {} of memory",
-            site.name(),
-            size(used),
-            size(limit)
-        );
-        let detail =
-            "At the limit, writes fail with OOM. Raise --maxmemory, or set --maxmemory-policy.";
-        Finding::new(Warning, "memory", summary, detail)
-    })
+    if !is_full {
+        return None;
+    }
+    let summary = format!(
+        "{} uses {} of its {} of memory",
+        site.name(),
+        size(used),
+        size(limit)
+    );
+    let detail =
+        "At the limit, writes fail with OOM. Raise --maxmemory, or set --maxmemory-policy.";
+    Some(Finding::new(Warning, "memory", summary, detail))
 }
 
 fn weakened_channels(site: &SiteStatus) -> Option<Finding> {
+    if site.number("pubsub_weakened") == 0 {
+        return None;
+    }
+
     let summary = format!("{} treats strong channels as ordinary ones", site.name());
     let detail = "Shards and read replicas have no common home for a channel. Subscribers can see different orders, \
                   and a lock that counts them can have two holders. Use such channels at a site without shards.";
-    (site.number("pubsub_weakened") > 0).then(|| Finding::new(Warning, "channel", summary, detail))
+    Some(Finding::new(Warning, "channel", summary, detail))
 }
 
 /// Reports the first thing that a running or finished replication from Redis has left out.
 fn migration(site: &SiteStatus) -> Option<Finding> {
-    let ended = site.text("last_master_result").strip_prefix("OK, but ");
-    let problem = site
+    let ended = site
+        .text("last_master_result")
+        .strip_prefix(OK_WITH_WARNING);
+    let omission = site
         .info
         .get("master_left_out0")
         .map(String::as_str)
         .or(ended)?;
+
     let summary = format!(
         "the data that {} has replicated from Redis is incomplete",
         site.name()
     );
-    let detail = format!("Keep Redis until you have compared the keys: {problem}.");
+    let detail = format!("Keep Redis until you have compared the keys: {omission}.");
     Some(Finding::new(Warning, "migration", summary, &detail))
 }
 
 fn loading(site: &SiteStatus) -> Option<Finding> {
-    site.is_set("loading").then(|| {
-        let detail =
-            "Commands fail with LOADING. If this lasts, the server's log says why it cannot join.";
-        Finding::new(
-            Warning,
-            "loading",
-            format!("{} waits for a snapshot of its cluster", site.name()),
-            detail,
-        )
-    })
+    if !site.is_set("loading") {
+        return None;
+    }
+
+    let summary = format!("{} waits for a snapshot of its cluster", site.name());
+    let detail =
+        "Commands fail with LOADING. If this lasts, the server's log says why it cannot join.";
+    Some(Finding::new(Warning, "loading", summary, detail))
 }

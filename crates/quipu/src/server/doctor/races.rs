@@ -26,6 +26,7 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
     let Some(first) = survey.sites.first() else {
         return Vec::new();
     };
+
     for site in &survey.sites {
         for race in &site.races {
             let new = RacedPrefix::of(race, site);
@@ -38,20 +39,23 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
             }
         }
     }
+
     let mut findings: Vec<_> = prefixes
         .values()
         .map(|prefix| prefix.finding(&first.address))
         .collect();
+
     let is_sampling = |site: &SiteStatus| {
         let listed: u64 = site.races.iter().map(|race| race.count).sum();
         site.number("races_unchecked_changes") > 0
-            || site.refusals.is_empty() && listed < site.number("total_races")
+            || site.gaps.is_empty() && listed < site.number("total_races")
     };
-    findings.extend(survey.names(is_sampling).map(|sites| {
+    if let Some(sites) = survey.names(is_sampling) {
+        let summary = format!("the races at {sites} are a sample");
         let detail = "More concurrent writes or prefixes arrived than a site examines. Counts are lower \
                       bounds, and a rare race can be missing.";
-        Finding::new(Severity::Note, "race-sample", format!("the races at {sites} are a sample"), detail)
-    }));
+        findings.push(Finding::new(Severity::Note, "race-sample", summary, detail));
+    }
     findings
 }
 
@@ -69,6 +73,7 @@ impl<'a> RacedPrefix<'a> {
                 best
             }
         });
+
         let guessed = if chosen.len() > race.prefix.len() {
             chosen
         } else {
@@ -104,6 +109,7 @@ impl<'a> RacedPrefix<'a> {
         } else {
             Severity::Warning
         };
+
         let keys = match self.prefix {
             "" => "keys without a recognizable prefix".to_owned(),
             prefix => format!("keys with the prefix {prefix:?}"),
@@ -125,7 +131,10 @@ impl<'a> RacedPrefix<'a> {
             )
         }));
         finding.details.push(self.advice(is_harmless).to_owned());
-        finding.command = (self.mode.0 != Mode::Strong).then(|| self.command(server));
+        if self.mode.0 != Mode::Strong {
+            finding.command = Some(self.command(server));
+        }
+
         let races: Vec<_> = self.by_kind.values().map(|race| self.json(race)).collect();
         let fields = [
             ("prefix", json!(self.prefix)),
@@ -202,6 +211,7 @@ fn describe(race: &RaceEntry) -> [String; 2] {
         seconds @ 120..7200 => format!("{} min", seconds / 60),
         seconds => format!("{} h", seconds / 3600),
     };
+
     [
         format!(
             "{}, {}: {}",

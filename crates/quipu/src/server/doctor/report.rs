@@ -36,7 +36,7 @@ pub(super) struct Finding {
     /// The name of the check. Scripts can rely on it.
     pub(super) check: &'static str,
     pub(super) summary: String,
-    /// Paragraphs with the consequences and the cure.
+    /// Paragraphs with the consequences and the fix.
     pub(super) details: Vec<String>,
     /// A shell command that removes the cause.
     pub(super) command: Option<String>,
@@ -130,9 +130,11 @@ impl<'a> Report<'a> {
                 "races": site.number("total_races"),
             })
         });
+
         let silent = self.survey.silent.iter();
         let silent = silent
             .map(|site| json!({ "name": site.name, "address": site.address, "answered": false }));
+
         json!({
             "ok": self.exit_code() == 0,
             "sites": answered.chain(silent).collect::<Vec<_>>(),
@@ -148,12 +150,15 @@ impl<'a> Report<'a> {
             .iter()
             .map(|election| printable(&election.text()))
             .collect();
-        parts.extend((!lines.is_empty()).then(|| lines.join("\n")));
+        if !lines.is_empty() {
+            parts.push(lines.join("\n"));
+        }
         parts.extend(
             self.findings
                 .iter()
                 .map(|finding| finding.lines().join("\n")),
         );
+
         let [warnings, unknown, notes] = Severity::ALL.map(|severity| {
             self.findings
                 .iter()
@@ -195,6 +200,7 @@ impl<'a> Report<'a> {
                 .iter()
                 .map(|site| [&site.name, &site.address, "?", "?", "?"].map(printable)),
         );
+
         let width = |column: usize| {
             rows.iter()
                 .map(|row| row[column].chars().count())
@@ -211,7 +217,7 @@ impl<'a> Report<'a> {
         rows.iter().map(line).collect::<Vec<_>>().join("\n")
     }
 
-    /// Returns the most bytes that another site has not yet replicated to a site.
+    /// Returns the largest replication lag of a site behind any other, in bytes.
     fn lag_of(&self, site: &SiteStatus) -> u64 {
         let links = self.survey.sites.iter().flat_map(SiteStatus::links);
         links
@@ -236,7 +242,7 @@ pub(super) fn size(bytes: u64) -> String {
     }
 }
 
-/// Returns a text as one word of a POSIX shell.
+/// Quotes a text as one argument of a POSIX shell.
 pub(super) fn shell_word(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.:/@,+".contains(&byte);
     if !text.is_empty() && text.bytes().all(is_plain) {

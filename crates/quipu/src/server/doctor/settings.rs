@@ -95,7 +95,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
 
 /// Reports queues whose pops an elected home protects, and whose pushes it does not.
 fn unprotected_queues(survey: &Survey) -> Option<Finding> {
-    const NAMED: usize = 5;
+    const MAX_NAMES: usize = 5;
     let mut keys = BTreeSet::new();
     for site in survey
         .sites
@@ -110,9 +110,14 @@ fn unprotected_queues(survey: &Survey) -> Option<Finding> {
                 .filter(|key| site.mode_of(key).1 == Mode::Decisions),
         );
     }
+
+    if keys.is_empty() {
+        return None;
+    }
+
     let names: Vec<_> = keys
         .into_iter()
-        .take(NAMED)
+        .take(MAX_NAMES)
         .map(|key| format!("{key:?}"))
         .collect();
     let detail = "LPUSH and XADD are plain writes. A site that is cut off acknowledges them, and loses them with \
@@ -122,12 +127,17 @@ fn unprotected_queues(survey: &Survey) -> Option<Finding> {
         "new jobs have only one copy in queues such as {}",
         names.join(", ")
     );
-    (!names.is_empty()).then(|| Finding::new(Note, "queue", summary, detail))
+    Some(Finding::new(Note, "queue", summary, detail))
 }
 
 /// Reports an eviction policy in a cluster whose clients use locks or queues, at any site.
 fn evicted_locks(survey: &Survey) -> Option<Finding> {
-    let sites = survey.names(evicts).filter(|_| has_locks(survey))?;
+    if !has_locks(survey) {
+        return None;
+    }
+    let sites = survey.names(evicts)?;
+
+    // An `allkeys` policy also evicts keys without a TTL.
     let evicts_all =
         |site: &SiteStatus| evicts(site) && site.text("maxmemory_policy").starts_with("allkeys");
     let (severity, detail) = if survey.sites.iter().any(evicts_all) {
@@ -165,6 +175,7 @@ fn unequal_memory(survey: &Survey) -> Option<Finding> {
             && is_comparable(&site)
             && survey.sites.iter().filter(is_comparable).any(keeps_more)
     })?;
+
     let summary = format!("keys that other sites would keep are evicted at {sites}");
     let detail = "An eviction deletes the key at all sites. Give all sites the same --maxmemory and \
                   --maxmemory-policy.";

@@ -11,9 +11,9 @@ use quipu_server::{Mode, RaceKind};
 use crate::exit::Exit;
 use crate::server::connection::Access;
 use crate::server::sites::election::Election;
-use crate::terminal::present;
+use crate::terminal::now;
 
-/// The time within which a site must answer all questions.
+/// The time within which a site must answer all requests.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of a cluster, as its sites report it.
@@ -29,7 +29,7 @@ pub(super) struct Survey {
 pub(super) struct SilentSite {
     pub(super) name: String,
     pub(super) address: String,
-    pub(super) problem: String,
+    pub(super) reason: String,
 }
 
 /// The answers of one site.
@@ -45,8 +45,8 @@ pub(super) struct SiteStatus {
     pub(super) modes: Vec<(String, Mode)>,
     /// The names and addresses of the other servers. Those of other ranges have no name.
     pub(super) others: Vec<(String, String)>,
-    /// The commands that the site has refused, with its errors.
-    pub(super) refusals: Vec<String>,
+    /// The reasons why the site was checked only in part, such as commands that it has rejected.
+    pub(super) gaps: Vec<String>,
 }
 
 /// The races of one kind on keys with one prefix, and the latest as an example.
@@ -66,24 +66,26 @@ impl Survey {
     /// Asks a server, and then all other servers that it names, in parallel. Fails if the first does not
     /// answer.
     pub(super) fn take(access: &Access, resets: bool) -> Result<Self, Exit> {
-        let start = present();
-        let first = Inquiry::begin(access.clone(), start, resets)
+        let start = now();
+        let first = Probe::begin(access.clone(), start, resets)
             .finish()
             .map_err(Exit::usage)?;
+
         let begin = |(name, address): &(String, String)| {
             (
                 name.clone(),
-                Inquiry::begin(access.at(address), start, resets),
+                Probe::begin(access.at(address), start, resets),
             )
         };
-        let inquiries: Vec<_> = first.others.iter().map(begin).collect();
+        let probes: Vec<_> = first.others.iter().map(begin).collect();
+
         let mut survey = Self {
             sites: vec![first],
             silent: Vec::new(),
         };
-        for (name, inquiry) in inquiries {
-            let address = inquiry.address.clone();
-            let problem = match inquiry.finish() {
+        for (name, probe) in probes {
+            let address = probe.address.clone();
+            let reason = match probe.finish() {
                 Ok(site) if name.is_empty() || site.name() == name => {
                     if survey
                         .sites
@@ -98,7 +100,7 @@ impl Survey {
                     "{address} is the address of {} on this machine",
                     site.name()
                 ),
-                Err(problem) => problem,
+                Err(error) => error.to_string(),
             };
             let name = if name.is_empty() {
                 address.clone()
@@ -108,7 +110,7 @@ impl Survey {
             survey.silent.push(SilentSite {
                 name,
                 address,
-                problem,
+                reason,
             });
         }
         Ok(survey)
@@ -134,46 +136,59 @@ impl Survey {
     }
 }
 
-/// The questions to one site, on a thread. A connection to a host that drops packets can block for minutes.
-struct Inquiry {
+/// The requests to one site. They run on a thread, because a connection to a host that drops packets can block for minutes.
+struct Probe {
     address: String,
-    answer: Receiver<Result<SiteStatus, String>>,
+    answer: Receiver<Result<SiteStatus, ProbeError>>,
     deadline: Instant,
 }
 
-impl Inquiry {
+/// The reason why a site has no status.
+#[derive(Debug, thiserror::Error)]
+enum ProbeError {
+    #[error("{}", access.describe_error(source))]
+    Failed {
+        access: Box<Access>,
+        source: io::Error,
+    },
+    #[error("no answer from {address} within {} seconds", TIMEOUT.as_secs())]
+    TimedOut { address: String },
+}
+
+impl Probe {
     fn begin(access: Access, start: Instant, resets: bool) -> Self {
         let (sender, answer) = channel();
         let address = access.address();
         std::thread::spawn(move || {
+            let status = SiteStatus::ask(&access, start, resets);
+            let status = status.map_err(|source| ProbeError::Failed {
+                access: Box::new(access),
+                source,
+            });
             // After the deadline, nobody waits for the answer.
-            let _ = sender.send(
-                SiteStatus::ask(&access, start, resets).map_err(|error| access.problem(&error)),
-            );
+            let _ = sender.send(status);
         });
+
         Self {
             address,
             answer,
-            deadline: present() + TIMEOUT,
+            deadline: now() + TIMEOUT,
         }
     }
 
-    fn finish(self) -> Result<SiteStatus, String> {
-        let answer = self
-            .answer
-            .recv_timeout(self.deadline.saturating_duration_since(present()));
-        answer.map_err(|_| {
-            format!(
-                "no answer from {} within {} seconds",
-                self.address,
-                TIMEOUT.as_secs()
-            )
-        })?
+    fn finish(self) -> Result<SiteStatus, ProbeError> {
+        let timeout = self.deadline.saturating_duration_since(now());
+        match self.answer.recv_timeout(timeout) {
+            Ok(status) => status,
+            Err(_) => Err(ProbeError::TimedOut {
+                address: self.address,
+            }),
+        }
     }
 }
 
 impl SiteStatus {
-    /// Returns the mode of a key, after the prefix that has it.
+    /// Returns the longest prefix of a key that has a mode, and that mode.
     pub(super) fn mode_of(&self, key: &str) -> (&str, Mode) {
         let entries = self
             .modes
@@ -196,8 +211,11 @@ impl SiteStatus {
     }
 
     fn ask(access: &Access, start: Instant, resets: bool) -> io::Result<Self> {
-        let elapsed = || u64::try_from((present() - start).as_millis()).unwrap_or(u64::MAX);
-        let (sent, info, received) = (elapsed(), access.call(&["INFO", "everything"])?, elapsed());
+        let elapsed = || u64::try_from((now() - start).as_millis()).unwrap_or(u64::MAX);
+        let sent = elapsed();
+        let info = access.call(&["INFO", "everything"])?;
+        let received = elapsed();
+
         let mut site = Self::new(access.address(), &info.concat());
         if site.text("quipu_version").is_empty() {
             return Err(io::Error::new(
@@ -205,12 +223,17 @@ impl SiteStatus {
                 "the server is not Quipu",
             ));
         }
+
         let time = site.number("server_time_usec") / 1000;
-        site.clock = (time > 0).then(|| time.saturating_sub(received)..=time.saturating_sub(sent));
+        if time > 0 {
+            // The site has read its clock between these two times.
+            site.clock = Some(time.saturating_sub(received)..=time.saturating_sub(sent));
+        }
         if site.is_witness() {
             // It has no keys, and so neither members, modes nor races.
             return Ok(site);
         }
+
         let members = site.call(access, &["QUIPU.MEMBERS"])?;
         for [name, address, state] in members.as_chunks().0 {
             if state != "this site" {
@@ -220,10 +243,11 @@ impl SiteStatus {
         if site.is_set("cluster_enabled") {
             let nodes = site.call(access, &["CLUSTER", "NODES"])?.concat();
             let others = nodes.lines().filter(|node| !node.contains("myself"));
-            others
-                .filter_map(|node| node.split([' ', '@']).nth(1))
-                .for_each(|address| site.add_other("", address));
+            for address in others.filter_map(|node| node.split([' ', '@']).nth(1)) {
+                site.add_other("", address);
+            }
         }
+
         if site.info.contains_key("total_races") {
             let modes = site.call(access, &["QUIPU.CONSISTENCY"])?;
             let mode = |[prefix, mode]: &[String; 2]| {
@@ -233,23 +257,28 @@ impl SiteStatus {
                 ))
             };
             site.modes = modes.as_chunks().0.iter().filter_map(mode).collect();
-            let races = site.call(access, &["QUIPU.RACES", "RESET"][..=usize::from(resets)])?;
+
+            let args: &[&str] = if resets {
+                &["QUIPU.RACES", "RESET"]
+            } else {
+                &["QUIPU.RACES"]
+            };
+            let races = site.call(access, args)?;
             site.races = parse_races(&races, site.name());
         } else {
-            site.refusals
+            site.gaps
                 .push("it runs an older Quipu, which does not count races".to_owned());
         }
         Ok(site)
     }
 
-    /// Sends a command. An error reply is noted as a refusal, and counts as an empty reply.
-    fn call(&mut self, access: &Access, words: &[&str]) -> io::Result<Vec<String>> {
-        access.call(words).or_else(|error| {
+    /// Sends a command. An error reply is recorded as a gap, and counts as an empty reply.
+    fn call(&mut self, access: &Access, args: &[&str]) -> io::Result<Vec<String>> {
+        access.call(args).or_else(|error| {
             if error.kind() != io::ErrorKind::Other {
                 return Err(error);
             }
-            self.refusals
-                .push(format!("{} fails with {error}", words[0]));
+            self.gaps.push(format!("{} fails with {error}", args[0]));
             Ok(Vec::new())
         })
     }
@@ -328,7 +357,7 @@ pub(super) fn part_of<'a>(field: &'a str, name: &str) -> &'a str {
 }
 
 /// Reads the reply of a site to `QUIPU.RACES`. A later release can add fields and kinds, which are skipped.
-pub(super) fn parse_races(words: &[String], site: &str) -> Vec<RaceEntry> {
+pub(super) fn parse_races(reply: &[String], site: &str) -> Vec<RaceEntry> {
     let parse = |pairs: &[[String; 2]]| {
         let field = |wanted| {
             pairs
@@ -346,7 +375,8 @@ pub(super) fn parse_races(words: &[String], site: &str) -> Vec<RaceEntry> {
             age_ms: field("age-ms")?.parse().ok()?,
         })
     };
-    words
+
+    reply
         .as_chunks()
         .0
         .chunk_by(|_, [name, _]| name != "prefix")

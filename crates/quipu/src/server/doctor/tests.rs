@@ -31,11 +31,11 @@ fn with_race(prefix: &str, key: &str, kind: &str) -> Survey {
     let fields = fields
         .into_iter()
         .chain([("site", "oslo"), ("age-ms", "5"), ("later", "1")]);
-    let words: Vec<_> = fields
+    let reply: Vec<_> = fields
         .flat_map(|(name, value)| [name.to_owned(), value.to_owned()])
         .collect();
     for site in &mut survey.sites {
-        site.races = parse_races(&words, site.name());
+        site.races = parse_races(&reply, site.name());
     }
     survey
 }
@@ -190,7 +190,7 @@ fn the_exit_code_is_that_of_the_worst_finding() {
         let silent = SilentSite {
             name: "oslo".into(),
             address: String::new(),
-            problem: String::new(),
+            reason: String::new(),
         };
         survey.silent.extend(is_silent.then_some(silent));
         assert_eq!(diagnose(&survey, &[]).exit_code(), code);
@@ -264,7 +264,7 @@ fn a_race_has_the_command_that_orders_it() {
 }
 
 #[test]
-fn a_race_is_no_warning_once_the_operator_has_decided() {
+fn a_race_is_only_a_note_once_the_operator_has_decided() {
     for (prefix, mode, expected) in [
         ("job:", Mode::Strong, "note race"),
         ("job:", Mode::Local, "note race"),

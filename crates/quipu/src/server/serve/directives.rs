@@ -10,7 +10,7 @@ pub(super) enum Treatment {
     /// The server always behaves as the directive says.
     Holds,
     Ignored,
-    /// The server does not start. The text has the cause and the cure.
+    /// The server does not start. The text has the cause and the fix.
     Refused(&'static str),
     /// The server takes the directive as a setting of `CONFIG SET`.
     Setting {
@@ -135,6 +135,7 @@ pub(super) fn treatment(name: &str, value: &str) -> Option<Treatment> {
             has_effect: !is_ignored_setting(name),
         });
     }
+
     IGNORED
         .split(' ')
         .any(|known| known == name)

@@ -6,14 +6,14 @@ use clap::Args;
 use quipu_server::{Failover, Role};
 
 use super::help::FAILOVER;
-use super::values::{Given, YesNo, first, value};
+use super::values::{Given, InvalidValue, YesNo, first, value};
 use crate::exit::Exit;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct FailoverFlags {
     /// Elect the home (the leader for locks, pops and scripts), and replace it if it fails [default: no]
     ///
-    /// It counts at the site that founds a cluster, and takes effect once there are three sites, or two and a
+    /// It applies at the site that bootstraps a cluster, and takes effect once there are three sites, or two and a
     /// witness. For a cluster that exists, run `quipu home --auto`.
     #[arg(
         long,
@@ -47,16 +47,13 @@ pub(super) struct FailoverFlags {
 struct ElectionTimeout(u64);
 
 impl FromStr for ElectionTimeout {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let millis = text
-            .parse()
-            .ok()
-            .filter(|millis| (300..=60_000).contains(millis));
-        millis
-            .map(Self)
-            .ok_or("expected milliseconds from 300 to 60000: a heartbeat is sent every 100 ms")
+        match text.parse() {
+            Ok(millis @ 300..=60_000) => Ok(Self(millis)),
+            _ => Err(InvalidValue::ElectionTimeout),
+        }
     }
 }
 

@@ -32,6 +32,17 @@ pub(super) const CREDENTIALS: [&str; 5] = [
 /// The maximum depth of `include`.
 const MAX_DEPTH: usize = 16;
 
+/// The reason why a line cannot be parsed.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum SyntaxError {
+    #[error("expected `user NAME RULE ...`, without spaces inside a rule")]
+    InvalidUser,
+    #[error("a quote is not closed")]
+    UnclosedQuote,
+    #[error("text follows the closing quote")]
+    TextAfterQuote,
+}
+
 /// A line that sets something, or a flag with one of Redis's directives.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Line {
@@ -47,10 +58,10 @@ pub(super) struct Line {
 }
 
 impl Line {
-    pub(super) fn of_flag(name: &str, words: &[&str]) -> Self {
+    pub(super) fn of_flag(name: &str, values: &[&str]) -> Self {
         Self {
             name: name.to_owned(),
-            value: words.join(" "),
+            value: values.join(" "),
             ..Self::default()
         }
     }
@@ -72,8 +83,8 @@ impl Line {
         }
     }
 
-    pub(super) fn error(&self, problem: impl Display) -> Exit {
-        Exit::usage(format!("{}: {problem}", self.origin()))
+    pub(super) fn error(&self, message: impl Display) -> Exit {
+        Exit::usage(format!("{}: {message}", self.origin()))
     }
 
     /// Returns a warning if Redis reads another password. Fails if there would be none here.
@@ -82,23 +93,27 @@ impl Line {
         let is_other = |value: &&[u8]| {
             *value != self.value.as_bytes() && !matches!(*value, b"=" | b":" | b"#")
         };
-        let in_redis = self.in_redis.as_deref().filter(is_other);
-        let Some(in_redis) = in_redis.filter(|_| CREDENTIALS.contains(&canonical(name))) else {
+        if !CREDENTIALS.contains(&canonical(name)) {
+            return Ok(None);
+        }
+        let Some(in_redis) = self.in_redis.as_deref().filter(is_other) else {
             return Ok(None);
         };
+
         if self.value.is_empty() && in_redis.starts_with(b"#") {
             return Err(self.error(format!(
                 "the text after `{name}` is a value for Redis, and a comment here: put it in quotes, or write `{name} \"\"` for none"
             )));
         }
+
         let difference = match in_redis {
             [b'=', ..] => "the `=` at the start is not part of the value",
             _ if self.written.contains('\\') => "a backslash only keeps the next character",
             _ => "quotes count only around the whole value, and curved quotes count too",
         };
-        let cure = "write the exact value in single quotes";
+        let hint = "write the exact value in single quotes";
         Ok(Some(format!(
-            "{}: Redis reads `{name}` differently; here {difference}: {cure}",
+            "{}: Redis reads `{name}` differently; here {difference}: {hint}",
             self.origin()
         )))
     }
@@ -122,6 +137,7 @@ fn expand(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<(), Exi
             all.push(line);
             continue;
         }
+
         let depth = depth
             .checked_sub(1)
             .ok_or_else(|| line.error("files include each other in a cycle"))?;
@@ -147,6 +163,7 @@ fn matching(pattern: &Path) -> Vec<PathBuf> {
         if !glob.iter().any(|byte| b"*?[".contains(byte)) {
             return parents.iter().map(|parent| parent.join(part)).collect();
         }
+
         let is_wanted =
             |name: &[u8]| fits(glob, name) && name.starts_with(b".") == glob.starts_with(b".");
         let mut paths = Vec::new();
@@ -176,33 +193,27 @@ fn lines_of(path: &Path) -> Result<Vec<Line>, Exit> {
             .map(|bytes| encoding::decode(&bytes))
             .ok_or(error)
     })?;
-    let lines = (1..).zip(text.lines()).map(|(number, text)| {
-        let file = Some(path.to_owned());
-        match parse(text) {
-            Ok(Some(line))
-                if encoding::has_raw_bytes(&line.name) || encoding::has_raw_bytes(&line.value) =>
-            {
-                Err(Line {
-                    file,
-                    number,
-                    ..line
-                }
-                .error("only comments can have another encoding: save the file as UTF-8"))
-            }
-            Ok(line) => Ok(line.map(|line| Line {
-                file,
-                number,
-                ..line
-            })),
-            Err(problem) => Err(Line {
-                file,
-                number,
-                ..Line::default()
-            }
-            .error(problem)),
+
+    let mut lines = Vec::new();
+    for (number, text) in (1..).zip(text.lines()) {
+        let locate = |line: Line| Line {
+            file: Some(path.to_owned()),
+            number,
+            ..line
+        };
+        let parsed = parse(text).map_err(|error| locate(Line::default()).error(error))?;
+        let Some(line) = parsed.map(locate) else {
+            continue;
+        };
+
+        if encoding::has_raw_bytes(&line.name) || encoding::has_raw_bytes(&line.value) {
+            return Err(
+                line.error("only comments can have another encoding: save the file as UTF-8")
+            );
         }
-    });
-    lines.filter_map(Result::transpose).collect()
+        lines.push(line);
+    }
+    Ok(lines)
 }
 
 /// Changes settings in a file. Its other lines and all comments stay.
@@ -219,6 +230,7 @@ pub(super) fn write(
             "the value of {name} has a line break"
         )));
     }
+
     let path = fs::canonicalize(path)?;
     let bytes = fs::read(&path)?;
     if bytes.contains(&0) {
@@ -226,10 +238,12 @@ pub(super) fn write(
             "only a file in UTF-8 can be rewritten, not one in UTF-16",
         ));
     }
+
     let mut text = changed(&encoding::decode(&bytes), settings);
     if let Some(users) = users {
         text = without_users(&text) + users;
     }
+
     let new = path.with_extension("new");
     // The file may hold passwords.
     let mut file = OpenOptions::new()
@@ -251,6 +265,7 @@ fn changed(text: &str, settings: &[(String, String)]) -> String {
         .lines()
         .map(|line| parse(line).ok().flatten())
         .collect();
+
     for (name, value) in settings {
         let value = in_bytes(name, value);
         let latest = parsed
@@ -304,18 +319,20 @@ fn comment<'a>(line: &'a str, value: &str) -> &'a str {
 }
 
 /// Parses a line such as `port 7002`, `port = 7002` or `secret "one # two"  # comment`. Returns `None` for an empty line.
-fn parse(line: &str) -> Result<Option<Line>, &'static str> {
+fn parse(line: &str) -> Result<Option<Line>, SyntaxError> {
     // Concatenated files can have a byte order mark in any line.
     let line = line.trim_start_matches('\u{feff}').trim();
     if line.is_empty() || line.starts_with(['#', ';']) {
         return Ok(None);
     }
+
     let is_separator = |character: char| character.is_whitespace() || character == '=';
     let end = line
         .find(|character| is_separator(character) || character == ':')
         .unwrap_or(line.len());
     let (name, rest) = line.split_at(end);
     let name = name.trim_start_matches("--").to_ascii_lowercase();
+
     let written = rest
         .strip_prefix(':')
         .unwrap_or(rest)
@@ -326,8 +343,9 @@ fn parse(line: &str) -> Result<Option<Line>, &'static str> {
         .strip_prefix(':')
         .filter(|rest| rest.starts_with(char::is_whitespace));
     let text = after_colon.map_or(&*written, str::trim_start);
-    let words = split_args(line.as_bytes()).unwrap_or_default();
-    let args = words
+
+    let tokens = split_args(line.as_bytes()).unwrap_or_default();
+    let args = tokens
         .split_first()
         .filter(|(first, _)| first.eq_ignore_ascii_case(name.as_bytes()))
         .map(|(_, args)| args);
@@ -335,22 +353,25 @@ fn parse(line: &str) -> Result<Option<Line>, &'static str> {
         .filter(|args| args.len() == 1)
         .map(|args| args[0].clone());
     let joined = || String::from_utf8(args?.join(&b' ')).ok();
+
     let value = if name == "user" {
         // The hash of a password begins with `#`.
-        let is_whole = |word: &Vec<u8>| !word.iter().any(u8::is_ascii_whitespace);
-        let rules = joined().filter(|_| words.iter().all(is_whole));
-        rules.ok_or("expected `user NAME RULE ...`, without spaces inside a rule")?
+        let is_whole = |token: &Vec<u8>| !token.iter().any(u8::is_ascii_whitespace);
+        let rules = joined().filter(|_| tokens.iter().all(is_whole));
+        rules.ok_or(SyntaxError::InvalidUser)?
     } else if LISTS.contains(&name.as_str()) {
         list(&plain(text))
     } else if text.starts_with(|first| closing(first).is_some()) && name != "rename-command" {
-        unquote(text).or_else(|problem| {
-            joined()
-                .filter(|_| in_redis.is_some() || !CREDENTIALS.contains(&canonical(&name)))
-                .ok_or(problem)
-        })?
+        // Fall back on Redis's reading, but never join several arguments into a password.
+        let may_join = in_redis.is_some() || !CREDENTIALS.contains(&canonical(&name));
+        match unquote(text) {
+            Err(error) if may_join => joined().ok_or(error)?,
+            unquoted => unquoted?,
+        }
     } else {
         plain(text)
     };
+
     Ok(Some(Line {
         name,
         value,
@@ -383,26 +404,27 @@ fn plain(written: &str) -> String {
 }
 
 /// Returns the value between quotes. In double quotes, a backslash keeps the next character, as in Redis.
-fn unquote(written: &str) -> Result<String, &'static str> {
+fn unquote(written: &str) -> Result<String, SyntaxError> {
     let mut characters = written.chars();
     let quote = characters.next();
     let closing = quote.and_then(closing).unwrap_or_default();
     let mut value = String::new();
     loop {
         match characters.next() {
-            None => return Err("a quote is not closed"),
+            None => return Err(SyntaxError::UnclosedQuote),
             Some(character) if closing.contains(&character) => break,
             Some('\\') if quote == Some('"') => value.extend(characters.next()),
             Some(character) => value.push(character),
         }
     }
+
     let rest = characters.as_str();
-    let is_over =
+    let is_at_end =
         rest.is_empty() || rest.starts_with(char::is_whitespace) && plain(rest.trim()).is_empty();
-    if is_over {
+    if is_at_end {
         Ok(value)
     } else {
-        Err("text follows the closing quote")
+        Err(SyntaxError::TextAfterQuote)
     }
 }
 

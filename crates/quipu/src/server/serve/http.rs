@@ -7,7 +7,7 @@ use clap::Args;
 use quipu_server::{Http, MIN_TOKEN_SECRET};
 
 use super::help::{NETWORK, SECURITY};
-use super::{Given, first, first_list, value, values};
+use super::{Given, InvalidValue, first, first_list, value, values};
 use crate::server::connection::Unechoed;
 
 #[derive(Args, Clone, Debug)]
@@ -71,13 +71,11 @@ impl HttpFlags {
 struct TokenSecret(String);
 
 impl FromStr for TokenSecret {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.len() < MIN_TOKEN_SECRET {
-            return Err(
-                "a token secret needs at least 32 bytes: make one with `openssl rand -hex 32`",
-            );
+            return Err(InvalidValue::TokenSecret);
         }
         Ok(Self(text.to_owned()))
     }
@@ -88,7 +86,7 @@ impl FromStr for TokenSecret {
 struct Address(SocketAddr);
 
 impl FromStr for Address {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let port = text
@@ -98,9 +96,7 @@ impl FromStr for Address {
         let address = port
             .map(|port| (Ipv4Addr::LOCALHOST, port).into())
             .or_else(|_| text.parse());
-        address
-            .map(Self)
-            .map_err(|_| "give a port, or ADDRESS:PORT such as 0.0.0.0:8080 or [::1]:8080")
+        address.map(Self).map_err(|_| InvalidValue::ListenAddress)
     }
 }
 
@@ -109,7 +105,7 @@ impl FromStr for Address {
 struct Origin(String);
 
 impl FromStr for Origin {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let host = text
@@ -117,9 +113,7 @@ impl FromStr for Origin {
             .or_else(|| text.strip_prefix("http://"))
             .unwrap_or_default();
         if host.is_empty() || host.contains(['/', '*']) {
-            return Err(
-                "an origin is a scheme and a host without a path, such as https://shop.example",
-            );
+            return Err(InvalidValue::Origin);
         }
         Ok(Self(text.to_owned()))
     }

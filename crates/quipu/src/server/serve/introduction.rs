@@ -14,7 +14,7 @@ pub(super) struct Introduction {
     fsync: Fsync,
     peers: Vec<String>,
     /// The flag with which others join.
-    joins: &'static str,
+    join_flag: &'static str,
     login: &'static str,
     example: &'static str,
     /// The line about encrypted connections, and the options with which `redis-cli` needs them.
@@ -35,7 +35,7 @@ impl Introduction {
             data: config.data.clone(),
             fsync: config.fsync,
             peers: config.peers.clone(),
-            joins: if config.shared_log.is_some() || config.ranges.is_some() {
+            join_flag: if config.shared_log.is_some() || config.ranges.is_some() {
                 "the same --shared-log"
             } else {
                 "--peer"
@@ -74,30 +74,32 @@ impl Introduction {
             data,
             fsync,
             peers,
-            joins,
+            join_flag,
             login,
             example,
             tls: (encrypted, tls),
         } = self;
+
         let peers = if others.is_empty() { peers } else { others };
         let peers = if peers.is_empty() {
-            format!("none yet; others join with {joins}")
+            format!("none yet; others join with {join_flag}")
         } else {
             peers.join(", ")
         };
         let http: String = http.iter().flat_map(|line| ["\n", line.as_str()]).collect();
+
         let option = if *port == PORT {
             String::new()
         } else {
             format!(" -p {port}")
         };
-        let (place, option) = match socket.as_ref().map(|path| path.display()) {
+        let (endpoint, option) = match socket.as_ref().map(|path| path.display()) {
             Some(path) if *port == 0 => (path.to_string(), format!(" -s {path}")),
             Some(path) => (format!("{host}:{port}\nsocket {path}"), option),
             None => (format!("{host}:{port}"), option),
         };
         format!(
-            "site {site} listens on {place}{encrypted}\ndata   {} (fsync {fsync})\npeers  {peers}{http}\ntry    redis-cli{option}{tls}{login} {example}",
+            "site {site} listens on {endpoint}{encrypted}\ndata   {} (fsync {fsync})\npeers  {peers}{http}\ntry    redis-cli{option}{tls}{login} {example}",
             data.display()
         )
     }

@@ -9,67 +9,81 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use quipu_server::Level;
 use serde_json::json;
 
+use super::values::InvalidValue;
+use crate::exit::Exit;
+
 const SECOND: u64 = 1000;
 const DAY: u64 = 86_400 * SECOND;
 
-/// The form of lines with time and level.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum LogFormat {
     Text,
     Json,
 }
 
-impl FromStr for Form {
-    type Err = String;
+impl FromStr for LogFormat {
+    type Err = InvalidValue;
 
-    fn from_str(name: &str) -> Result<Self, String> {
+    fn from_str(name: &str) -> Result<Self, InvalidValue> {
         match name {
             "text" => Ok(Self::Text),
             "json" => Ok(Self::Json),
-            _ => Err(format!("`{name}` is not one of: text, json")),
+            _ => Err(InvalidValue::LogFormat {
+                name: name.to_owned(),
+            }),
         }
     }
 }
 
-/// The place of the messages.
+/// The destination and format of log messages.
 pub(super) struct Messages {
     /// `None` writes only the messages.
-    form: Option<Form>,
+    format: Option<LogFormat>,
     file: Option<PathBuf>,
     /// The beginning of each line, if several processes write them.
-    name: String,
+    prefix: String,
 }
 
 impl Messages {
-    /// Chooses the form. On a terminal, people read the messages as they appear, and need no times.
-    pub(super) fn new(form: Option<Form>, file: Option<PathBuf>) -> Self {
-        let is_read = file.is_none() && io::stderr().is_terminal();
+    /// Chooses the format. On a terminal, people read the messages as they appear, and need no times.
+    pub(super) fn new(format: Option<LogFormat>, file: Option<PathBuf>) -> Self {
+        let is_interactive = file.is_none() && io::stderr().is_terminal();
+        let default = if is_interactive {
+            None
+        } else {
+            Some(LogFormat::Text)
+        };
         Self {
-            form: form.or((!is_read).then_some(Form::Text)),
+            format: format.or(default),
             file,
-            name: String::new(),
+            prefix: String::new(),
         }
     }
 
     /// Sets the beginning of each line.
-    pub(super) fn name(&mut self, name: &str) {
-        name.clone_into(&mut self.name);
+    pub(super) fn set_prefix(&mut self, prefix: &str) {
+        prefix.clone_into(&mut self.prefix);
     }
 
     /// Checks that the file can be written.
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), Exit> {
         let Some(path) = &self.file else {
             return Ok(());
         };
-        append(path, "")
-            .map_err(|error| format!("cannot write the logfile `{}`: {error}", path.display()))
+        append(path, "").map_err(|error| {
+            Exit::usage(format!(
+                "cannot write the logfile `{}`: {error}",
+                path.display()
+            ))
+        })
     }
 
     /// Writes a message. Each of its lines is one entry.
     pub(super) fn write(&self, level: Level, message: &str) {
         let entries: String = message
             .lines()
-            .map(|line| entry(self.form, now(), level, &(self.name.clone() + line)) + "\n")
+            .map(|line| entry(self.format, now(), level, &(self.prefix.clone() + line)) + "\n")
             .collect();
         // There is no other place to report a full disk or a closed pipe.
         let _ = match &self.file {
@@ -88,11 +102,11 @@ fn append(path: &Path, text: &str) -> io::Result<()> {
         .write_all(text.as_bytes())
 }
 
-fn entry(form: Option<Form>, millis: u64, level: Level, line: &str) -> String {
-    match form {
+fn entry(format: Option<LogFormat>, millis: u64, level: Level, line: &str) -> String {
+    match format {
         None => line.to_owned(),
-        Some(Form::Text) => format!("{} {level} {line}", timestamp(millis)),
-        Some(Form::Json) => {
+        Some(LogFormat::Text) => format!("{} {level} {line}", timestamp(millis)),
+        Some(LogFormat::Json) => {
             json!({ "time": timestamp(millis), "level": level.to_string(), "message": line })
                 .to_string()
         }
@@ -110,12 +124,15 @@ fn now() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Returns a time in the form of RFC 3339. It is given in milliseconds since 1970.
+/// Returns a time in the format of RFC 3339. It is given in milliseconds since 1970.
 fn timestamp(millis: u64) -> String {
-    let (days, rest) = (millis / DAY, millis % DAY);
+    let days = millis / DAY;
+    let rest = millis % DAY;
     let (year, month, day) = date(days);
-    let (hours, minutes) = (rest / (3600 * SECOND), rest / (60 * SECOND) % 60);
-    let (seconds, millis) = (rest / SECOND % 60, rest % SECOND);
+    let hours = rest / (3600 * SECOND);
+    let minutes = rest / (60 * SECOND) % 60;
+    let seconds = rest / SECOND % 60;
+    let millis = rest % SECOND;
     format!("{year:04}-{month:02}-{day:02}T{hours:02}:{minutes:02}:{seconds:02}.{millis:03}Z")
 }
 
@@ -124,7 +141,8 @@ fn timestamp(millis: u64) -> String {
 const fn date(days: u64) -> (u64, u64, u64) {
     // Days since 1 March of the year 0, in eras of 400 years.
     let days = days + 719_468;
-    let (era, of_era) = (days / 146_097, days % 146_097);
+    let era = days / 146_097;
+    let of_era = days % 146_097;
     let year = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
     let of_year = of_era - (365 * year + year / 4 - year / 100);
     let month = (5 * of_year + 2) / 153;
@@ -155,11 +173,11 @@ mod tests {
         let line = "link to \"oslo\": in sync";
         assert_eq!(entry(None, 0, Level::Notice, line), line);
         assert_eq!(
-            entry(Some(Form::Text), 0, Level::Notice, line),
+            entry(Some(LogFormat::Text), 0, Level::Notice, line),
             format!("1970-01-01T00:00:00.000Z notice {line}")
         );
         let json: serde_json::Value =
-            serde_json::from_str(&entry(Some(Form::Json), 0, Level::Warning, line)).unwrap();
+            serde_json::from_str(&entry(Some(LogFormat::Json), 0, Level::Warning, line)).unwrap();
         assert_eq!(
             (&json["level"], &json["message"]),
             (&"warning".into(), &line.into())

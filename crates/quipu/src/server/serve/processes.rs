@@ -12,37 +12,37 @@ use signal_hook::iterator::Signals;
 
 use super::STOPPED;
 use super::messages::Messages;
-use super::ranges::{OWN, Plan};
+use super::ranges::{PROCESS_VARIABLE, Plan};
 use super::service::Service;
 use crate::exit::Exit;
 
 /// Time before a process that has ended is started again.
-const PAUSE: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-/// The word that a process writes when it serves.
+/// The line that a process writes to stdout when it is ready.
 pub(super) const READY: &str = "ready";
 
 /// One of the processes.
 struct Process {
-    place: usize,
+    index: usize,
     child: Child,
     /// Kept open, because the process writes to it.
     output: Option<BufReader<ChildStdout>>,
 }
 
 impl Process {
-    fn start(place: usize) -> io::Result<Self> {
+    fn start(index: usize) -> io::Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
         command
             .args(std::env::args_os().skip(1))
-            .env(OWN, place.to_string());
+            .env(PROCESS_VARIABLE, index.to_string());
         let mut child = command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()?;
         let output = child.stdout.take().map(BufReader::new);
         Ok(Self {
-            place,
+            index,
             child,
             output,
         })
@@ -51,10 +51,10 @@ impl Process {
     /// Waits until the process serves. Returns false if it has ended instead.
     fn is_ready(&mut self) -> bool {
         let mut line = String::new();
-        self.output
-            .as_mut()
-            .is_some_and(|output| output.read_line(&mut line).is_ok())
-            && line.trim() == READY
+        let Some(output) = &mut self.output else {
+            return false;
+        };
+        output.read_line(&mut line).is_ok() && line.trim() == READY
     }
 
     /// Asks the process to end.
@@ -67,7 +67,7 @@ impl Process {
 /// Ends this process with the one that has started it.
 #[cfg(target_os = "linux")]
 pub(super) fn end_with_parent() {
-    // Without it, the process only goes on after its parent was killed.
+    // Without it, the process keeps running if its parent is killed.
     let _ = rustix::process::set_parent_process_death_signal(Some(Signal::TERM));
 }
 
@@ -99,42 +99,45 @@ pub(super) fn run(
 ) -> Result<ExitCode, Exit> {
     let mut signals = Signals::new([SIGCHLD, SIGHUP, SIGINT, SIGTERM]).map_err(Exit::crash)?;
     let mut processes = Vec::new();
-    for place in 0..plan.processes.len() {
-        match Process::start(place) {
+    for index in 0..plan.processes.len() {
+        match Process::start(index) {
             Ok(process) => processes.push(process),
             Err(error) => {
-                end_all(processes);
+                stop_all(processes);
                 return Err(Exit::crash(format!("cannot start a process: {error}")));
             }
         }
     }
+
     if !processes.iter_mut().all(Process::is_ready) {
-        // The process has told its reason.
-        return Ok(end_all(processes));
+        // The process has logged the reason.
+        return Ok(stop_all(processes));
     }
     service.report_ready(messages);
     if config.level <= Level::Notice {
         messages.write(Level::Notice, &introduction(config, plan));
     }
-    let (mut is_ending, mut code) = (false, ExitCode::SUCCESS);
+
+    let mut is_stopping = false;
+    let mut code = ExitCode::SUCCESS;
     for signal in signals.forever().filter(|signal| *signal != SIGHUP) {
         if signal != SIGCHLD {
-            is_ending = true;
+            is_stopping = true;
             processes.iter().for_each(Process::stop);
         }
         for mut process in std::mem::take(&mut processes) {
             match process.child.try_wait() {
-                Ok(Some(status)) if is_ending => {
+                Ok(Some(status)) if is_stopping => {
                     if !status.success() {
                         code = code_of(status);
                     }
                 }
                 Ok(Some(status)) => {
-                    let place = process.place;
-                    let news = format!("process {place} exited ({status}); restarting it");
-                    messages.write(Level::Warning, &news);
-                    sleep(PAUSE);
-                    processes.push(Process::start(place).map_err(Exit::crash)?);
+                    let index = process.index;
+                    let message = format!("process {index} exited ({status}); restarting it");
+                    messages.write(Level::Warning, &message);
+                    sleep(RESTART_DELAY);
+                    processes.push(Process::start(index).map_err(Exit::crash)?);
                 }
                 _ => processes.push(process),
             }
@@ -143,23 +146,24 @@ pub(super) fn run(
             break;
         }
     }
+
     if code == ExitCode::SUCCESS && config.level <= Level::Notice {
         messages.write(Level::Notice, STOPPED);
     }
     Ok(code)
 }
 
-/// Ends processes, and returns the exit code of the first that had a problem.
-fn end_all(processes: Vec<Process>) -> ExitCode {
+/// Ends processes, and returns the exit code of the first that has failed.
+fn stop_all(processes: Vec<Process>) -> ExitCode {
     processes.iter().for_each(Process::stop);
-    let ended = processes
+
+    // Wait for all of them before the first failure is picked.
+    let statuses: Vec<_> = processes
         .into_iter()
-        .filter_map(|mut process| process.child.wait().ok());
-    ended
-        .collect::<Vec<_>>()
-        .into_iter()
-        .find(|status| !status.success())
-        .map_or(ExitCode::SUCCESS, code_of)
+        .filter_map(|mut process| process.child.wait().ok())
+        .collect();
+    let failure = statuses.into_iter().find(|status| !status.success());
+    failure.map_or(ExitCode::SUCCESS, code_of)
 }
 
 fn code_of(status: ExitStatus) -> ExitCode {
@@ -181,15 +185,16 @@ fn introduction(config: &Config, plan: &Plan) -> String {
     } else {
         config.port
     };
-    let places = 0..u16::try_from(plan.processes.len()).unwrap_or(u16::MAX);
-    let ports: Vec<String> = places
-        .map(|place| port.saturating_add(place).to_string())
+    let indexes = 0..u16::try_from(plan.processes.len()).unwrap_or(u16::MAX);
+    let ports: Vec<String> = indexes
+        .map(|index| port.saturating_add(index).to_string())
         .collect();
     let login = if config.password.is_some() {
         " -a PASSWORD"
     } else {
         ""
     };
+
     format!(
         "{} processes listen on {host}, ports {}\ndata   {} (fsync {})\ntry    redis-cli -c -p {}{login} INCR likes:42",
         ports.len(),

@@ -8,18 +8,18 @@ use clap::Args;
 use quipu_server::{Config, Holding, numbers};
 
 use super::help::SHARDING;
-use super::{Given, first, value};
+use super::{Given, InvalidValue, first, value};
 use crate::exit::Exit;
 
-/// Most ranges of a cluster. More streams than this are slow in NATS.
-const MOST: u16 = 1000;
+/// The maximum number of ranges. More streams than this are slow in NATS.
+pub(super) const MAX_RANGES: u16 = 1000;
 
 /// The variable with the number of a process that this program has started.
-pub(super) const OWN: &str = "QUIPU_PROCESS";
+pub(super) const PROCESS_VARIABLE: &str = "QUIPU_PROCESS";
 
 /// Returns true in a process that this program has started.
 pub(super) fn is_child() -> bool {
-    std::env::var_os(OWN).is_some()
+    std::env::var_os(PROCESS_VARIABLE).is_some()
 }
 
 #[derive(Args, Clone, Debug)]
@@ -42,13 +42,14 @@ pub(super) struct RangeFlags {
 struct Count(u16);
 
 impl FromStr for Count {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let count = text.parse().ok().filter(|count| (1..=MOST).contains(count));
-        count
-            .map(Self)
-            .ok_or_else(|| format!("give a number from 1 to {MOST}"))
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
+        let count = text
+            .parse()
+            .ok()
+            .filter(|count| (1..=MAX_RANGES).contains(count));
+        count.map(Self).ok_or(InvalidValue::RangeCount)
     }
 }
 
@@ -57,12 +58,10 @@ impl FromStr for Count {
 struct Numbers(Vec<u16>);
 
 impl FromStr for Numbers {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, &'static str> {
-        numbers(text)
-            .map(Self)
-            .ok_or("expected range numbers, counted from 0, such as 0-3 or 0,2,5")
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
+        numbers(text).map(Self).ok_or(InvalidValue::RangeNumbers)
     }
 }
 
@@ -85,10 +84,12 @@ impl RangeFlags {
 
     /// Returns the plan, or `None` if one process has all keys.
     pub(super) fn plan(self, config: &Config) -> Result<Option<Plan>, Exit> {
-        let refuse = |problem: &str| Err(Exit::usage(problem));
-        let (ranges, wanted) = (value(self.ranges).map(|count| count.0), value(self.hold));
+        let refuse = |message: &str| Err(Exit::usage(message));
+        let ranges = value(self.ranges).map(|count| count.0);
+        let wanted = value(self.hold);
         let cores = value(self.cores).map_or(1, |count| count.0);
         let count = ranges.unwrap_or(cores);
+
         if ranges.is_none() && wanted.is_some() {
             return refuse("--hold needs --ranges, the total number of ranges");
         }
@@ -98,6 +99,7 @@ impl RangeFlags {
         if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
             return refuse("--read-only does not support ranges: omit --cores and --ranges");
         }
+
         let held = wanted.map_or_else(|| (0..count).collect(), |numbers| numbers.0);
         if held.last().is_some_and(|last| *last >= count) {
             return refuse(&format!(
@@ -127,6 +129,7 @@ impl RangeFlags {
         if cores > 1 && config.port == 0 && !config.has_only_tls() {
             return refuse("the processes use consecutive ports: give the first one with --port");
         }
+
         let share = |process: usize| process * held.len() / usize::from(cores);
         let processes = (0..usize::from(cores))
             .map(|process| held[share(process)..share(process + 1)].to_vec());
@@ -138,23 +141,23 @@ impl RangeFlags {
 }
 
 impl Plan {
-    /// Returns the place of this process among those of the plan, or `None` if it is to start them.
-    pub(super) fn place(&self) -> Result<Option<usize>, Exit> {
-        let Ok(place) = std::env::var(OWN) else {
+    /// Returns the index of this process in the plan, or `None` for the parent, which starts the others.
+    pub(super) fn process_index(&self) -> Result<Option<usize>, Exit> {
+        let Ok(index) = std::env::var(PROCESS_VARIABLE) else {
             return Ok((self.processes.len() == 1).then_some(0));
         };
-        let place = place
+        let index = index
             .parse()
             .ok()
-            .filter(|place| *place < self.processes.len());
-        place
-            .map(Some)
-            .ok_or_else(|| Exit::usage(format!("{OWN} is not the number of a process")))
+            .filter(|index| *index < self.processes.len());
+        index.map(Some).ok_or_else(|| {
+            Exit::usage(format!("{PROCESS_VARIABLE} is not the number of a process"))
+        })
     }
 
     /// Returns the settings of a process. Each port that is given is that of the first one.
-    pub(super) fn config(self, config: Config, place: usize) -> Config {
-        let port = |port: u16| port.saturating_add(u16::try_from(place).unwrap_or(u16::MAX));
+    pub(super) fn config(self, config: Config, index: usize) -> Config {
+        let port = |port: u16| port.saturating_add(u16::try_from(index).unwrap_or(u16::MAX));
         let address = |address: String| {
             let parts = address
                 .rsplit_once(':')
@@ -163,6 +166,7 @@ impl Plan {
                 format!("{host}:{}", port(last))
             })
         };
+
         let mut changed = Config {
             port: if config.port == 0 {
                 0
@@ -175,7 +179,7 @@ impl Plan {
             ranges: Some(Holding {
                 count: self.count,
                 processes: self.processes,
-                place,
+                place: index,
             }),
             ..config
         };
@@ -190,22 +194,24 @@ impl Plan {
     }
 }
 
-/// Refuses a data directory that was begun with another number of ranges.
+/// Refuses a data directory that was created with another number of ranges.
 pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), Exit> {
     let Ok(files) = fs::read_dir(data) else {
         return Ok(());
     };
+
     let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
-    let begun = |name: &str| match name.strip_prefix("range-") {
+    let range_count = |name: &str| match name.strip_prefix("range-") {
         Some(rest) => rest.split_once("-of-")?.1.parse::<u16>().ok(),
         None => (name == "site").then_some(0),
     };
     let Some(other) = names
-        .filter_map(|name| begun(&name))
+        .filter_map(|name| range_count(&name))
         .find(|other| *other != count)
     else {
         return Ok(());
     };
+
     let held = match other {
         0 => "was created without ranges: omit --cores and --ranges".to_owned(),
         _ => format!("has {other} ranges: start with --ranges {other}"),

@@ -11,13 +11,13 @@ pub(super) struct RedisFlags {
     pub(super) lines: Vec<Line>,
 }
 
-/// An argument of a directive. The type tells these flags from others.
+/// An argument of a directive. The type distinguishes these flags from others.
 #[derive(Clone)]
-struct Word(String);
+struct DirectiveArg(String);
 
-impl From<String> for Word {
-    fn from(word: String) -> Self {
-        Self(word)
+impl From<String> for DirectiveArg {
+    fn from(arg: String) -> Self {
+        Self(arg)
     }
 }
 
@@ -33,6 +33,7 @@ impl Args for RedisFlags {
             if command.get_arguments().any(has_name) {
                 return command;
             }
+
             let flag = Arg::new(name)
                 .long(name)
                 .hide(true)
@@ -40,7 +41,7 @@ impl Args for RedisFlags {
             command.arg(
                 flag.num_args(0..)
                     .allow_negative_numbers(true)
-                    .value_parser(value_parser!(Word)),
+                    .value_parser(value_parser!(DirectiveArg)),
             )
         })
     }
@@ -58,15 +59,15 @@ impl FromArgMatches for RedisFlags {
             .map(clap::Id::as_str)
             .filter(|id| directives::names().any(|name| name == *id))
         {
-            for words in matches
-                .try_get_occurrences::<Word>(name)
+            for args in matches
+                .try_get_occurrences::<DirectiveArg>(name)
                 .into_iter()
                 .flatten()
                 .flatten()
             {
                 lines.push(Line::of_flag(
                     name,
-                    &words.map(|word| &*word.0).collect::<Vec<_>>(),
+                    &args.map(|arg| &*arg.0).collect::<Vec<_>>(),
                 ));
             }
         }

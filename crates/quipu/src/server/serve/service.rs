@@ -14,7 +14,7 @@ use quipu_server::Level;
 
 use super::help::SERVICE;
 use super::messages::Messages;
-use super::values::{Given, first, resolve, value};
+use super::values::{Given, InvalidValue, first, resolve, value};
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct ServiceFlags {
@@ -54,13 +54,13 @@ impl ServiceFlags {
 struct Supervised(bool);
 
 impl FromStr for Supervised {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match &*text.to_ascii_lowercase() {
             "systemd" | "auto" => Ok(Self(true)),
             "no" => Ok(Self(false)),
-            _ => Err("expected systemd, auto or no"),
+            _ => Err(InvalidValue::Supervised),
         }
     }
 }
@@ -70,18 +70,17 @@ impl FromStr for Supervised {
 pub(super) struct Permissions(pub(super) u32);
 
 impl FromStr for Permissions {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let mode = u32::from_str_radix(text, 8)
             .ok()
             .filter(|mode| *mode <= 0o777);
-        mode.map(Self)
-            .ok_or("expected an octal number up to 777, such as 770")
+        mode.map(Self).ok_or(InvalidValue::Permissions)
     }
 }
 
-/// The duties of a running server towards its service manager. Dropping it removes the pid file.
+/// The pid file and the notification of systemd. Dropping this removes the pid file.
 pub(super) struct Service {
     pidfile: Option<PathBuf>,
     notifies: bool,
@@ -111,7 +110,9 @@ impl Service {
 
 impl Drop for Service {
     fn drop(&mut self) {
-        if let Some(path) = self.pidfile.as_ref().filter(|_| self.has_pidfile.get()) {
+        if let Some(path) = &self.pidfile
+            && self.has_pidfile.get()
+        {
             // The next start overwrites a file that stays.
             let _ = fs::remove_file(path);
         }
@@ -132,6 +133,7 @@ fn notify_systemd() -> io::Result<()> {
         )),
         None => SocketAddr::from_pathname(&socket),
     };
+
     let sender = UnixDatagram::unbound()?;
     sender.set_nonblocking(true)?;
     sender.send_to_addr(b"READY=1\n", &address?).map(drop)

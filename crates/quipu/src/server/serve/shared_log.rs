@@ -8,7 +8,7 @@ use quipu_server::{SharedLog, size};
 
 use super::help::REPLICATION;
 use super::values::YesNo;
-use super::{Given, first, value};
+use super::{Given, InvalidValue, first, value};
 use crate::exit::Exit;
 use crate::server::connection::Unechoed;
 
@@ -63,13 +63,11 @@ pub(super) struct LogFlags {
 struct StreamSize(u64);
 
 impl FromStr for StreamSize {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let bytes = size(text).filter(|bytes| *bytes >= 128 << 20);
-        bytes.map(Self).ok_or(
-            "expected a size of at least 128mb: the log grows by 64mb before it is compacted",
-        )
+        bytes.map(Self).ok_or(InvalidValue::StreamSize)
     }
 }
 
@@ -78,7 +76,7 @@ impl FromStr for StreamSize {
 struct LogAddress(String);
 
 impl FromStr for LogAddress {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_valid = |server: &str| {
@@ -94,12 +92,11 @@ impl FromStr for LogAddress {
                     .chars()
                     .all(|one| one.is_ascii_alphanumeric() || matches!(one, '-' | '_'))
         };
+
         if text.split(',').all(is_valid) {
             Ok(Self(text.to_owned()))
         } else {
-            Err(
-                "the address of a shared log is nats://HOST:PORT or nats://HOST:PORT/NAME, with `/` and `,` in a password written as %2F and %2C (for log messages, see --logfile)",
-            )
+            Err(InvalidValue::LogAddress)
         }
     }
 }

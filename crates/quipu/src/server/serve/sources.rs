@@ -12,7 +12,7 @@ use super::directives::{self, Treatment};
 use super::file::{self, Line};
 use super::redis_flags::RedisFlags;
 use super::values::{Given, Memory, value, values};
-use crate::exit::Exit;
+use crate::exit::{Exit, clap_message};
 
 /// The settings of all sources.
 pub(super) struct Combined {
@@ -36,32 +36,37 @@ pub(super) fn combine(
         .unwrap_or_default();
     let is_empty = lines.is_empty();
     lines.extend(file::with_includes(redis.lines)?);
-    let mut sorted = Sorted::of(&lines)?;
-    if let Some(path) = path.as_ref().filter(|_| is_empty) {
-        sorted
+
+    let mut classified = Classified::of(&lines)?;
+    if let Some(path) = &path
+        && is_empty
+    {
+        classified
             .warnings
             .push(format!("`{}` has no settings", path.display()));
     }
-    let mut others = sorted.settings()?;
+
+    let mut others = classified.settings()?;
     if let Some(dir) = last(&lines, "dir").map(Path::new) {
         others.resolve_paths(dir);
         if flag_dir.is_some() {
             flags.resolve_paths(dir);
-            // The flag precedes the variable.
+            // `--dir` takes precedence over `QUIPU_DATA`.
             let variable = env::var_os("QUIPU_DATA").map(PathBuf::from);
             let data = value(flags.data).filter(|data| Some(data) != variable.as_ref());
             flags.data = Some(Given(data.or(flag_dir)));
         }
         others.data = Some(Given(value(others.data).or_else(|| Some(dir.to_owned()))));
     }
-    let legacy = LegacyCredentials {
-        password: sorted
-            .as_written("requirepass")
-            .filter(|_| value(flags.requirepass.clone()).is_none()),
-        secret: sorted
-            .as_written("secret")
-            .filter(|_| value(flags.secret.clone()).is_none()),
-    };
+
+    let mut legacy = LegacyCredentials::default();
+    if value(flags.requirepass.clone()).is_none() {
+        legacy.password = classified.as_written("requirepass");
+    }
+    if value(flags.secret.clone()).is_none() {
+        legacy.secret = classified.as_written("secret");
+    }
+
     let image = image_defaults()?;
     if let (Some(volume), Some(chosen)) = (value(image.data.clone()), value(others.data.clone()))
         && value(flags.data.clone()).is_none()
@@ -69,22 +74,25 @@ pub(super) fn combine(
         && !has_site(&chosen)
     {
         // Earlier images overrode the file, so the site's data is in the volume.
-        let (kept, ignored) = (volume.display(), chosen.display());
-        sorted.warnings.push(format!(
+        let kept = volume.display();
+        let ignored = chosen.display();
+        classified.warnings.push(format!(
             "the data stays in `{kept}`: to use `{ignored}`, move it there"
         ));
         others.data = None;
     }
+
     let mut settings = flags.or(others).or(image);
     let peers = values(settings.peer.clone());
     if peers.iter().any(|peer| peer.0.uses_tls) {
         settings.tls.require_for_links()?;
     }
     if peers.iter().any(|peer| !peer.0.password.is_empty()) {
-        sorted.warnings.push(
+        classified.warnings.push(
             "the password in --peer is not used: sites authenticate with --secret".to_owned(),
         );
     }
+
     let has_all_users = lines
         .iter()
         .all(|line| line.name != "user" || line.file == path);
@@ -96,18 +104,20 @@ pub(super) fn combine(
     let mut config = Config {
         legacy,
         file,
-        users: sorted.users,
+        users: classified.users,
         ..settings.clone().config()
     };
-    config.more.append(&mut sorted.more);
-    config.renamed_commands = sorted.renamed;
+    config.more.append(&mut classified.more);
+    config.renamed_commands = classified.renamed;
+
     if last(&lines, "dir").is_some_and(|dir| config.data == Path::new(dir)) {
         fs::create_dir_all(&config.data).map_err(|error| {
             Exit::usage(format!("cannot use `{}`: {error}", config.data.display()))
         })?;
     }
-    refuse_redis_data(&config.data, &lines)?;
-    let mut warnings = sorted.warnings;
+    reject_redis_data(&config.data, &lines)?;
+
+    let mut warnings = classified.warnings;
     warnings.extend(value(settings.maxmemory.clone()).and_then(Memory::warning));
     warnings.extend(
         config
@@ -115,10 +125,10 @@ pub(super) fn combine(
             .iter()
             .filter_map(|(prefix, _)| prefix_warning(prefix)),
     );
-    if !sorted.ignored.is_empty() {
+    if !classified.ignored.is_empty() {
         warnings.push(format!(
             "these settings have no effect on this server: {}",
-            sorted.ignored.join(", ")
+            classified.ignored.join(", ")
         ));
     }
     Ok(Combined {
@@ -138,7 +148,7 @@ fn image_defaults() -> Result<Settings, Exit> {
         .into_iter()
         .filter_map(line)
         .collect();
-    Sorted::of(&lines)?.settings()
+    Classified::of(&lines)?.settings()
 }
 
 /// Returns true if a directory has the data of a site.
@@ -151,7 +161,7 @@ fn has_site(dir: &Path) -> bool {
         .any(|file| is_ours(&file.file_name().to_string_lossy()))
 }
 
-/// Returns the value that counts for a directive, unless it is empty.
+/// Returns the last value of a directive, unless it is empty.
 fn last<'a>(lines: &'a [Line], name: &str) -> Option<&'a str> {
     lines
         .iter()
@@ -161,10 +171,11 @@ fn last<'a>(lines: &'a [Line], name: &str) -> Option<&'a str> {
 }
 
 /// Refuses a new data directory with data of Redis: the server would start empty, and `SAVE` overwrite it.
-fn refuse_redis_data(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
+fn reject_redis_data(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
     if has_site(dir) {
         return Ok(());
     }
+
     let defaults = [
         ("appenddirname", "appendonlydir"),
         ("appendfilename", "appendonly.aof"),
@@ -185,7 +196,7 @@ fn refuse_redis_data(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
 
 /// Returns the old and the new name in a line of `rename-command`, unless it is empty.
 fn renaming(line: &Line) -> Result<Option<(String, String)>, Exit> {
-    let text = |word: &Vec<u8>| String::from_utf8_lossy(word).into_owned();
+    let text = |arg: &Vec<u8>| String::from_utf8_lossy(arg).into_owned();
     match split_args(line.value.as_bytes()).as_deref() {
         Some([]) => Ok(None),
         Some([old, new]) => Ok(Some((text(old), text(new)))),
@@ -204,9 +215,9 @@ struct FromFile {
     settings: Settings,
 }
 
-/// Lines, sorted by their treatment.
+/// Lines, grouped by their treatment.
 #[derive(Default)]
-struct Sorted {
+struct Classified {
     /// The lines that count for the flags of this server, with the names of the flags.
     flags: Vec<Line>,
     /// Names and values for `CONFIG SET`.
@@ -218,18 +229,19 @@ struct Sorted {
     warnings: Vec<String>,
 }
 
-impl Sorted {
+impl Classified {
     fn of(lines: &[Line]) -> Result<Self, Exit> {
         let command = FromFile::command();
-        let mut sorted = Self::default();
+        let mut classified = Self::default();
         for (at, line) in lines.iter().enumerate() {
             let name = directives::canonical(&line.name);
             let is_last = !lines[at + 1..]
                 .iter()
                 .any(|later| directives::canonical(&later.name) == name);
             if is_last {
-                sorted.warnings.extend(line.ambiguity()?);
+                classified.warnings.extend(line.ambiguity()?);
             }
+
             let mut flags = command.get_arguments();
             match flags.find(|flag| {
                 flag.get_long_and_visible_aliases()
@@ -237,12 +249,12 @@ impl Sorted {
             }) {
                 Some(flag) => {
                     let repeats = matches!(flag.get_action(), ArgAction::Append);
-                    sorted.add_flag(flag.get_long().unwrap_or(name), line, repeats);
+                    classified.add_flag(flag.get_long().unwrap_or(name), line, repeats);
                 }
-                None => sorted.add_directive(name, line, is_last)?,
+                None => classified.add_directive(name, line, is_last)?,
             }
         }
-        Ok(sorted)
+        Ok(classified)
     }
 
     /// Adds a line for a flag. As in Redis, the last line counts. The lines of a list add up.
@@ -277,18 +289,19 @@ impl Sorted {
         if line.value.is_empty() || earlier.clone().next().is_none() {
             return false;
         }
+
         let adds = earlier.into_iter().all(adds_to);
         if adds {
-            let cure = "Redis uses only the last line: write all addresses on one line";
+            let hint = "Redis uses only the last line: write all addresses on one line";
             self.warnings.push(format!(
-                "{}: `bind` adds to the earlier addresses, but {cure}",
+                "{}: `bind` adds to the earlier addresses, but {hint}",
                 line.origin()
             ));
         }
         !adds
     }
 
-    /// Adds a line that is no flag. `is_last` is false if a later line has the same directive.
+    /// Adds a line that is not a flag. `is_last` is false if a later line has the same directive.
     fn add_directive(&mut self, name: &str, line: &Line, is_last: bool) -> Result<(), Exit> {
         match directives::treatment(name, &line.value) {
             _ if name == "dir" => {}
@@ -325,26 +338,20 @@ impl Sorted {
             let flags = lines
                 .iter()
                 .map(|Line { name, value, .. }| format!("--{name}={value}"));
-            let parsed =
-                FromFile::try_parse_from(std::iter::once("settings".to_owned()).chain(flags));
-            parsed.map_err(|error| {
-                error
-                    .to_string()
-                    .lines()
-                    .next()
-                    .unwrap_or_default()
-                    .replace("error: ", "")
-            })
+            FromFile::try_parse_from(std::iter::once("settings".to_owned()).chain(flags))
         };
-        parse(&self.flags)
-            .map(|parsed| parsed.settings)
-            .map_err(|problem| {
-                let located = self
-                    .flags
-                    .chunks(1)
-                    .find_map(|line| Some(line[0].error(parse(line).err()?)));
-                located.unwrap_or_else(|| Exit::usage(problem))
-            })
+        let error = match parse(&self.flags) {
+            Ok(parsed) => return Ok(parsed.settings),
+            Err(error) => error,
+        };
+
+        // Clap does not know the line of an invalid value, so find the first one that fails by itself.
+        for line in &self.flags {
+            if let Err(error) = parse(std::slice::from_ref(line)) {
+                return Err(line.error(clap_message(&error)));
+            }
+        }
+        Err(Exit::usage(clap_message(&error)))
     }
 
     /// Returns the text after a flag's name as releases with format 4 read it, if that is not its value.

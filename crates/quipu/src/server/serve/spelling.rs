@@ -18,6 +18,7 @@ pub(crate) fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
     {
         return arguments;
     }
+
     let mut respelled = Vec::new();
     let mut rest = arguments.into_iter().peekable();
     while let Some(argument) = rest.next() {
@@ -29,6 +30,7 @@ pub(crate) fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
             respelled.push(argument);
             continue;
         };
+
         let is_value = |next: &OsString| {
             next.to_str()
                 .is_some_and(|next| !next.starts_with("--") && next != "-h")
@@ -46,10 +48,9 @@ pub(crate) fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
 fn split_flag(argument: &str) -> Option<(String, Vec<String>)> {
     let flag = argument.strip_prefix("--")?;
     let (name, rest) = flag.split_once(char::is_whitespace).unwrap_or((flag, ""));
-    let as_text = |words: Vec<Vec<u8>>| {
-        words
-            .into_iter()
-            .map(|word| String::from_utf8(word).ok())
+    let as_text = |args: Vec<Vec<u8>>| {
+        args.into_iter()
+            .map(|arg| String::from_utf8(arg).ok())
             .collect()
     };
     let values = split_args(rest.as_bytes())

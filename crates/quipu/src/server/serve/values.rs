@@ -5,7 +5,61 @@ use std::num::ParseIntError;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use quipu_server::{ELECTED, Location, Mode, ServerUrl, prefix_of, size};
+use quipu_server::{ELECTED, Location, Mode, ParseUrlError, ServerUrl, prefix_of, size};
+
+use super::ranges::MAX_RANGES;
+
+/// The reason why the value of a setting is invalid. Variants for settings that can hold a password carry no value.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InvalidValue {
+    #[error("expected yes or no")]
+    YesNo,
+    #[error("expected a size with a unit, such as 500mb or 2gb")]
+    Memory,
+
+    #[error("`{host}` is neither an IP address nor a known host name")]
+    Host { host: String },
+    #[error("expected HOST:PORT, such as 127.0.0.1:6379")]
+    HostAndPort,
+    #[error(transparent)]
+    Url(ParseUrlError),
+    #[error("sites link over TCP: expected HOST:PORT")]
+    PeerNotTcp,
+
+    #[error("a site name must not contain line breaks, tabs or other control characters")]
+    SiteNameWithControl,
+    #[error("this name is reserved for the elected home: choose another one")]
+    SiteNameReserved,
+    #[error("expected local, decisions or strong, or PREFIX=MODE such as cart:=local")]
+    Mode,
+    #[error("expected milliseconds from 300 to 60000: a heartbeat is sent every 100 ms")]
+    ElectionTimeout,
+
+    #[error("give a number from 1 to {MAX_RANGES}")]
+    RangeCount,
+    #[error("expected range numbers, counted from 0, such as 0-3 or 0,2,5")]
+    RangeNumbers,
+    #[error(
+        "the address of a shared log is nats://HOST:PORT or nats://HOST:PORT/NAME, with `/` and `,` in a password written as %2F and %2C (for log messages, see --logfile)"
+    )]
+    LogAddress,
+    #[error("expected a size of at least 128mb: the log grows by 64mb before it is compacted")]
+    StreamSize,
+
+    #[error("give a port, or ADDRESS:PORT such as 0.0.0.0:8080 or [::1]:8080")]
+    ListenAddress,
+    #[error("an origin is a scheme and a host without a path, such as https://shop.example")]
+    Origin,
+    #[error("a token secret needs at least 32 bytes: make one with `openssl rand -hex 32`")]
+    TokenSecret,
+
+    #[error("`{name}` is not one of: text, json")]
+    LogFormat { name: String },
+    #[error("expected systemd, auto or no")]
+    Supervised,
+    #[error("expected an octal number up to 777, such as 770")]
+    Permissions,
+}
 
 /// The value of a setting. An empty text counts as not set, because service managers and containers pass variables on even
 /// if they have no value.
@@ -51,16 +105,14 @@ pub(super) fn values<T>(given: Vec<Given<T>>) -> Vec<T> {
 pub(super) struct SiteName(pub(super) String);
 
 impl FromStr for SiteName {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.contains(char::is_control) {
-            return Err(
-                "a site name must not contain line breaks, tabs or other control characters",
-            );
+            return Err(InvalidValue::SiteNameWithControl);
         }
         if text == ELECTED {
-            return Err("this name is reserved for the elected home: choose another one");
+            return Err(InvalidValue::SiteNameReserved);
         }
         Ok(Self(text.to_owned()))
     }
@@ -71,7 +123,7 @@ impl FromStr for SiteName {
 pub(super) struct Address(pub(super) String);
 
 impl FromStr for Address {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (host, port) = text.rsplit_once(':').unwrap_or_default();
@@ -80,7 +132,7 @@ impl FromStr for Address {
         if is_valid {
             Ok(Self(text.to_owned()))
         } else {
-            Err("expected HOST:PORT, such as 127.0.0.1:6379")
+            Err(InvalidValue::HostAndPort)
         }
     }
 }
@@ -90,14 +142,14 @@ impl FromStr for Address {
 pub(super) struct Peer(pub(super) ServerUrl);
 
 impl FromStr for Peer {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let url: ServerUrl = text.parse().map_err(quipu_server::ParseUrlError::as_str)?;
+        let url: ServerUrl = text.parse().map_err(InvalidValue::Url)?;
         if matches!(url.location, Location::Tcp(_)) {
             Ok(Self(url))
         } else {
-            Err("sites link over TCP: expected HOST:PORT")
+            Err(InvalidValue::PeerNotTcp)
         }
     }
 }
@@ -107,13 +159,11 @@ impl FromStr for Peer {
 pub(super) struct PrefixMode(pub(super) Vec<u8>, pub(super) Mode);
 
 impl FromStr for PrefixMode {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (prefix, mode) = text.rsplit_once('=').unwrap_or(("", text));
-        let mode = mode.trim().parse().map_err(
-            |_| "expected local, decisions or strong, or PREFIX=MODE such as cart:=local",
-        )?;
+        let mode = mode.trim().parse().map_err(|_| InvalidValue::Mode)?;
         Ok(Self(prefix_of(prefix.trim().as_bytes()).to_vec(), mode))
     }
 }
@@ -141,13 +191,13 @@ pub(super) fn port(text: &str) -> Result<Given<u16>, ParseIntError> {
 pub(super) struct YesNo(pub(super) bool);
 
 impl FromStr for YesNo {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match &*text.to_ascii_lowercase() {
             "yes" => Ok(Self(true)),
             "no" => Ok(Self(false)),
-            _ => Err("expected yes or no"),
+            _ => Err(InvalidValue::YesNo),
         }
     }
 }
@@ -157,9 +207,9 @@ impl FromStr for YesNo {
 pub(super) struct Interfaces(pub(super) Vec<IpAddr>);
 
 impl FromStr for Interfaces {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let mut addresses = Vec::new();
         for word in text.split_whitespace() {
             let (host, is_optional) = word
@@ -170,9 +220,9 @@ impl FromStr for Interfaces {
                 Some(address) => addresses.push(address),
                 None if is_optional => {}
                 None => {
-                    return Err(format!(
-                        "`{host}` is neither an IP address nor a known host name"
-                    ));
+                    return Err(InvalidValue::Host {
+                        host: host.to_owned(),
+                    });
                 }
             }
         }
@@ -232,7 +282,7 @@ impl Memory {
 }
 
 impl FromStr for Memory {
-    type Err = &'static str;
+    type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let has_unit = !text.ends_with(|last: char| last.is_ascii_digit());
@@ -241,7 +291,7 @@ impl FromStr for Memory {
         } else {
             Self::WithoutUnit
         });
-        memory.ok_or("expected a size with a unit, such as 500mb or 2gb")
+        memory.ok_or(InvalidValue::Memory)
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::exit::Exit;
 use crate::server::connection::Access;
-use crate::terminal::present;
+use crate::terminal::now;
 
 /// The longest time for which a command waits for the voters.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -69,6 +69,7 @@ impl Election {
                 .map(str::to_owned)
                 .collect()
         };
+
         Some(Self {
             range,
             leader: field("leader")
@@ -89,7 +90,7 @@ impl Election {
         self.voters.len() < 3
     }
 
-    /// Returns the part that a member has in this election.
+    /// Returns the role of a member in this election.
     pub(super) fn role_of(&self, site: &str) -> &'static str {
         match self.leader.as_deref() {
             Some(leader) if is_same_site(leader, site) => "leader",
@@ -159,7 +160,7 @@ pub(super) fn wait_for_elections(
     failure: &str,
     is_done: &dyn Fn(&Election) -> bool,
 ) -> Result<Vec<Election>, Exit> {
-    let begin = present();
+    let begin = now();
     loop {
         let all = elections(server)?;
         let Some(pending) = all.iter().find(|election| !is_done(election)) else {
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_take_the_place_of_the_single_election() {
+    fn ranges_replace_the_single_election() {
         let single = "home_leader: home_term:4 home_voters:ann,bob,cem home_witnesses:cem";
         assert_eq!(
             texts(single),

@@ -4,13 +4,13 @@ use std::io;
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_server::{Mode, Preset, prefix_of, prefix_warning, presets};
+use quipu_server::{Mode, Preset, RemoteErrorKind, prefix_of, prefix_warning, presets};
 use serde_json::json;
 
 use super::election::{Election, elections, wait_for_elections};
 use crate::exit::Exit;
 use crate::server::connection::Access;
-use crate::terminal::{complain, say};
+use crate::terminal::{eprint_line, print_line};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -81,23 +81,27 @@ impl HomeCommand {
                 "--prefix needs a change: add --mode local, decisions or strong, --auto, or the name of a site",
             ));
         }
+
         let chosen = chosen_presets(&self.packages)?;
         let all = ["*".to_owned()];
-        let mut changes = Vec::new();
-        for prefix in if self.prefix.is_empty() {
+        let prefixes = if self.prefix.is_empty() {
             &all[..]
         } else {
             &self.prefix
-        } {
+        };
+
+        let mut changes = Vec::new();
+        for prefix in prefixes {
             let name = String::from_utf8_lossy(prefix_of(prefix.as_bytes()));
             if name.contains(',') {
-                complain(format!(
+                eprint_line(format!(
                     "`{name}` is one prefix: repeat --prefix for several"
                 ));
             }
-            prefix_warning(name.as_bytes())
-                .into_iter()
-                .for_each(complain);
+            if let Some(warning) = prefix_warning(name.as_bytes()) {
+                eprint_line(warning);
+            }
+
             let keys = if name.is_empty() {
                 "all other keys".to_owned()
             } else {
@@ -113,25 +117,27 @@ impl HomeCommand {
                 });
             }
         }
-        self.set_modes(
-            &chosen
-                .iter()
-                .map(|preset| (preset.prefix, preset.mode.name()))
-                .collect::<Vec<_>>(),
-        )?;
-        changes.extend(chosen.iter().map(
-            |Preset {
-                 package,
-                 prefix,
-                 mode,
-                 reason,
-                 ..
-             }| { format!("{prefix}*: {mode} ({package}: {reason})") },
-        ));
+
+        let modes: Vec<_> = chosen
+            .iter()
+            .map(|preset| (preset.prefix, preset.mode.name()))
+            .collect();
+        self.set_modes(&modes)?;
+        for Preset {
+            package,
+            prefix,
+            mode,
+            reason,
+            ..
+        } in &chosen
+        {
+            changes.push(format!("{prefix}*: {mode} ({package}: {reason})"));
+        }
+
         if changes.is_empty() || self.json {
             self.show()?;
         } else {
-            changes.into_iter().for_each(say);
+            changes.into_iter().for_each(print_line);
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -143,36 +149,36 @@ impl HomeCommand {
         } else {
             format!(" of {keys}")
         };
-        let is = |word| {
+        let site_is = |text| {
             self.site
                 .as_ref()
-                .is_some_and(|site| site.eq_ignore_ascii_case(word))
+                .is_some_and(|site| site.eq_ignore_ascii_case(text))
         };
+
         let mut report = Vec::new();
         if self.auto {
             let elections = self.elect(prefix)?;
             report.push(format!("the home{of_keys} is elected"));
-            report.extend(
-                elections
-                    .iter()
-                    .filter(|_| self.site.is_none())
-                    .map(Election::text),
-            );
+            if self.site.is_none() {
+                report.extend(elections.iter().map(Election::text));
+            }
         }
+
         let Some(site) = &self.site else {
             return Ok(report);
         };
-        if is("auto")
+        if site_is("auto")
             && self
                 .access
                 .ask(&["QUIPU.MEMBERS"])?
                 .iter()
-                .all(|word| word != site)
+                .all(|text| text != site)
         {
             return Err(Exit::usage(format!(
                 "there is no site `{site}`; did you mean --auto?"
             )));
         }
+
         let was_elected = self.is_elected(prefix)?;
         let before = if was_elected {
             elections(&self.access)?
@@ -187,32 +193,32 @@ impl HomeCommand {
                 "{site} is a witness, which has no data and cannot lead"
             )));
         }
-        if was_elected && !(self.fixed || self.force || is("none") || is("remove")) {
+        if was_elected && !(self.fixed || self.force || site_is("none") || site_is("remove")) {
             report.extend(self.hand_over(prefix, site)?.iter().map(Election::text));
             return Ok(report);
         }
+
         // `FIXED` ends the wait for voters. Earlier releases refuse it, and a plain move has the better messages.
         let cancels = self.fixed && !self.force && !was_elected;
-        if !(cancels
+        let is_cancelled = cancels
             && self
                 .access
                 .call(&["QUIPU.HOME", prefix, site, "FIXED"])
-                .is_ok())
-        {
+                .is_ok();
+        if !is_cancelled {
             self.move_home(prefix, site)?;
         }
-        if let Some(leader) = before
-            .first()
-            .and_then(|election| election.leader.as_ref())
-            .filter(|_| self.force)
+        if self.force
+            && let Some(leader) = before.first().and_then(|election| election.leader.as_ref())
         {
-            complain(format!(
+            eprint_line(format!(
                 "{leader} was leading, so --force may not have been needed: `quipu home --auto` restores the failover"
             ));
         }
-        report.push(if is("none") {
+
+        report.push(if site_is("none") {
             format!("{keys}: no home, so every site decides alone")
-        } else if is("remove") && prefix != "*" {
+        } else if site_is("remove") && prefix != "*" {
             format!("the home of {keys} is removed")
         } else if was_elected {
             format!("{site} is the fixed home{of_keys}, without failover")
@@ -240,7 +246,7 @@ impl HomeCommand {
         for server in self.holders_of_ranges() {
             server
                 .call(&["QUIPU.HOME", prefix, AUTO])
-                .map_err(|error| refusal(&server, &error, AUTO))?;
+                .map_err(|error| explain_rejection(&server, &error, AUTO))?;
             let has_leader = |election: &Election| election.leader.is_some();
             for election in
                 wait_for_elections(&server, "the voters have elected no leader", &has_leader)?
@@ -259,7 +265,7 @@ impl HomeCommand {
         let server = &self.access;
         server
             .call(&["QUIPU.HOME", prefix, AUTO, site])
-            .map_err(|error| refusal(server, &error, site))?;
+            .map_err(|error| explain_rejection(server, &error, site))?;
         let leads = |election: &Election| election.role_of(site) == "leader";
         wait_for_elections(server, &format!("{site} has not taken over"), &leads)
     }
@@ -270,12 +276,15 @@ impl HomeCommand {
         let Err(error) = self.access.call(args) else {
             return Ok(());
         };
-        let text = error.to_string();
-        let is_silent = text.starts_with("TIMEOUT")
-            || text.contains("cannot be reached") && text.starts_with("LOADING");
+
+        let is_silent = matches!(
+            RemoteErrorKind::of(&error),
+            RemoteErrorKind::HomeTimedOut | RemoteErrorKind::HomeUnreachable
+        );
         if !is_silent {
-            return Err(refusal(&self.access, &error, site));
+            return Err(explain_rejection(&self.access, &error, site));
         }
+
         // A home with a full disk does not read its links, but still serves clients.
         if self.at_home()?.is_none_or(|home| home.call(args).is_err()) {
             return Err(Exit::usage(format!(
@@ -288,10 +297,8 @@ impl HomeCommand {
 
     /// Returns the access to the home of all keys, if that is another site and has a link to the server.
     fn at_home(&self) -> Result<Option<Access>, Exit> {
-        let (homes, members) = (
-            self.access.ask(&["QUIPU.HOME"])?,
-            self.access.ask(&["QUIPU.MEMBERS"])?,
-        );
+        let homes = self.access.ask(&["QUIPU.HOME"])?;
+        let members = self.access.ask(&["QUIPU.MEMBERS"])?;
         let [prefix, home, ..] = &homes[..] else {
             return Ok(None);
         };
@@ -306,27 +313,26 @@ impl HomeCommand {
         if modes.is_empty() {
             return Ok(());
         }
+
         for (index, server) in self.holders_of_ranges().iter().enumerate() {
             for (prefix, mode) in modes {
-                // A range that two servers hold has its removal already.
-                server
-                    .ask(&["QUIPU.CONSISTENCY", prefix, mode])
-                    .or_else(|error| {
-                        if index > 0 && *mode == "remove" {
-                            Ok(Vec::new())
-                        } else {
-                            Err(error)
-                        }
-                    })?;
+                // If two servers hold a range, the first has already removed its mode.
+                let may_fail = index > 0 && *mode == "remove";
+                if let Err(error) = server.ask(&["QUIPU.CONSISTENCY", prefix, mode])
+                    && !may_fail
+                {
+                    return Err(error);
+                }
             }
         }
+
         // A server with several ranges has no token. Its sites follow within a round trip.
         let Ok(token) = self.access.call(&["QUIPU.TOKEN"]) else {
             return Ok(());
         };
         for [name, address, state] in self.access.ask(&["QUIPU.MEMBERS"])?.as_chunks::<3>().0 {
             if state == "away" {
-                complain(format!(
+                eprint_line(format!(
                     "{name} has no link now, and uses the old modes until it is back"
                 ));
             } else if state == "linked" {
@@ -374,6 +380,7 @@ impl HomeCommand {
             .0
             .iter()
             .map(|[prefix, mode]| (prefix, mode, home_of(prefix), packages_of(prefix)));
+
         let has_elected = homes
             .as_chunks::<2>()
             .0
@@ -384,7 +391,14 @@ impl HomeCommand {
         } else {
             Vec::new()
         };
-        let election_of = |home| elections.first().filter(|_| home == Some(AUTO));
+        let election_of = |home| {
+            if home == Some(AUTO) {
+                elections.first()
+            } else {
+                None
+            }
+        };
+
         if self.json {
             let rows = rows.map(|(prefix, mode, home, packages)| {
                 let election = election_of(home);
@@ -396,7 +410,7 @@ impl HomeCommand {
                     "packages": packages,
                 })
             });
-            say(json!(rows.collect::<Vec<_>>()).to_string());
+            print_line(json!(rows.collect::<Vec<_>>()).to_string());
         } else {
             let rows = rows.map(|(prefix, mode, home, packages)| {
                 let home = election_of(home).map_or(home.unwrap_or("-"), |_| "elected");
@@ -408,7 +422,7 @@ impl HomeCommand {
                 ]
             });
             print_table(["prefix", "mode", "home", "packages"], rows.collect());
-            elections.iter().map(Election::text).for_each(say);
+            elections.iter().map(Election::text).for_each(print_line);
         }
         Ok(())
     }
@@ -416,8 +430,9 @@ impl HomeCommand {
     fn list_presets(&self) {
         if self.json {
             let entry = |preset: Preset| json!({ "package": preset.package, "prefix": preset.prefix, "mode": preset.mode.name(), "default": preset.is_default, "reason": preset.reason });
-            return say(json!(presets().map(entry).collect::<Vec<_>>()).to_string());
+            return print_line(json!(presets().map(entry).collect::<Vec<_>>()).to_string());
         }
+
         let row = |preset: Preset| {
             let mode = format!(
                 "{}{}",
@@ -439,17 +454,18 @@ impl HomeCommand {
 }
 
 /// Describes the error with which a server has refused to make `site` a home.
-fn refusal(server: &Access, error: &io::Error, site: &str) -> Exit {
-    let text = error.to_string();
-    if text.contains("has no leader") {
+fn explain_rejection(server: &Access, error: &io::Error, site: &str) -> Exit {
+    let kind = RemoteErrorKind::of(error);
+    if kind == RemoteErrorKind::NoLeader {
         return Exit::usage(
             "the elected home has no leader: restart the voters that `quipu members` names, or if a majority is \
              lost for good, name a site and add --force; the latest decisions may then be made twice",
         );
     }
-    if !text.contains("no site with this name") {
-        return Exit::usage(server.problem(error));
+    if kind != RemoteErrorKind::UnknownSite {
+        return Exit::usage(server.describe_error(error));
     }
+
     Exit::usage(match site {
         AUTO => "the home runs an older Quipu, which has no elections: upgrade all sites first"
             .to_owned(),
@@ -498,6 +514,6 @@ fn print_table(head: [&str; 4], mut rows: Vec<[String; 4]>) {
             .unwrap_or(0)
     });
     for [a, b, c, d] in rows {
-        say(format!("{a:first$}  {b:second$}  {c:third$}  {d}").trim_end());
+        print_line(format!("{a:first$}  {b:second$}  {c:third$}  {d}").trim_end());
     }
 }

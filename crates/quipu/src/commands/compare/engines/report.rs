@@ -1,4 +1,4 @@
-//! The page about real engines. All sentences with figures are computed from the rows.
+//! The page about real engines. All sentences with numbers are computed from the rows.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -13,7 +13,7 @@ pub(super) const PAGE: &str = "engines.md";
 const CSV: &str = "csv/engines.csv";
 const SVG: &str = "svg/engines.svg";
 
-/// The columns of the picture. The lock is the one that the engine offers.
+/// The columns of the heat map. The lock is the one that the engine offers.
 const SHOWN: [&[Mechanism]; 6] = [
     &[Mechanism::ReadModifyWrite],
     &[Mechanism::Swap],
@@ -31,35 +31,40 @@ const TITLES: [&str; 6] = [
     "key per writer",
 ];
 
-/// The files of the report, with their paths in its folder.
+/// The files of the report, with their paths in its directory.
 pub(super) fn files(
     rows: &[Row],
-    span: Duration,
+    duration: Duration,
     rounds: u16,
     versions: &[String],
-    busy: Option<&str>,
+    system_load: Option<&str>,
 ) -> [(&'static str, String); 3] {
     [
-        (PAGE, page(rows, &how(span, rounds, versions, busy))),
+        (
+            PAGE,
+            page(rows, &method(duration, rounds, versions, system_load)),
+        ),
         (CSV, csv(rows)),
-        (SVG, picture(rows)),
+        (SVG, heat_map(rows)),
     ]
 }
 
-fn page(rows: &[Row], how: &str) -> String {
+fn page(rows: &[Row], method: &str) -> String {
     let mut text = String::from("# The same counter on real engines\n\n");
-    text.push_str(how);
+    text.push_str(method);
     text.push_str("## In short\n\n");
     for sentence in findings(rows) {
         let _ = writeln!(text, "- {sentence}");
     }
-    let most = most_clients(rows);
+
+    let most = max_clients(rows);
     let _ = write!(
         text,
         "\n![Goodput with {most} clients, relative to compare-and-swap on the same \
          engine.]({SVG})\n\n*Goodput with {most} clients, relative to compare-and-swap on the same engine. \
          Red: the count is wrong. All results: [{CSV}]({CSV}).*\n\n"
     );
+
     text.push_str("## Figures\n\n");
     let mut settings: Vec<&Setting> = Vec::new();
     for row in rows {
@@ -68,23 +73,30 @@ fn page(rows: &[Row], how: &str) -> String {
         }
     }
     for setting in settings {
-        text.push_str(&block(rows, setting));
+        text.push_str(&setting_table(rows, setting));
     }
     text.trim_end().to_owned() + "\n"
 }
 
-fn how(span: Duration, rounds: u16, versions: &[String], busy: Option<&str>) -> String {
+/// Returns the paragraph that describes the method and the machine.
+fn method(
+    duration: Duration,
+    rounds: u16,
+    versions: &[String],
+    system_load: Option<&str>,
+) -> String {
     let rounds = if rounds == 1 {
         "one round".to_owned()
     } else {
         format!("the median of {rounds} rounds")
     };
+
     let built = if cfg!(debug_assertions) {
         "without optimization"
     } else {
         "with optimization"
     };
-    let busy = busy.map_or(String::new(), |load| {
+    let system_load = system_load.map_or(String::new(), |load| {
         format!(" The load average just before was {load}.")
     });
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -97,19 +109,20 @@ fn how(span: Duration, rounds: u16, versions: &[String], busy: Option<&str>) -> 
          on a machine with {cores} cores that the engine shares with its clients. **Compare the ratios, not the \
          absolute numbers**, and only to two digits. Each row is a closed loop of {:.1} s over loopback, \
          in which all clients add to one counter, each over its own connection; {rounds}. The clients were \
-         built {built}.{busy} The engines, one server each: {}. Goodput is the rate of adds that were \
+         built {built}.{system_load} The engines, one server each: {}. Goodput is the rate of adds that were \
          acknowledged in time. With fsync on, PostgreSQL, Redis (`appendfsync always`) and etcd \
          acknowledge an add when it is on disk. NATS before 2.10 has no such setting: it acknowledges an \
          add when it has passed it to the operating system.\n\n",
-        span.as_secs_f64(),
+        duration.as_secs_f64(),
         versions.join(", "),
     )
 }
 
-/// Sentences whose figures come from the rows.
+/// Returns the summary: sentences whose numbers are computed from the rows.
 fn findings(rows: &[Row]) -> Vec<String> {
-    let most = most_clients(rows);
+    let most = max_clients(rows);
     let mut sentences = Vec::new();
+
     let lossy = |row: &&Row| row.mechanism == Mechanism::ReadModifyWrite;
     let lost = |clients: u16| {
         let rows = rows
@@ -125,23 +138,25 @@ fn findings(rows: &[Row]) -> Vec<String> {
              % with {most}. It is fast, but wrong on every engine."
         ));
     }
+
     let wrong = rows
         .iter()
         .filter(|row| row.mechanism.keeps_count() && !row.is_right())
         .count();
-    let promise = rows
+    let safe_rows = rows
         .iter()
         .filter(|row| row.mechanism.keeps_count())
         .count();
     sentences.push(format!(
-        "Of {promise} rows whose mechanism promises a correct count, {} were correct in every round.",
-        promise - wrong
+        "Of {safe_rows} rows whose mechanism promises a correct count, {} were correct in every round.",
+        safe_rows - wrong
     ));
+
     let ratios = |mechanism: Mechanism| {
-        let rows_of_it = rows
+        let matching = rows
             .iter()
             .filter(|row| row.mechanism == mechanism && row.clients == most);
-        range(rows_of_it.filter_map(|row| ratio_to_swap(rows, row)), 1)
+        range(matching.filter_map(|row| ratio_to_swap(rows, row)), 1)
     };
     if let Some(range) = ratios(Mechanism::KeyPerWriter) {
         sentences.push(format!(
@@ -149,20 +164,21 @@ fn findings(rows: &[Row]) -> Vec<String> {
              one key."
         ));
     }
-    if let Some(range) = ratios(Mechanism::PatientSwap) {
+    if let Some(range) = ratios(Mechanism::SwapWithBackoff) {
         sentences.push(format!(
             "With {most} clients, compare-and-swap is {range} times as fast if clients pause after a \
              conflict."
         ));
     }
+
     sentences.extend(growth(rows, fewest, most));
-    sentences.extend(price_of_fsync(rows, most));
+    sentences.extend(fsync_cost(rows, most));
     sentences
 }
 
 /// The effect of more clients on each mechanism.
 fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
-    let of = |mechanism: Mechanism| {
+    let growth_of = |mechanism: Mechanism| {
         let grown = rows
             .iter()
             .filter(move |row| row.mechanism == mechanism && row.clients == most);
@@ -176,23 +192,28 @@ fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
         });
         range(ratios, 2)
     };
+
     let mut sentences = Vec::new();
     if fewest != most
-        && let (Some(swap), Some(own)) = (of(Mechanism::Swap), of(Mechanism::KeyPerWriter))
+        && let (Some(swap), Some(own)) = (
+            growth_of(Mechanism::Swap),
+            growth_of(Mechanism::KeyPerWriter),
+        )
     {
         sentences.push(format!(
             "From {fewest} to {most} clients, the goodput of compare-and-swap changes by a factor of \
              {swap}, and that of one key per writer by {own}."
         ));
     }
+
     let postgres = |mechanism: Mechanism| {
-        let is_it = |row: &&Row| {
+        let is_match = |row: &&Row| {
             row.setting.kind == EngineKind::Postgres
                 && row.setting.fsync != Some(false)
                 && row.mechanism == mechanism
                 && row.clients == most
         };
-        rows.iter().find(is_it).map(|row| row.run().goodput())
+        rows.iter().find(is_match).map(|row| row.run().goodput())
     };
     if let (Some(add), Some(own)) = (
         postgres(Mechanism::Own(Own::AtomicAdd)),
@@ -207,7 +228,8 @@ fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
     sentences
 }
 
-fn price_of_fsync(rows: &[Row], clients: u16) -> Option<String> {
+/// Returns a sentence about the goodput without fsync, if any engine was measured both ways.
+fn fsync_cost(rows: &[Row], clients: u16) -> Option<String> {
     let on = rows
         .iter()
         .filter(|row| row.setting.fsync == Some(true) && row.clients == clients);
@@ -224,22 +246,25 @@ fn price_of_fsync(rows: &[Row], clients: u16) -> Option<String> {
             Some(format!("{} {gain:.1}", row.setting.name))
         });
     let gains: Vec<_> = gains.collect();
-    (!gains.is_empty()).then(|| {
-        format!(
-            "Without waiting for the disk, the goodput of one key per writer rises by a factor of: {}. \
+    if gains.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "Without waiting for the disk, the goodput of one key per writer rises by a factor of: {}. \
              Acknowledged adds may then be lost in a power failure.",
-            gains.join(", ")
-        )
-    })
+        gains.join(", ")
+    ))
 }
 
 /// One setting as a table.
-fn block(rows: &[Row], setting: &Setting) -> String {
+fn setting_table(rows: &[Row], setting: &Setting) -> String {
     let mut text = format!("### {setting}\n\n");
     text.push_str(
         "| mechanism | clients | x swap | goodput /s | p50 ms | p99 ms | retries/add | final count |\n",
     );
     text.push_str("| --- | ---: | ---: | ---: | ---: | ---: | ---: | --- |\n");
+
     for row in rows.iter().filter(|row| row.setting == *setting) {
         let run = row.run();
         let ratio = ratio_to_swap(rows, row).map_or("-".to_owned(), |ratio| format!("{ratio:.2}"));
@@ -259,8 +284,8 @@ fn block(rows: &[Row], setting: &Setting) -> String {
     text
 }
 
-fn picture(rows: &[Row]) -> String {
-    let most = most_clients(rows);
+fn heat_map(rows: &[Row]) -> String {
+    let most = max_clients(rows);
     let settings: Vec<&Setting> = EngineKind::REAL
         .iter()
         .filter_map(|kind| {
@@ -278,6 +303,7 @@ fn picture(rows: &[Row]) -> String {
                 .collect()
         })
         .collect();
+
     let names: Vec<String> = settings
         .iter()
         .map(|setting| setting.kind.to_string())
@@ -305,12 +331,13 @@ fn cell(
     clients: u16,
 ) -> (String, usize) {
     const NONE: usize = 8;
-    let is_it = |row: &&Row| {
+    let is_match = |row: &&Row| {
         row.setting == *setting && row.clients == clients && mechanisms.contains(&row.mechanism)
     };
-    let Some(row) = rows.iter().find(is_it) else {
+    let Some(row) = rows.iter().find(is_match) else {
         return ("not offered".to_owned(), NONE);
     };
+
     let ratio = ratio_to_swap(rows, row).unwrap_or(0.0);
     let colour = match ratio {
         _ if !row.is_right() => 4,
@@ -318,6 +345,7 @@ fn cell(
         0.995.. => 1,
         _ => 3,
     };
+
     let wrong = if row.is_right() { "" } else { ", wrong" };
     let goodput = row.run().goodput();
     let short = if goodput >= 1000.0 {
@@ -328,20 +356,27 @@ fn cell(
     (format!("{short}/s, x {ratio:.1}{wrong}"), colour)
 }
 
-fn most_clients(rows: &[Row]) -> u16 {
+fn max_clients(rows: &[Row]) -> u16 {
     rows.iter().map(|row| row.clients).max().unwrap_or(0)
 }
 
 /// A range such as `2.1 to 9.3`, or one number if both ends are equal.
 fn range(values: impl Iterator<Item = f64>, decimals: usize) -> Option<String> {
-    let (mut least, mut most) = (f64::INFINITY, f64::NEG_INFINITY);
+    let mut min = f64::INFINITY;
+    let mut max = f64::NEG_INFINITY;
     for value in values {
-        (least, most) = (least.min(value), most.max(value));
+        min = min.min(value);
+        max = max.max(value);
     }
-    let (from, to) = (format!("{least:.decimals$}"), format!("{most:.decimals$}"));
-    match least.is_finite() {
-        false => None,
-        true if from == to => Some(from),
-        true => Some(format!("{from} to {to}")),
+    if !min.is_finite() {
+        return None;
     }
+
+    let from = format!("{min:.decimals$}");
+    let to = format!("{max:.decimals$}");
+    Some(if from == to {
+        from
+    } else {
+        format!("{from} to {to}")
+    })
 }

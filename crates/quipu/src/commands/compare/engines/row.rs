@@ -58,7 +58,7 @@ impl Row {
         match wrong.verdict() {
             Verdict::Right => "right".to_owned(),
             Verdict::Lost(lost) => format!("LOST {lost} of {}", wrong.acknowledged),
-            Verdict::TooMany(more) => format!("{more} TOO MANY"),
+            Verdict::TooMany(extra) => format!("{extra} TOO MANY"),
         }
     }
 
@@ -98,6 +98,7 @@ pub(super) fn table(rows: &[Row]) -> String {
             );
             last = Some(&row.setting);
         }
+
         let run = row.run();
         let ratio = ratio_to_swap(rows, row).map_or("-".to_owned(), |ratio| format!("{ratio:.2}"));
         let _ = writeln!(
@@ -112,6 +113,7 @@ pub(super) fn table(rows: &[Row]) -> String {
             row.verdict(),
         );
     }
+
     if let Some(lossy) = rows
         .iter()
         .find(|row| !row.mechanism.keeps_count() && !row.is_right())
@@ -131,6 +133,7 @@ pub(super) fn csv(rows: &[Row]) -> String {
         "engine,fsync,mechanism,clients,goodput_per_s,goodput_least,goodput_most,times_swap,p50_ms,p99_ms,\
          retries_per_add,acknowledged,unknown,given_up,count,right\n"
             .to_owned();
+
     for row in rows {
         let run = row.run();
         let goodput = |run: Option<&Measured>| run.map_or(0.0, Measured::goodput);
