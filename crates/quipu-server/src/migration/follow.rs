@@ -236,7 +236,7 @@ impl FollowProgress {
         if warnings.is_empty() {
             "OK".to_owned()
         } else {
-            format!("OK, but {}", warnings.join("; "))
+            format!("{}{}", super::OK_WITH_WARNING, warnings.join("; "))
         }
     }
 

@@ -175,7 +175,10 @@ impl Migration {
 pub(crate) fn take_interruption(directory: &Path, logger: &Logger) -> String {
     let warning = interruption(directory);
     remove_marker(directory, logger);
-    warning.map_or_else(|| "OK".to_owned(), |warning| format!("OK, but {warning}"))
+    warning.map_or_else(
+        || "OK".to_owned(),
+        |warning| format!("{}{warning}", super::OK_WITH_WARNING),
+    )
 }
 
 /// Returns a warning if a previous run has left its marker file.

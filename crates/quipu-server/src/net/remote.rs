@@ -13,6 +13,7 @@ use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use super::error::TlsError;
+use super::remote_error::TLS_REQUIRED;
 use super::resp::{NO_PASSWORD_CONFIGURED, write_command};
 use super::tls::{name_of, redis_config};
 use crate::config::network::Tls;
@@ -264,10 +265,7 @@ impl RemoteConnection {
 
         // A TLS alert has no line ending, so reading a line would wait for ever.
         if self.0.is_before(&[ALERT]).map_err(to_io_error)? {
-            return Err(io::Error::new(
-                ErrorKind::InvalidData,
-                "the port accepts only TLS",
-            ));
+            return Err(io::Error::new(ErrorKind::InvalidData, TLS_REQUIRED));
         }
         self.read(MAX_DEPTH)
     }

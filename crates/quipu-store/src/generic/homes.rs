@@ -250,6 +250,7 @@ fn member(store: &Store, site: &[u8]) -> Result<NodeName> {
         .filter(|name| !name.is_empty())
         .map(NodeName::new);
     let name = name.filter(|name| store.reserved_field(name.as_str().as_bytes()).is_some());
+    // Clients recognize this error by a phrase: see `RemoteErrorKind` in `quipu-server`.
     name.ok_or(ErrorReply::new(
         "ERR the cluster has no site with this name: QUIPU.MEMBERS lists them",
     ))

@@ -160,7 +160,7 @@ impl Statement {
                 "# {} ({})\n\n{}\n\n",
                 exercise.title(),
                 exercise.label(),
-                text.error()
+                text.problem()
             ),
             section("Task", text.section("Task").as_deref()),
             section("The test", conditions.as_deref()),

@@ -121,7 +121,7 @@ impl EngineFlags {
 
     /// Lists the packages that these engines lack, and installs them unless the user declines.
     fn install(&self, kinds: &[EngineKind]) -> Result<(), Exit> {
-        let Some(installation) = Installation::with_fsync(kinds) else {
+        let Some(installation) = Installation::of(kinds) else {
             return Ok(());
         };
 

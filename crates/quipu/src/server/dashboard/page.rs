@@ -62,7 +62,7 @@ pub(crate) fn show(port: Option<u16>, opens: bool) -> Result<u8, Exit> {
         "Paris, Tokyo and Oslo run on this machine. Dashboard: {address}\nCtrl-C stops them and removes their data."
     ));
     if opens && let Err(error) = browser::open(&address) {
-        eprint_line(error);
+        eprint_line(error.to_string());
     }
 
     signals.forever().next();
