@@ -78,7 +78,7 @@ fn print_summary(results: &Json, dir: &Path) {
         )),
         None if results["valid?"] == true => print_line("cause        none: the run is valid"),
         None => {
-            print_line("cause        none was found; the page shows the messages and the checks")
+            print_line("cause        none was found; the page shows the messages and the checks");
         }
     }
 

@@ -319,7 +319,7 @@ impl SearchCommand {
                 print_line("unknown      interrupted; no error in the executions searched so far");
             }
             Verdict::GivenUp => {
-                print_line("unknown      there are more states than --states allows")
+                print_line("unknown      there are more states than --states allows");
             }
         }
 
