@@ -5,17 +5,11 @@
 
 use std::io;
 
-/// Part of the `LOADING` error of an elected home without a leader.
-pub(crate) const NO_LEADER: &str = "has no leader";
-
-/// Part of the `LOADING` error of a fixed home without a link.
-pub(crate) const UNREACHABLE: &str = "cannot be reached";
+use quipu_site::ForgetError;
+use quipu_site::forwarding::ForwardError;
 
 /// Part of the error of `QUIPU.HOME` for a name that no member has.
 const UNKNOWN_SITE: &str = "no site with this name";
-
-/// Part of the error of `QUIPU.FORGET` for a site that still has a link.
-const SITE_LINKED: &str = "is linked";
 
 /// The message of the error for a TLS alert on a plain connection.
 pub(super) const TLS_REQUIRED: &str = "the port accepts only TLS";
@@ -58,10 +52,10 @@ impl RemoteErrorKind {
             "NOAUTH" => Self::PasswordRequired,
             "MISCONF" => Self::CannotWrite,
             "TIMEOUT" => Self::HomeTimedOut,
-            "LOADING" if text.contains(UNREACHABLE) => Self::HomeUnreachable,
-            _ if text.contains(NO_LEADER) => Self::NoLeader,
+            "LOADING" if text.contains(ForwardError::UNREACHABLE_PHRASE) => Self::HomeUnreachable,
+            _ if text.contains(ForwardError::NO_LEADER_PHRASE) => Self::NoLeader,
             _ if text.contains(UNKNOWN_SITE) => Self::UnknownSite,
-            _ if text.contains(SITE_LINKED) => Self::SiteLinked,
+            _ if text.contains(ForgetError::LINKED_PHRASE) => Self::SiteLinked,
             _ if text.contains(TLS_REQUIRED) => Self::TlsRequired,
             // These are the names of rustls's errors and alerts.
             _ if text.contains("CertificateRequired") => Self::CertificateRequired,

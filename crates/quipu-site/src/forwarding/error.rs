@@ -24,17 +24,28 @@ pub enum ForwardError {
     Indeterminate,
 }
 
+impl ForwardError {
+    /// The phrase by which clients of all releases recognize an elected home without a leader.
+    pub const NO_LEADER_PHRASE: &str = "has no leader";
+
+    /// The phrase by which clients of all releases recognize an unreachable fixed home.
+    pub const UNREACHABLE_PHRASE: &str = "cannot be reached";
+}
+
 impl fmt::Display for ForwardError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unreachable(home) if home == ELECTED => f.write_str(
-                "LOADING the elected home has no leader that this site can reach: try again, or find the \
+            Self::Unreachable(home) if home == ELECTED => write!(
+                f,
+                "LOADING the elected home {} that this site can reach: try again, or find the \
                  missing voters with `quipu members`",
+                Self::NO_LEADER_PHRASE
             ),
             Self::Unreachable(home) => write!(
                 f,
-                "LOADING {home} decides about this key and cannot be reached: try again, or move the home \
-                 with `quipu home`"
+                "LOADING {home} decides about this key and {}: try again, or move the home \
+                 with `quipu home`",
+                Self::UNREACHABLE_PHRASE
             ),
             Self::NoRoom => f.write_str(Task::NO_ROOM),
             Self::SeveralHomes => f.write_str(SEVERAL),

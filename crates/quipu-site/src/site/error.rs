@@ -13,15 +13,22 @@ pub enum ForgetError {
     Linked,
 }
 
+impl ForgetError {
+    /// The phrase by which clients of all releases recognize [`Self::Linked`].
+    pub const LINKED_PHRASE: &str = "is linked";
+}
+
 impl fmt::Display for ForgetError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::ReadOnly => "this site is read-only: ask another one",
-            Self::ThisSite => "a site cannot forget itself: ask another one",
-            Self::Linked => {
-                "the site to forget is linked: stop it first, and wait five seconds for its link to end"
-            }
-        })
+        match self {
+            Self::ReadOnly => f.write_str("this site is read-only: ask another one"),
+            Self::ThisSite => f.write_str("a site cannot forget itself: ask another one"),
+            Self::Linked => write!(
+                f,
+                "the site to forget {}: stop it first, and wait five seconds for its link to end",
+                Self::LINKED_PHRASE
+            ),
+        }
     }
 }
 
