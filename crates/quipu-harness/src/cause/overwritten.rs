@@ -84,7 +84,7 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
         sure: true,
         lesson: "logs",
         operation: Some(operation),
-        message: Some(write.question),
+        message: Some(write.request_id),
         told_by: told_by
             .chain([asked.request])
             .chain(asked.reply.map(|(id, _)| id))
@@ -146,7 +146,7 @@ fn lost_commit(
     Some(Cause {
         sure: true,
         operation: Some(listing),
-        message: Some(write.question),
+        message: Some(write.request_id),
         told_by: told_by
             .chain([asked.request])
             .chain(asked.reply.map(|(id, _)| id))

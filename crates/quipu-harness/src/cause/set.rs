@@ -149,7 +149,7 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         "lost-update",
         sentence,
         overwritten,
-        Some(overwritten.question),
+        Some(overwritten.request_id),
     ))
 }
 

@@ -177,7 +177,7 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
         sure: false,
         lesson,
         operation: Some(read),
-        message: Some(write.question),
+        message: Some(write.request_id),
         told_by: known
             .chain(victim.messages())
             .chain(write.messages())

@@ -272,7 +272,7 @@ pub(super) fn of_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
         .find(|(_, second)| second.is_refused())
         .or_else(|| pairs().next())?;
     Some(Cause {
-        message: Some(second.question),
+        message: Some(second.request_id),
         told_by: first.messages().chain(second.messages()).collect(),
         ..Cause::possible(
             CauseKind::OverlappingSwaps,

@@ -55,7 +55,7 @@ pub(super) struct Exchange<'a> {
     pub(super) seen: &'a Observation,
     /// The time at which it was carried out.
     pub(super) served: usize,
-    pub(super) question: u64,
+    pub(super) request_id: u64,
     pub(super) answer: Option<u64>,
 }
 
@@ -110,13 +110,13 @@ impl<'a> Timeline<'a> {
             }
             TraceKind::Observed(seen) => {
                 if let (Endpoint::Service(service), Endpoint::Node(node)) = (event.from, event.to) {
-                    let question = event.id;
+                    let request_id = event.id;
                     self.exchanges.push(Exchange {
                         node,
                         service,
                         seen,
                         served: at,
-                        question,
+                        request_id,
                         answer: None,
                     });
                 }
@@ -220,8 +220,8 @@ impl<'a> Timeline<'a> {
     /// The time at which the node asked.
     pub(super) fn asked(&self, exchange: &Exchange<'_>) -> usize {
         self.passages
-            .get(&exchange.question)
-            .map_or(exchange.served, |question| question.sent)
+            .get(&exchange.request_id)
+            .map_or(exchange.served, |request| request.sent)
     }
 
     /// The messages that a node sent, in order.
@@ -289,7 +289,7 @@ impl<'a> Exchange<'a> {
 
     /// The ids of the request and the answer.
     pub(super) fn messages(&self) -> impl Iterator<Item = u64> + use<> {
-        [Some(self.question), self.answer].into_iter().flatten()
+        [Some(self.request_id), self.answer].into_iter().flatten()
     }
 }
 

@@ -91,7 +91,7 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
         sure: true,
         operation: Some(writer),
         message: stored
-            .map(|stored| stored.question)
+            .map(|stored| stored.request_id)
             .or_else(|| messages(reader).last()),
         told_by: messages(writer)
             .chain(messages(reader))

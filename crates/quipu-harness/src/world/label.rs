@@ -60,11 +60,9 @@ mod tests {
 
     #[test]
     fn labels_are_short_and_readable() {
-        let (client, node, store) = (
-            Endpoint::Client(1),
-            Endpoint::Node(0),
-            Endpoint::Service(Service::SeqKv),
-        );
+        let client = Endpoint::Client(1);
+        let node = Endpoint::Node(0);
+        let store = Endpoint::Service(Service::SeqKv);
         let cases = [
             (
                 client,

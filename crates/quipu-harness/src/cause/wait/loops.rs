@@ -56,7 +56,7 @@ impl<'a> Wait<'_, 'a> {
         let mut cause = Self::found(CauseKind::LockHeld, "", sentence, last);
         cause.told_by.extend(taken.messages());
         Some(Cause {
-            message: Some(taken.question),
+            message: Some(taken.request_id),
             ..cause
         })
     }

@@ -207,7 +207,7 @@ fn the_picture_of_a_small_run_is_well_formed_and_has_everybody_and_every_message
 fn quiet_seconds_become_a_marked_break_and_time_never_runs_up() {
     let data = shrunk_run();
     let svg = diagram_svg(&data).unwrap();
-    assert!(svg.contains("10 s later"), "the quiet time is told");
+    assert!(svg.contains("10 s later"), "the quiet time is shown");
     let flights = rows::flights(&data.messages);
     let rows = rows::Rows::new(&data, &flights, 0.0);
     assert!(

@@ -53,7 +53,7 @@ pub(super) struct Rpc {
     question: QuestionId,
     deadline: Time,
     /// The request to the store. `None` asks for the next timestamp.
-    pub(super) asked: Option<KvCall>,
+    pub(super) call: Option<KvCall>,
     /// The node's RPCs to the store that were answered before it asked this one, as a bit set.
     pub(super) after: u64,
     pub(super) state: RpcState,
@@ -282,9 +282,9 @@ impl<'a> Actors<'a> {
                 local.rpcs[usize::from(index)].state = RpcState::Answered(result);
             }
             Input::GiveUp(index) => {
-                let ask = &mut local.rpcs[usize::from(index)];
-                ask.state = RpcState::Lost;
-                local.now = local.now.max(ask.deadline);
+                let rpc = &mut local.rpcs[usize::from(index)];
+                rpc.state = RpcState::Lost;
+                local.now = local.now.max(rpc.deadline);
                 local.lost += 1;
             }
             Input::Timer => {
@@ -316,12 +316,12 @@ impl<'a> Actors<'a> {
 
                 let after = (0..)
                     .zip(&local.rpcs)
-                    .filter(|(_, ask)| ask.is_known())
+                    .filter(|(_, rpc)| rpc.is_known())
                     .map(|(bit, _)| 1 << bit);
                 let after = after.sum();
-                let asked = match (service, &request) {
+                let call = match (service, &request) {
                     (Service::LinTso, KvRequest::Timestamp) => None,
-                    (Service::SeqKv, request) => Some(self.interner.asked(request)?),
+                    (Service::SeqKv, request) => Some(self.interner.call(request)?),
                     _ => return Err(Unsearchable::OtherService),
                 };
 
@@ -329,7 +329,7 @@ impl<'a> Actors<'a> {
                 local.rpcs.push(Rpc {
                     question,
                     deadline,
-                    asked,
+                    call,
                     after,
                     state: RpcState::Open,
                 });
@@ -380,7 +380,7 @@ impl Local {
         let open = self
             .rpcs
             .iter()
-            .filter(|ask| ask.state == RpcState::Open)
+            .filter(|rpc| rpc.state == RpcState::Open)
             .count();
         open == 1 && self.timers.is_empty() && (self.is_busy() || self.invoked == requests)
     }
@@ -418,11 +418,11 @@ impl Local {
 impl Rpc {
     /// Creates an RPC without a node.
     #[cfg(test)]
-    pub(super) fn for_test(asked: KvCall, after: u64, state: RpcState) -> Self {
+    pub(super) fn for_test(call: KvCall, after: u64, state: RpcState) -> Self {
         Self {
             question: QuestionId(0),
             deadline: Time::ZERO,
-            asked: Some(asked),
+            call: Some(call),
             after,
             state,
         }
@@ -443,7 +443,7 @@ impl Rpc {
 
     /// Returns true for an RPC to the store whose answer the node has received.
     const fn is_known(&self) -> bool {
-        matches!(self.state, RpcState::Answered(_)) && self.asked.is_some()
+        matches!(self.state, RpcState::Answered(_)) && self.call.is_some()
     }
 }
 

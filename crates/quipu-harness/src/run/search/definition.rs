@@ -25,10 +25,10 @@ pub(super) type Operation = (usize, usize);
 pub(super) fn explanation(sessions: &Sessions<'_>, first: &Map) -> Option<Vec<Operation>> {
     let observed = sessions
         .iter()
-        .flat_map(|rpcs| rpcs.iter().filter_map(|ask| ask.asked));
+        .flat_map(|rpcs| rpcs.iter().filter_map(|rpc| rpc.call));
     let observed = observed
-        .filter(|asked| !asked.is_write())
-        .map(|asked| asked.key)
+        .filter(|call| !call.is_write())
+        .map(|call| call.key)
         .collect();
 
     let mut search = Search {
@@ -63,14 +63,14 @@ impl Search<'_> {
 
         if self.tried.insert((placed, map)) {
             for (session, rpcs) in self.sessions.iter().enumerate() {
-                for (index, ask) in rpcs.iter().enumerate() {
-                    if ask
-                        .asked
-                        .is_none_or(|asked| !self.observed.contains(&asked.key))
+                for (index, rpc) in rpcs.iter().enumerate() {
+                    if rpc
+                        .call
+                        .is_none_or(|call| !self.observed.contains(&call.key))
                     {
                         continue;
                     }
-                    let Some(next) = change(ask, index, placed[session], &map) else {
+                    let Some(next) = change(rpc, index, placed[session], &map) else {
                         continue;
                     };
 
@@ -96,20 +96,20 @@ impl Search<'_> {
             let mut moved = false;
             let mut open = false;
             for (session, rpcs) in self.sessions.iter().enumerate() {
-                for (index, ask) in rpcs.iter().enumerate() {
-                    let (RpcState::Answered(result), Some(asked)) = (ask.state, ask.asked) else {
+                for (index, rpc) in rpcs.iter().enumerate() {
+                    let (RpcState::Answered(result), Some(call)) = (rpc.state, rpc.call) else {
                         continue;
                     };
                     if placed[session] >> index & 1 == 1 {
                         continue;
                     }
 
-                    let held = map[usize::from(asked.key)];
-                    let (expected, put) = asked.execute(held);
-                    let changes_nothing = put == held && !asked.is_write();
+                    let held = map[usize::from(call.key)];
+                    let (expected, put) = call.execute(held);
+                    let changes_nothing = put == held && !call.is_write();
                     let settles = result == expected
-                        && (changes_nothing || !self.observed.contains(&asked.key));
-                    if settles && ask.after & !placed[session] == 0 {
+                        && (changes_nothing || !self.observed.contains(&call.key));
+                    if settles && rpc.after & !placed[session] == 0 {
                         placed[session] |= 1 << index;
                         self.order.push((session, index));
                         moved = true;
@@ -127,19 +127,19 @@ impl Search<'_> {
 }
 
 /// The state after an operation, if the operation may come next and either changes the state or is a write.
-fn change(ask: &Rpc, index: usize, placed: u64, map: &Map) -> Option<Map> {
-    let asked = ask.asked?;
-    if placed >> index & 1 == 1 || ask.after & !placed != 0 {
+fn change(rpc: &Rpc, index: usize, placed: u64, map: &Map) -> Option<Map> {
+    let call = rpc.call?;
+    if placed >> index & 1 == 1 || rpc.after & !placed != 0 {
         return None;
     }
 
-    let held = map[usize::from(asked.key)];
-    let (result, put) = asked.execute(held);
-    let applies = match ask.state {
-        RpcState::Answered(answer) => answer == result && (put != held || asked.is_write()),
+    let held = map[usize::from(call.key)];
+    let (result, put) = call.execute(held);
+    let applies = match rpc.state {
+        RpcState::Answered(answer) => answer == result && (put != held || call.is_write()),
         RpcState::Open | RpcState::Lost => put != held,
     };
     let mut next = *map;
-    next[usize::from(asked.key)] = put;
+    next[usize::from(call.key)] = put;
     applies.then_some(next)
 }

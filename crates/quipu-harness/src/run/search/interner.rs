@@ -90,7 +90,7 @@ pub(super) struct Interner {
 
 impl Interner {
     /// Converts a request to numbers.
-    pub(super) fn asked(&mut self, request: &KvRequest) -> Result<KvCall, Unsearchable> {
+    pub(super) fn call(&mut self, request: &KvRequest) -> Result<KvCall, Unsearchable> {
         let (key, operation) = match request {
             KvRequest::Read { key } => (key, KvOperation::Read),
             KvRequest::Write { key, value } => (key, KvOperation::Write(self.value(value)?)),
@@ -165,9 +165,9 @@ impl Interner {
     }
 
     /// Converts a request back to its original form.
-    pub(super) fn request(&self, asked: KvCall) -> KvRequest {
-        let key = self.resolve_key(asked.key).clone();
-        match asked.operation {
+    pub(super) fn request(&self, call: KvCall) -> KvRequest {
+        let key = self.resolve_key(call.key).clone();
+        match call.operation {
             KvOperation::Read => KvRequest::Read { key },
             KvOperation::Write(value) => KvRequest::Write {
                 key,

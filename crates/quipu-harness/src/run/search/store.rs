@@ -55,22 +55,20 @@ impl Store {
 
     /// The answers in flight.
     pub(super) fn answers(&self) -> impl Iterator<Item = (RpcId, KvResult)> {
-        self.answers
-            .iter()
-            .map(|(question, result)| (*question, *result))
+        self.answers.iter().map(|(id, result)| (*id, *result))
     }
 
     /// The store after an answer has arrived, or after the node has given up waiting for it.
-    pub(super) fn without_answer(&self, question: RpcId) -> Self {
+    pub(super) fn without_answer(&self, id: RpcId) -> Self {
         let mut after = self.clone();
-        after.answers.remove(&question);
+        after.answers.remove(&id);
         after
     }
 
     /// Draws the next timestamp.
-    pub(super) fn timestamp(&self, question: RpcId, awaited: bool) -> Way {
+    pub(super) fn timestamp(&self, id: RpcId, awaited: bool) -> Way {
         let result = KvResult::Timestamp(self.next_timestamp);
-        let mut after = self.with_executed(question, result, awaited);
+        let mut after = self.with_executed(id, result, awaited);
         after.next_timestamp += 1;
         Way {
             state: self.newest(),
@@ -81,33 +79,27 @@ impl Store {
 
     /// All ways to execute a request that differ in the answer or in the number of changes. The answer is sent only if
     /// it is `awaited`. `first` is the initial state of the store.
-    pub(super) fn ways(
-        &self,
-        question: RpcId,
-        asked: KvCall,
-        awaited: bool,
-        first: &Map,
-    ) -> Vec<Way> {
-        let node = usize::from(question.0);
-        let key = usize::from(asked.key);
+    pub(super) fn ways(&self, id: RpcId, call: KvCall, awaited: bool, first: &Map) -> Vec<Way> {
+        let node = usize::from(id.0);
+        let key = usize::from(call.key);
         let newest = self.newest();
         let mut ways: Vec<Way> = Vec::new();
         for state in self.seen[node]..=newest {
             let held = self.map(state, first)[key];
-            let (result, put) = asked.execute(held);
+            let (result, put) = call.execute(held);
             let (state, result, put) = if put == held {
                 (state, result, None)
             } else {
                 let held = self.map(newest, first)[key];
-                let (result, put) = asked.execute(held);
+                let (result, put) = call.execute(held);
                 let change = if put == held { None } else { put };
                 (newest, result, change)
             };
 
-            let mut after = self.with_executed(question, result, awaited);
+            let mut after = self.with_executed(id, result, awaited);
             after.changes.extend(put.map(|to| Change {
-                by: question.0,
-                key: asked.key,
+                by: id.0,
+                key: call.key,
                 to,
             }));
             after.seen[node] = if put.is_some() { newest + 1 } else { state };
@@ -135,11 +127,11 @@ impl Store {
         ways
     }
 
-    fn with_executed(&self, question: RpcId, result: KvResult, awaited: bool) -> Self {
+    fn with_executed(&self, id: RpcId, result: KvResult, awaited: bool) -> Self {
         let mut after = self.clone();
-        after.executed[usize::from(question.0)] |= 1 << question.1;
+        after.executed[usize::from(id.0)] |= 1 << id.1;
         if awaited {
-            after.answers.insert(question, result);
+            after.answers.insert(id, result);
         }
         after
     }

@@ -42,8 +42,8 @@ pub(super) fn counterexample(
     for (step, pair) in path.iter().zip(states.windows(2)) {
         story.extend(narrator.sentence(*step, &pair[0], &described));
         story.extend(narrator.replies(step.node(), &pair[0], &pair[1]));
-        if let Step::Answer(question, _) = step {
-            described.push(*question);
+        if let Step::Answer(id, _) = step {
+            described.push(*id);
         }
     }
 
@@ -88,25 +88,25 @@ impl Narrator<'_, '_, '_> {
                 let operation = self.world.program.clients[usize::from(node)][index];
                 format!("c{node} asks n{node}: {}", operation.request())
             }
-            Step::Execute(question, result, state) | Step::Serve(question, result, state) => {
-                let (service, _) = self.question(question);
+            Step::Execute(id, result, state) | Step::Serve(id, result, state) => {
+                let (service, _) = self.request_of(id);
                 let from = if service == Service::SeqKv {
                     self.state_of(before, state)
                 } else {
                     String::new()
                 };
-                let is_awaited = self.is_awaited(before, question);
-                self.exchange(question, result, &from, is_awaited)
+                let is_awaited = self.is_awaited(before, id);
+                self.exchange(id, result, &from, is_awaited)
             }
-            Step::Answer(question, result) => {
-                if self.world.store(before).has_executed(question) {
+            Step::Answer(id, result) => {
+                if self.world.store(before).has_executed(id) {
                     return None;
                 }
-                let from = self.position_in_order(question, described);
-                self.exchange(question, result, &from, true)
+                let from = self.position_in_order(id, described);
+                self.exchange(id, result, &from, true)
             }
-            Step::GiveUp(question) => {
-                let (service, request) = self.question(question);
+            Step::GiveUp(id) => {
+                let (service, request) = self.request_of(id);
                 format!("n{node} asked {service}: {request}, and gives up waiting for the answer")
             }
             Step::Timer(_) => format!("a timer fires on n{node}"),
@@ -119,13 +119,13 @@ impl Narrator<'_, '_, '_> {
         })
     }
 
-    fn exchange(&self, question: RpcId, result: KvResult, from: &str, is_awaited: bool) -> String {
-        let (service, request) = self.question(question);
+    fn exchange(&self, id: RpcId, result: KvResult, from: &str, is_awaited: bool) -> String {
+        let (service, request) = self.request_of(id);
         let answer = match self.world.actors.interner.answer(result) {
             Ok(answer) => answer.to_string(),
             Err(error) => format!("error: {error}"),
         };
-        let node = question.0;
+        let node = id.0;
         if is_awaited {
             format!("n{node} asks {service}: {request}; the answer is {answer}{from}")
         } else {
@@ -149,17 +149,14 @@ impl Narrator<'_, '_, '_> {
             .collect()
     }
 
-    fn ask(&self, question: RpcId) -> &Rpc {
-        let local = self
-            .world
-            .actors
-            .local(self.end.locals[usize::from(question.0)]);
-        &local.rpcs[usize::from(question.1)]
+    fn rpc(&self, id: RpcId) -> &Rpc {
+        let local = self.world.actors.local(self.end.locals[usize::from(id.0)]);
+        &local.rpcs[usize::from(id.1)]
     }
 
-    fn question(&self, question: RpcId) -> (Service, KvRequest) {
-        match self.ask(question).asked {
-            Some(asked) => (Service::SeqKv, self.world.actors.interner.request(asked)),
+    fn request_of(&self, id: RpcId) -> (Service, KvRequest) {
+        match self.rpc(id).call {
+            Some(call) => (Service::SeqKv, self.world.actors.interner.request(call)),
             None => (Service::LinTso, KvRequest::Timestamp),
         }
     }
@@ -184,8 +181,8 @@ impl Narrator<'_, '_, '_> {
     }
 
     /// Describes the position of an answer in the explaining order, by the changes described so far that it lacks.
-    fn position_in_order(&self, question: RpcId, described: &[RpcId]) -> String {
-        let is_this = |operation: &Operation| same(*operation, question);
+    fn position_in_order(&self, id: RpcId, described: &[RpcId]) -> String {
+        let is_this = |operation: &Operation| same(*operation, id);
         let Some(here) = self.order.iter().position(is_this) else {
             return String::new();
         };
@@ -196,11 +193,11 @@ impl Narrator<'_, '_, '_> {
         let mut picked = 0;
         for (index, operation) in self.order.iter().enumerate() {
             let local = self.world.actors.local(self.end.locals[operation.0]);
-            let Some(asked) = local.rpcs[operation.1].asked else {
+            let Some(call) = local.rpcs[operation.1].call else {
                 continue;
             };
-            let held = &mut map[usize::from(asked.key)];
-            let (_, put) = asked.execute(*held);
+            let held = &mut map[usize::from(call.key)];
+            let (_, put) = call.execute(*held);
             let Some(to) = put else {
                 continue;
             };
@@ -215,7 +212,7 @@ impl Narrator<'_, '_, '_> {
                     .any(|described| same(*operation, *described));
             picked += u64::from(is_described && index <= here);
             behind.push(is_described && index > here);
-            changes.push((operation.0, asked.key, to));
+            changes.push((operation.0, call.key, to));
         }
 
         let all = self.changes(changes.into_iter()).into_iter().zip(behind);
@@ -251,12 +248,12 @@ impl Narrator<'_, '_, '_> {
 
     /// Describes an operation of the order in one line.
     fn line(&self, (node, index): Operation) -> String {
-        let question = (
+        let id = (
             u8::try_from(node).unwrap_or_default(),
             u8::try_from(index).unwrap_or_default(),
         );
-        let (_, request) = self.question(question);
-        let answer: Box<dyn Display> = match self.ask(question).result() {
+        let (_, request) = self.request_of(id);
+        let answer: Box<dyn Display> = match self.rpc(id).result() {
             None => Box::new("not answered (yet)"),
             Some(result) => match self.world.actors.interner.answer(result) {
                 Ok(answer) => Box::new(answer),
@@ -267,6 +264,6 @@ impl Narrator<'_, '_, '_> {
     }
 }
 
-fn same(operation: Operation, question: RpcId) -> bool {
-    operation == (usize::from(question.0), usize::from(question.1))
+fn same(operation: Operation, id: RpcId) -> bool {
+    operation == (usize::from(id.0), usize::from(id.1))
 }

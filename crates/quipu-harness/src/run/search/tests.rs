@@ -49,7 +49,7 @@ fn ask(
 /// Converts an answer to numbers, by comparing it with all possible answers.
 fn result(
     interner: &Interner,
-    asked: KvCall,
+    call: KvCall,
     answer: &Result<Answer, KvError>,
     values: &[KvCall],
 ) -> KvResult {
@@ -58,7 +58,7 @@ fn result(
         .filter_map(|other| other.puts())
         .map(Some)
         .chain([None]);
-    let mut possible = held.map(|held| asked.execute(held).0);
+    let mut possible = held.map(|held| call.execute(held).0);
     possible
         .find(|result| interner.answer(*result) == *answer)
         .expect("an answer made of values that were asked for")
@@ -73,16 +73,16 @@ fn a_request_has_the_same_result_as_in_the_simulated_services() {
         let mut held = BTreeMap::new();
         for _ in 0..20 {
             let request = request(&mut rng);
-            let asked = interner.asked(&request).expect("few values");
-            assert_eq!(interner.request(asked), request);
-            let (result, put) = asked.execute(held.get(&asked.key).copied());
+            let call = interner.call(&request).expect("few values");
+            assert_eq!(interner.request(call), request);
+            let (result, put) = call.execute(held.get(&call.key).copied());
             assert_eq!(
                 interner.answer(result),
                 ask(&mut services, Service::LinKv, 0, &request),
                 "{request}"
             );
             if let Some(put) = put {
-                held.insert(asked.key, put);
+                held.insert(call.key, put);
             }
         }
     }
@@ -101,16 +101,16 @@ fn every_answer_of_the_simulated_store_is_among_those_of_maelstroms_rule() {
         for _ in 0..25 {
             let node = rng.index(MAX_NODES);
             let request = request(&mut rng);
-            let asked = interner.asked(&request).expect("few values");
-            all.push(asked);
+            let call = interner.call(&request).expect("few values");
+            all.push(call);
             let answer = ask(&mut services, Service::SeqKv, node, &request);
-            let result = result(&interner, asked, &answer, &all);
+            let result = result(&interner, call, &answer, &all);
 
-            let question = (u8::try_from(node).expect("few nodes"), asked_by[node]);
+            let id = (u8::try_from(node).expect("few nodes"), asked_by[node]);
             asked_by[node] += 1;
             let ways = stores
                 .iter()
-                .flat_map(|store| store.ways(question, asked, false, &EMPTY));
+                .flat_map(|store| store.ways(id, call, false, &EMPTY));
             stores = ways
                 .filter(|way| way.result == result)
                 .map(|way| way.after)
@@ -129,12 +129,12 @@ fn sessions(model: SeqKvModel, callers: usize, requests: usize, rng: &mut Rng) -
     for _ in 0..requests {
         let caller = rng.index(callers);
         let request = request(rng);
-        let asked = interner.asked(&request).expect("few values");
-        all.push(asked);
+        let call = interner.call(&request).expect("few values");
+        all.push(call);
         let answer = ask(&mut services, Service::SeqKv, caller, &request);
-        let state = RpcState::Answered(result(&interner, asked, &answer, &all));
+        let state = RpcState::Answered(result(&interner, call, &answer, &all));
         let after = (1 << sessions[caller].len()) - 1;
-        sessions[caller].push(Rpc::for_test(asked, after, state));
+        sessions[caller].push(Rpc::for_test(call, after, state));
     }
     sessions
 }
@@ -173,9 +173,9 @@ fn explained_by_some_order(sessions: &[&[Rpc]], placed: &mut Vec<(usize, usize)>
     {
         let mut held = BTreeMap::new();
         return placed.iter().all(|at| {
-            let asked = ask(*at).asked.expect("a question to the store");
-            let (result, put) = asked.execute(held.get(&asked.key).copied());
-            put.map(|put| held.insert(asked.key, put));
+            let call = ask(*at).call.expect("a question to the store");
+            let (result, put) = call.execute(held.get(&call.key).copied());
+            put.map(|put| held.insert(call.key, put));
             ask(*at).result().is_none_or(|answer| answer == result)
         });
     }

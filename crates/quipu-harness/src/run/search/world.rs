@@ -43,10 +43,10 @@ impl Step {
     pub(super) const fn node(self) -> u8 {
         match self {
             Self::Request(node) | Self::Timer(node) | Self::Receive(node, ..) => node,
-            Self::Execute(question, ..)
-            | Self::Serve(question, ..)
-            | Self::Answer(question, _)
-            | Self::GiveUp(question) => question.0,
+            Self::Execute(id, ..)
+            | Self::Serve(id, ..)
+            | Self::Answer(id, _)
+            | Self::GiveUp(id) => id.0,
         }
     }
 }
@@ -147,7 +147,7 @@ impl<'w, 'a> World<'w, 'a> {
             let local = self.actors.local(global.locals[node]);
             let open: Vec<u8> = (0..)
                 .zip(&local.rpcs)
-                .filter(|(_, ask)| ask.state == RpcState::Open)
+                .filter(|(_, rpc)| rpc.state == RpcState::Open)
                 .map(|(index, _)| index)
                 .collect();
             let timer = local.has_timer() && fired < u32::from(self.bounds.timers);
@@ -155,11 +155,11 @@ impl<'w, 'a> World<'w, 'a> {
             for index in open {
                 self.answer(global, (byte(node), index), &mut next)?;
                 if lost < u32::from(self.bounds.lose) {
-                    let question = (byte(node), index);
+                    let id = (byte(node), index);
                     let after = self.apply_input(global, node, Input::GiveUp(index))?;
-                    let store = self.store(global).without_answer(question);
+                    let store = self.store(global).without_answer(id);
                     next.push((
-                        Step::GiveUp(question),
+                        Step::GiveUp(id),
                         Global {
                             store: self.number(store),
                             ..after
@@ -237,16 +237,16 @@ impl<'w, 'a> World<'w, 'a> {
             && self.nodes_are_silent(global)
             && local.awaits_one_answer(self.program.clients[node].len());
 
-        for (index, ask) in (0..).zip(local.rpcs.clone()) {
-            let question = (byte(node), index);
-            let awaited = ask.state == RpcState::Open;
-            if matches!(ask.state, RpcState::Answered(_)) || store.has_executed(question) {
+        for (index, rpc) in (0..).zip(local.rpcs.clone()) {
+            let id = (byte(node), index);
+            let awaited = rpc.state == RpcState::Open;
+            if matches!(rpc.state, RpcState::Answered(_)) || store.has_executed(id) {
                 continue;
             }
-            let ways = match ask.asked {
-                None => vec![store.timestamp(question, awaited)],
+            let ways = match rpc.call {
+                None => vec![store.timestamp(id, awaited)],
                 Some(_) if self.rule == Rule::Definition => continue,
-                Some(asked) => store.ways(question, asked, awaited, &self.held),
+                Some(call) => store.ways(id, call, awaited, &self.held),
             };
             for Way {
                 state,
@@ -257,9 +257,9 @@ impl<'w, 'a> World<'w, 'a> {
                 if awaited && at_once {
                     let apply_input =
                         self.apply_input(global, node, Input::Answer(index, result))?;
-                    let store = self.number(after.without_answer(question));
+                    let store = self.number(after.without_answer(id));
                     next.push((
-                        Step::Serve(question, result, state),
+                        Step::Serve(id, result, state),
                         Global {
                             store,
                             ..apply_input
@@ -268,7 +268,7 @@ impl<'w, 'a> World<'w, 'a> {
                 } else {
                     let store = self.number(after);
                     next.push((
-                        Step::Execute(question, result, state),
+                        Step::Execute(id, result, state),
                         Global { store, ..*global },
                     ));
                 }
@@ -280,31 +280,28 @@ impl<'w, 'a> World<'w, 'a> {
     fn answer(
         &mut self,
         global: &Global,
-        question: RpcId,
+        id: RpcId,
         next: &mut Vec<(Step, Global)>,
     ) -> Result<(), Unsearchable> {
-        let (node, index) = question;
-        let in_flight = self
-            .store(global)
-            .answers()
-            .find(|(other, _)| *other == question);
+        let (node, index) = id;
+        let in_flight = self.store(global).answers().find(|(other, _)| *other == id);
         if let Some((_, result)) = in_flight {
             let after =
                 self.apply_input(global, usize::from(node), Input::Answer(index, result))?;
-            let store = self.store(global).without_answer(question);
+            let store = self.store(global).without_answer(id);
             let store = self.number(store);
-            next.push((Step::Answer(question, result), Global { store, ..after }));
+            next.push((Step::Answer(id, result), Global { store, ..after }));
             return Ok(());
         }
 
         if self.rule != Rule::Definition {
             return Ok(());
         }
-        for result in self.candidate_answers(global, question) {
+        for result in self.candidate_answers(global, id) {
             let after =
                 self.apply_input(global, usize::from(node), Input::Answer(index, result))?;
             if self.is_explained(&after) {
-                next.push((Step::Answer(question, result), after));
+                next.push((Step::Answer(id, result), after));
             }
         }
         Ok(())
@@ -312,23 +309,23 @@ impl<'w, 'a> World<'w, 'a> {
 
     /// The answers that are possible with the initial value and the values that some node has asked to write.
     fn candidate_answers(&self, global: &Global, (node, index): RpcId) -> Vec<KvResult> {
-        let ask = &self.actors.local(global.locals[usize::from(node)]).rpcs[usize::from(index)];
-        let Some(asked) = ask.asked else {
+        let rpc = &self.actors.local(global.locals[usize::from(node)]).rpcs[usize::from(index)];
+        let Some(call) = rpc.call else {
             return Vec::new();
         };
-        if asked.is_write() {
+        if call.is_write() {
             return vec![KvResult::Written];
         }
 
         let locals = self.locals(global);
         let all = locals
             .iter()
-            .flat_map(|local| local.rpcs.iter().filter_map(|ask| ask.asked));
+            .flat_map(|local| local.rpcs.iter().filter_map(|rpc| rpc.call));
         let held = all
-            .filter(|other| other.key == asked.key)
+            .filter(|other| other.key == call.key)
             .filter_map(KvCall::puts);
-        let mut result = vec![asked.execute(self.held[usize::from(asked.key)]).0];
-        result.extend(held.map(|held| asked.execute(Some(held)).0));
+        let mut result = vec![call.execute(self.held[usize::from(call.key)]).0];
+        result.extend(held.map(|held| call.execute(Some(held)).0));
         result.sort_unstable();
         result.dedup();
         result

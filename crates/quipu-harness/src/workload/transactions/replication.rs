@@ -106,7 +106,11 @@ struct Read<'a> {
 
 impl<'a> Read<'a> {
     fn all(index: usize, op: &'a Operation) -> impl Iterator<Item = Self> {
-        let answered = results(op).filter(|_| op.is_ok()).unwrap_or_default();
+        let answered = if op.is_ok() {
+            results(op).unwrap_or_default()
+        } else {
+            &[]
+        };
         let reads = answered
             .iter()
             .filter(|operation| operation.kind == MicroKind::Read);

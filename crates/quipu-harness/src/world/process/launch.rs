@@ -149,8 +149,9 @@ fn on_path(program: &Path) -> Option<PathBuf> {
     if !is_plain_name(program) {
         return None;
     }
-    let folders = std::env::var_os("PATH")?;
-    std::env::split_paths(&folders).find_map(|directory| executable(&directory.join(program)).ok())
+    let search_path = std::env::var_os("PATH")?;
+    std::env::split_paths(&search_path)
+        .find_map(|directory| executable(&directory.join(program)).ok())
 }
 
 fn is_plain_name(program: &Path) -> bool {
