@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use quipu_site::{Now, SteadyTime, WallTime};
 
-/// The host's wall clock, in milliseconds since 1970. It can be wrong: the site's time is that of its store.
+/// Returns the host's wall clock, in milliseconds since 1970. It can be wrong, so a site uses its store's time.
 #[expect(clippy::disallowed_methods, reason = "the server is the store's clock")]
 pub(crate) fn wall() -> u64 {
     let since = SystemTime::now()
@@ -14,7 +14,7 @@ pub(crate) fn wall() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Returns both clocks for the site's machine.
+/// Returns both clocks, as the site's state machine takes them.
 pub(crate) fn now() -> Now {
     Now {
         wall: WallTime(wall()),
@@ -22,7 +22,7 @@ pub(crate) fn now() -> Now {
     }
 }
 
-/// A clock that measures how long something takes.
+/// Returns the current instant, for measuring durations.
 #[expect(
     clippy::disallowed_methods,
     reason = "disks and commands run in real time"
@@ -31,20 +31,20 @@ pub(crate) fn instant() -> Instant {
     Instant::now()
 }
 
-/// Milliseconds since the first call. Unlike [`wall`], this clock never jumps. It goes on while the machine
-/// is suspended, because the wall clock would otherwise seem to have jumped.
+/// Returns the monotonic time, in milliseconds since the first call. Unlike [`wall`], it never jumps. It keeps
+/// running while the machine is suspended, because the wall clock would otherwise seem to have jumped.
 pub(crate) fn steady() -> u64 {
     use rustix::time::{ClockId, clock_gettime};
     static BEGIN: OnceLock<i64> = OnceLock::new();
+
     #[cfg(target_os = "linux")]
     let time = clock_gettime(ClockId::Boottime);
     // On macOS, this clock counts the time asleep, and `Instant` does not.
     #[cfg(not(target_os = "linux"))]
     let time = clock_gettime(ClockId::Monotonic);
     let millis = time.tv_sec * 1000 + time.tv_nsec / 1_000_000;
-    // 0 stands for a time before everything.
-    (millis - BEGIN.get_or_init(|| millis))
-        .max(0)
-        .unsigned_abs()
-        + 1
+
+    // The clock starts at 1, so that 0 is earlier than any reading.
+    let elapsed = millis - BEGIN.get_or_init(|| millis);
+    elapsed.max(0).unsigned_abs() + 1
 }

@@ -12,7 +12,7 @@ use serde_bytes::Bytes;
 use crate::link::fuzzing::feed_signals;
 use crate::net::resp::{Request, Writer, parse};
 
-/// The sender of bytes.
+/// The origin of fuzzed bytes, which selects the decoder.
 #[derive(Clone, Copy, Debug)]
 pub enum FuzzSource {
     /// Requests of a client.
@@ -43,9 +43,9 @@ pub fn feed(source: FuzzSource, bytes: &[u8]) {
         FuzzSource::Link => {
             let mut site = FuzzSite::new();
             let mut rest = bytes;
-            // A damaged message ends the link.
+            // A corrupt message ends the link.
             while let Ok((message, after)) = postcard::take_from_bytes::<Message>(rest) {
-                site.take(&message);
+                site.receive(&message);
                 rest = after;
             }
             site.check();
@@ -60,11 +60,12 @@ pub fn feed(source: FuzzSource, bytes: &[u8]) {
 fn feed_file(bytes: &[u8]) {
     let mut site = FuzzSite::new();
     let mut input = Input::new(bytes);
-    // Damaged files are expected to cause errors.
+    // Corrupt files are expected to cause errors.
     while let Ok(Some(_)) = input.command() {}
     let Ok(mut reader) = Reader::new(Input::new(bytes)) else {
         return;
     };
+
     while let Ok(Some(item)) = reader.next_item() {
         if let Item::Value(chunk) = item {
             let dump = seal_dump(chunk.content, u16::try_from(reader.version()).unwrap_or(0));
@@ -88,93 +89,106 @@ fn feed_requests(bytes: &[u8]) {
             Request::Partial(needed) => {
                 assert!(
                     needed > bytes.len() - at,
-                    "a request that could have been read"
+                    "a complete request was reported as partial"
                 );
                 break;
             }
             Request::Invalid(_) => break,
         };
+
         assert!((1..=bytes.len() - at).contains(&length));
         let begin = parse(&bytes[at..at + length - 1], is_authorized);
         assert!(
             matches!(begin, Request::Partial(needed) if needed <= length),
-            "a request before its end"
+            "a truncated request was parsed"
         );
+
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         check_encoding(&args);
-        if !takes_memory(&args) {
+        if !may_allocate_much(&args) {
             site.call(&args);
         }
+
         at += length;
     }
-    let mut again = FuzzSite::new();
-    again.store = Store::new(id("rome"), 8);
+
+    let mut replica = FuzzSite::new();
+    replica.store = Store::new(id("rome"), 8);
     for frame in site.store.take_frames() {
         assert_eq!(
-            again.store.receive(&frame.bytes),
+            replica.store.receive(&frame.bytes),
             Ok(Receipt::Applied),
-            "a frame of one's own"
+            "a frame that the store made"
         );
     }
     assert_eq!(
-        again.content(),
+        replica.content(),
         site.content(),
-        "the WAL shows something else"
+        "replaying the WAL gives other content"
     );
     site.check();
 }
 
+/// Checks that a command survives encoding and parsing.
 fn check_encoding(args: &[&[u8]]) {
     let mut command = Writer::default();
     command.array(args.len());
     for arg in args {
         command.bulk(arg);
     }
+
     assert_eq!(
         parse(&command.bytes, true),
         Request::Command(args.into(), command.bytes.len())
     );
 }
 
-/// Returns true for commands that may take much memory: long numbers are lengths or repetitions.
-fn takes_memory(args: &[&[u8]]) -> bool {
+/// Returns true if a command may allocate much memory, because a long number is a length or a repeat count.
+fn may_allocate_much(args: &[&[u8]]) -> bool {
     let names: [&[u8]; 3] = [b"setrange", b"srandmember", b"hrandfield"];
-    let is_one = |arg: &&[u8]| names.iter().any(|name| arg.eq_ignore_ascii_case(name));
-    args.first().is_some_and(is_one) && args.get(2).is_some_and(|number| number.len() > 4)
+    let is_listed = |arg: &&[u8]| names.iter().any(|name| arg.eq_ignore_ascii_case(name));
+    args.first().is_some_and(is_listed) && args.get(2).is_some_and(|number| number.len() > 4)
 }
 
-/// Reads bytes as a WAL segment, and as record contents. Damaged bytes rarely have a valid checksum.
+/// Reads bytes as a WAL segment, and as record contents. Corrupt bytes rarely have a valid checksum.
 fn feed_wal(bytes: &[u8]) {
-    let (frames, good) = records(bytes);
-    assert_eq!(rest(&bytes[good..]) == Rest::Nothing, good == bytes.len());
+    let (frames, valid_len) = records(bytes);
+    assert_eq!(
+        rest(&bytes[valid_len..]) == Rest::Nothing,
+        valid_len == bytes.len()
+    );
+
     let contents = split(bytes);
     let whole: Vec<u8> = contents
         .iter()
         .flat_map(|content| record(content))
         .collect();
     assert_eq!(records(&whole), (contents.clone(), whole.len()));
+
     for frames in [frames, contents] {
         let mut site = FuzzSite::new();
         for frame in frames {
-            site.take_frame(frame);
+            site.receive_frame(frame);
         }
         site.check();
     }
 }
 
-/// Divides bytes into non-empty parts, each after a two-byte length. The last takes what there is.
+/// Splits bytes into non-empty parts, each prefixed with a two-byte length. The last part may be truncated.
 fn split(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk() {
         let (part, rest) = rest.split_at(usize::from(u16::from_le_bytes(*length)).min(rest.len()));
-        parts.extend(Some(part).filter(|part| !part.is_empty()));
+        if !part.is_empty() {
+            parts.push(part);
+        }
         bytes = rest;
     }
     parts
 }
 
-/// Joins parts, each after two bytes with its length, as [`split`] reads them.
-fn joined(parts: &[Vec<u8>]) -> Vec<u8> {
+/// Joins parts, each prefixed with a two-byte length, as [`split`] reads them.
+fn join(parts: &[Vec<u8>]) -> Vec<u8> {
     let length = |part: &[u8]| {
         u16::try_from(part.len())
             .expect("examples are short")
@@ -204,16 +218,16 @@ impl FuzzSite {
         }
     }
 
-    fn take_frame(&mut self, frame: &[u8]) {
-        // Damaged frames are expected to cause errors.
+    fn receive_frame(&mut self, frame: &[u8]) {
+        // Corrupt frames are expected to cause errors.
         let _ = self
             .causal_buffer
             .receive(&mut self.store, with_format(frame).into());
     }
 
-    fn take(&mut self, message: &Message<'_>) {
+    fn receive(&mut self, message: &Message<'_>) {
         match message {
-            Message::Frame(frame) => self.take_frame(frame),
+            Message::Frame(frame) => self.receive_frame(frame),
             Message::SnapshotHead(head) => {
                 if let Ok(store) = Store::restore(id("paris"), 7, &with_format(head)) {
                     self.store = store;
@@ -263,17 +277,22 @@ impl FuzzSite {
             }
             self.call(&[b"HINCRBY", &key, b"field", b"1"]);
         }
+
         let frames: Vec<_> = self.store.take_frames().collect();
         let chunks = snapshot_chunks(&mut self.store, 1 << 20);
         let mut snapshot = Store::restore(id("tokyo"), 8, &self.store.snapshot_head())
-            .expect("a snapshot of one's own");
+            .expect("a snapshot that the store made");
         for chunk in chunks {
-            snapshot.add_chunk(&chunk).expect("a chunk of one's own");
+            snapshot
+                .add_chunk(&chunk)
+                .expect("a chunk that the store made");
         }
+
         let known = frames
             .iter()
             .all(|frame| snapshot.receive(&frame.bytes).is_ok());
-        assert!(known, "a frame of one's own is damaged");
+        assert!(known, "a frame that the store made is corrupt");
+
         self.call(&[b"FLUSHALL"]);
         // A snapshot chunk may hold changes whose frames have not arrived. Until then they cannot be removed.
         assert!(self.has_snapshot || self.keys().is_empty());
@@ -283,15 +302,17 @@ impl FuzzSite {
     fn content(&mut self) -> Vec<(Vec<u8>, Vec<Option<Reply>>)> {
         let mut keys = self.keys();
         keys.sort();
+
         let commands = ["GET", "HGETALL", "SMEMBERS", "PFCOUNT", "PEXPIRETIME"];
-        let mut see = |command: &str, key: &[u8]| {
+        let mut read = |command: &str, key: &[u8]| {
             let mut reply = self.call(&[command.as_bytes(), key]);
             if let Some(Reply::Array(parts)) = &mut reply {
                 parts.sort_by_key(|part| format!("{part:?}"));
             }
             reply
         };
-        let mut all = |key: &[u8]| commands.iter().map(|command| see(command, key)).collect();
+        let mut all = |key: &[u8]| commands.iter().map(|command| read(command, key)).collect();
+
         keys.into_iter()
             .map(|key| (key.clone(), all(&key)))
             .collect()
@@ -299,7 +320,7 @@ impl FuzzSite {
 
     fn keys(&mut self) -> Vec<Vec<u8>> {
         let Some(Reply::Array(keys)) = self.call(&[b"KEYS", b"*"]) else {
-            panic!("KEYS answers a list")
+            panic!("KEYS returns an array")
         };
         let name = |key| {
             if let Reply::Bulk(key) = key {
@@ -333,19 +354,18 @@ fn snapshot_chunks(store: &mut Store, size: usize) -> Vec<Vec<u8>> {
 
 /// Replaces the first byte by the current format, so that inputs of earlier versions remain useful.
 fn with_format(bytes: &[u8]) -> Vec<u8> {
+    let mut bytes = bytes.to_vec();
+    if let Some(first) = bytes.first_mut() {
+        *first = FORMAT;
+    }
     bytes
-        .iter()
-        .take(1)
-        .map(|_| FORMAT)
-        .chain(bytes.iter().skip(1).copied())
-        .collect()
 }
 
 fn id(site: &str) -> ReplicaId {
     ReplicaId::new(NodeName::new(site), 1)
 }
 
-/// Returns valid inputs, which tests then damage.
+/// Returns valid inputs, which tests then corrupt.
 pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
     if let FuzzSource::Client = source {
         let line = b"SET \"a b\" 'it\\'s' \"\\x00\\n\"\r\n*1\r\n$4\r\nPING\r\n".to_vec();
@@ -360,6 +380,7 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
             COMMANDS.replace('|', "\n").into_bytes(),
         ];
     }
+
     let (frames, mut store) = example_frames();
     if let FuzzSource::File = source {
         let mut file = quipu_rdb::Writer::new(Vec::new()).expect("memory");
@@ -369,10 +390,12 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
         }
         return vec![file.finish().expect("memory")];
     }
+
     if let FuzzSource::Wal = source {
         let segment = frames.iter().flat_map(|frame| record(frame)).collect();
-        return vec![joined(&frames), joined(&frames[..1]), segment];
+        return vec![join(&frames), join(&frames[..1]), segment];
     }
+
     let version = wire::encode(&store.version());
     let version = Bytes::new(&version);
     let mut snapshot = Message::SnapshotHead(Bytes::new(&store.snapshot_head())).encode();
@@ -380,6 +403,7 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
         snapshot.extend(Message::SnapshotChunk(Bytes::new(&chunk)).encode());
     }
     snapshot.extend(Message::SnapshotEnd(version).encode());
+
     let heartbeat = Message::Heartbeat {
         incarnation: id("oslo"),
         version,
@@ -396,7 +420,7 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
     ]
 }
 
-/// Commands whose changes have every form.
+/// Commands that together produce every kind of change.
 const COMMANDS: &str = "SET s text|INCRBY n 5|INCRBYFLOAT d .5|SADD m a b c|SREM m a|HSET h f v g w|HINCRBY h n 3|HDEL h f|\
                         PFADD p x y|EXPIRE s 100|DEL n|INCR n|HINCRBYFLOAT h d 1e30|DEL p|PFADD p x|SETRANGE s 1200 x|APPEND s y|COPY h i|\
                         FLUSHALL|INCR n";
@@ -415,9 +439,10 @@ fn example_frames() -> (Vec<Vec<u8>>, Store) {
             assert_eq!(
                 site.store.receive(frame),
                 Ok(Receipt::Applied),
-                "a frame of one's own"
+                "a frame that the store made"
             );
         }
+
         let version = site.store.version();
         site.store.fold_earlier_incarnations(&version);
         for command in COMMANDS.split('|') {

@@ -9,16 +9,16 @@ use std::{fmt, io};
 use quipu_site::data_dir::OpenError;
 
 /// Maximum number of keys that the message about unsaved changes names.
-const NAMED: usize = 10;
+const MAX_NAMED_KEYS: usize = 10;
 
-/// An error that prevents the start of a server, or its clean end.
+/// An error that prevents a server from starting, or from stopping cleanly.
 #[derive(Debug)]
 pub enum StartError {
     /// A file or directory cannot be used.
     Data(PathBuf, io::Error),
     /// Another server uses the directory.
     InUse(PathBuf),
-    /// Something in the data directory is missing or damaged.
+    /// Something in the data directory is missing or corrupt.
     Directory(PathBuf, OpenError),
     /// The repaired directory lacks content that another site must send, and no site is given.
     LacksSnapshot(PathBuf),
@@ -39,7 +39,7 @@ pub enum StartError {
     /// The server has stopped, and the disk refused its latest changes.
     Unsaved {
         /// The error of the disk.
-        problem: String,
+        error: String,
         /// The keys that were changed.
         keys: BTreeSet<Vec<u8>>,
     },
@@ -78,10 +78,11 @@ impl fmt::Display for StartError {
             ),
             Self::Setting(name, reason) => write!(f, "setting `{name}`: {reason}"),
             Self::Runtime(error) => write!(f, "cannot start: {error}"),
-            Self::Unsaved { problem, keys } => {
-                write!(f, "stopped, but the latest changes could not be written to disk: {problem}")?;
-                let others = keys.len().saturating_sub(NAMED);
-                for (index, key) in keys.iter().take(NAMED).enumerate() {
+            Self::Unsaved { error, keys } => {
+                write!(f, "stopped, but the latest changes could not be written to disk: {error}")?;
+
+                let others = keys.len().saturating_sub(MAX_NAMED_KEYS);
+                for (index, key) in keys.iter().take(MAX_NAMED_KEYS).enumerate() {
                     let before =
                         if index == 0 { "\nlost here, unless another site has them: " } else { ", " };
                     write!(f, "{before}`{}`", key.escape_ascii())?;

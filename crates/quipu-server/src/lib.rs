@@ -42,11 +42,11 @@
 //!     file: None,
 //!     more: Vec::new(),
 //! };
-//! serve(config, |ready| println!("listens on {}", ready.port), |level, news| println!("{level}: {news}"))?;
+//! serve(config, |ready| println!("listens on {}", ready.port), |level, message| println!("{level}: {message}"))?;
 //! # Ok::<(), quipu_server::StartError>(())
 //! ```
 //!
-//! One thread runs all that touches the store: clients, links to other sites, periodic work. A second thread
+//! One thread runs everything that touches the store: clients, links to other sites, periodic work. A second thread
 //! writes to the disk. The changes of one turn of the event loop form one frame.
 //!
 //! # Layers
@@ -68,7 +68,7 @@
 //! | `net`, `storage`, `metrics` | sockets and wire formats; the WAL and snapshots; measurements |
 //! | `config`, and the files beside `lib.rs` | settings, clocks, logging, errors, tasks, hash slots |
 //!
-//! `decoders.rs` feeds the fuzzers with everything that reads foreign bytes.
+//! `decoders.rs` feeds the fuzzers with everything that reads untrusted bytes.
 //!
 //! The tests of whole servers are in `crates/quipu/tests/serve`.
 
@@ -139,7 +139,7 @@ pub use slots::{Range, numbers, slot};
 pub use storage::recovery::{backup, repair};
 use tasks::{essential, spawn};
 
-/// Information about a server that has begun to listen.
+/// Information about a server that has started listening.
 #[derive(Clone, Debug)]
 pub struct Ready {
     /// The site's name.
@@ -176,6 +176,7 @@ fn serve_boxed(
         // Everything is in the shared log already.
         config.fsync = Fsync::No;
     }
+
     let logger = Logger::new(log, config.level);
     tasks::block_on(Box::pin(run(config, ready, logger)))
 }
@@ -187,18 +188,21 @@ async fn run(
 ) -> Result<(), StartError> {
     let lacks_secret = config.is_single_without_secret();
     if lacks_secret {
-        // Nobody knows this secret, so nobody can link.
+        // Nobody knows a random secret, so no other site can link.
         let mut secret = [0; 32];
         fill_random(&mut secret).map_err(|_| StartError::Open)?;
         config.secret = Some(hex(&secret));
     }
+
     config.check()?;
     let memory = config.allocated.map_or(0, |allocated| allocated());
     let certificates =
         Certificates::load(&config.tls).map_err(|error| StartError::Tls(error.into()))?;
+
     let (listeners, port) = listen::listen(&config).await?;
     let (http_listeners, http) =
         http::listen(&config.http, certificates.acceptor().is_some()).await?;
+
     let mut notes = Vec::new();
     let clients = limits::reserve_files(config.max_clients);
     if clients < config.max_clients {
@@ -207,17 +211,20 @@ async fn run(
         ));
         config.max_clients = clients;
     }
+
     let renames = Renames::new(catalog(), &config.renamed_commands, &mut notes)?;
     let settings = std::mem::take(&mut config.more);
     let Some((shards, opened)) = start::open_all(&config, port, &logger, &mut notes)? else {
         return Ok(());
     };
+
     if lacks_secret {
         if shards.first().site.members().len() > 1 {
             return Err(StartError::Open);
         }
         notes.push("other sites cannot join, because --secret is not set".to_owned());
     }
+
     let startup = Startup {
         port,
         memory,
@@ -237,6 +244,7 @@ async fn run(
     for opened in &opened {
         start::prepare(&server, opened).await?;
     }
+
     let long_names = server.borrow().shards.long_names();
     let site = server.borrow().shards.first().site.name().to_string();
     let others = server
@@ -250,6 +258,7 @@ async fn run(
         .map(|name| long_names.spell_out(name))
         .collect();
     let site = long_names.spell_out(site);
+
     let signal = stop::signal();
     ready(&Ready {
         site,
@@ -269,6 +278,7 @@ async fn run(
     for listener in http_listeners {
         spawn(essential(listener.accept_all(Rc::clone(&server))));
     }
+
     background::spawn_all(&server, opened);
     stop::wait(&server, signal).await
 }

@@ -34,7 +34,7 @@ const LEVELS: [(&str, Level); 4] = [
     ("warning", Level::Warning),
 ];
 
-/// A name that is not that of a [`Level`].
+/// The error for a name that is not a [`Level`].
 #[derive(Debug, thiserror::Error)]
 #[error("`{name}` is not one of: debug, verbose, notice, warning")]
 pub struct ParseLevelError {
@@ -69,11 +69,11 @@ pub(crate) struct Logger {
     level: Rc<Cell<Level>>,
     /// The names that replace their hashes in messages. The loggers of all shards share them.
     long_names: Rc<RefCell<SiteNames>>,
-    /// The beginning of each message, if there are several ranges.
+    /// The prefix of each message, if there are several ranges.
     prefix: String,
     /// The latest state of the link to each site or address.
     latest: BTreeMap<String, String>,
-    /// True after a message that the WAL cannot be written.
+    /// True while the latest message about the WAL says that it cannot be written.
     is_wal_failing: bool,
     /// The collector of the site's events, once the level has been `debug`. Until then they cost nothing.
     events: Option<EventCollector>,
@@ -113,7 +113,7 @@ impl Logger {
         self.level.set(level);
     }
 
-    /// Learns the long names of the sites in a store.
+    /// Reads the long names of the sites from a site's store.
     pub(crate) fn read_names(&self, site: &Site) {
         site.collect_long_names(&mut self.long_names.borrow_mut());
     }
@@ -152,19 +152,21 @@ impl Logger {
 
     /// Logs the state of the link to a site or address, unless it is unchanged. Any but `IN_SYNC` is a warning.
     pub(crate) fn link_state(&mut self, peer: &str, state: &str) {
-        if !self.is(peer, state) {
-            self.latest.insert(peer.to_owned(), state.to_owned());
-            let level = if state == IN_SYNC {
-                Level::Notice
-            } else {
-                Level::Warning
-            };
-            self.log(level, format!("link to {peer}: {state}"));
+        if self.has_link_state(peer, state) {
+            return;
         }
+
+        self.latest.insert(peer.to_owned(), state.to_owned());
+        let level = if state == IN_SYNC {
+            Level::Notice
+        } else {
+            Level::Warning
+        };
+        self.log(level, format!("link to {peer}: {state}"));
     }
 
     /// Returns true if this is the latest state of the link to this site.
-    pub(crate) fn is(&self, peer: &str, state: &str) -> bool {
+    pub(crate) fn has_link_state(&self, peer: &str, state: &str) -> bool {
         self.latest.get(peer).is_some_and(|latest| latest == state)
     }
 
@@ -178,8 +180,8 @@ impl Logger {
         self.latest.remove(peer);
     }
 
-    /// Logs that the WAL has begun to fail with an error, or that it works again.
-    pub(crate) fn wal_problem(&mut self, error: Option<&str>) {
+    /// Sets the WAL's current error. Logs a message when the WAL starts failing, and when it recovers.
+    pub(crate) fn set_wal_error(&mut self, error: Option<&str>) {
         if error.is_some() == self.is_wal_failing {
             return;
         }
@@ -216,7 +218,7 @@ mod tests {
         logger.link_state("oslo", IN_SYNC);
 
         for error in [None, Some("full"), Some("full"), None] {
-            logger.wal_problem(error);
+            logger.set_wal_error(error);
         }
 
         assert_eq!(

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 /// The number of slots.
 pub(crate) const SLOTS: u16 = 16_384;
 
-/// The number up to which every slot has a [tag](tag_for).
+/// The upper bound of the search for [tags](tag_for). Every slot has one up to this number.
 const MAX_TAG: u32 = 110_000;
 
 /// One of the ranges of slots into which the keys of a cluster are divided.
@@ -21,21 +21,25 @@ pub struct Range {
 impl Range {
     /// Returns the slots of the range.
     pub fn slots(self) -> RangeInclusive<u16> {
-        let first = |number: u32| (number * u32::from(SLOTS)).div_ceil(u32::from(self.count));
+        let first_slot = |number: u32| {
+            let slot = (number * u32::from(SLOTS)).div_ceil(u32::from(self.count));
+            u16::try_from(slot).unwrap_or(SLOTS)
+        };
         let number = u32::from(self.number);
-        let [first, end] =
-            [number, number + 1].map(|number| u16::try_from(first(number)).unwrap_or(SLOTS));
-        first..=end - 1
+        first_slot(number)..=first_slot(number + 1) - 1
     }
 
+    /// Returns all ranges of the cluster.
     pub(crate) fn all(self) -> impl Iterator<Item = Self> {
         (0..self.count).map(move |number| Self { number, ..self })
     }
 
+    /// Returns true if all keys belong to this range.
     pub(crate) fn holds<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> bool {
         keys.into_iter().all(|key| self.of_slot(slot(key)) == self)
     }
 
+    /// Returns the range of the same cluster that a slot belongs to.
     pub(crate) fn of_slot(self, slot: u16) -> Self {
         let number = u32::from(slot) * u32::from(self.count) / u32::from(SLOTS);
         Self {
@@ -45,16 +49,17 @@ impl Range {
     }
 }
 
-/// Reads numbers of ranges, such as `0-3` or `0,2,5`.
+/// Parses a list of range numbers, such as `0-3` or `0,2,5`. Returns `None` if it is invalid or empty.
 pub fn numbers(text: &str) -> Option<Vec<u16>> {
     let mut numbers = Vec::new();
     for part in text.split([',', ' ']).filter(|part| !part.is_empty()) {
         let (begin, end) = part.split_once('-').unwrap_or((part, part));
         numbers.extend(begin.parse::<u16>().ok()?..=end.parse().ok()?);
     }
+
     numbers.sort_unstable();
     numbers.dedup();
-    Some(numbers).filter(|numbers| !numbers.is_empty())
+    (!numbers.is_empty()).then_some(numbers)
 }
 
 /// Returns the slot of a key. If the key has a part in braces, as in `{user:7}:cart`, only that part counts.
@@ -82,7 +87,7 @@ pub(crate) fn tag_for(slot: u16) -> u32 {
     TAGS[usize::from(slot % SLOTS)]
 }
 
-/// Returns the CRC16 of the kind XMODEM.
+/// Returns the CRC-16/XMODEM of some bytes.
 fn checksum(bytes: &[u8]) -> u16 {
     bytes.iter().fold(0, |sum, byte| {
         sum << 8 ^ TABLE[usize::from(sum.to_be_bytes()[0] ^ byte)]
@@ -92,9 +97,11 @@ fn checksum(bytes: &[u8]) -> u16 {
 static TABLE: [u16; 256] = table();
 
 const fn table() -> [u16; 256] {
-    let (mut table, mut byte) = ([0; 256], 0_u16);
+    let mut table = [0; 256];
+    let mut byte = 0_u16;
     while byte < 256 {
-        let (mut value, mut bit) = (byte << 8, 0);
+        let mut value = byte << 8;
+        let mut bit = 0;
         while bit < 8 {
             let is_set = value & 0x8000 != 0;
             value <<= 1;
@@ -103,6 +110,7 @@ const fn table() -> [u16; 256] {
             }
             bit += 1;
         }
+
         table[byte as usize] = value;
         byte += 1;
     }
@@ -140,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_named_as_people_write_them() {
+    fn lists_of_ranges_are_parsed() {
         assert_eq!(numbers("0-3"), Some(vec![0, 1, 2, 3]));
         assert_eq!(numbers("5, 0-1,1"), Some(vec![0, 1, 5]));
         assert!(

@@ -25,7 +25,7 @@ pub(crate) const TICK: Duration = Duration::from_millis(100);
 /// The interval at which a task checks a condition that has no notification.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A future of any type.
+/// A boxed future.
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// Runs an event loop on this thread until `main` ends.
@@ -43,8 +43,8 @@ pub(crate) fn spawn(task: impl Future + 'static) -> JoinHandle<()> {
     spawn_local(task)
 }
 
-/// Runs a task without which the server cannot work. A panic ends the process, which a restart repairs; a
-/// server without the task would look healthy, and no longer commit, replicate or expire anything.
+/// Runs a task that the server cannot work without. A panic ends the process, so that it can be restarted.
+/// Without the task, the server would look healthy but no longer commit, replicate or expire anything.
 pub(crate) async fn essential(task: impl Future) {
     let _guard = ExitOnPanic;
     task.await;
@@ -58,11 +58,12 @@ pub(crate) fn spawn_thread(work: impl FnOnce() + Send + 'static) {
     });
 }
 
-/// Locks a mutex, even if a thread has panicked with it.
+/// Locks a mutex, and ignores poisoning.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// A guard that ends the process if it is dropped during a panic.
 struct ExitOnPanic;
 
 impl Drop for ExitOnPanic {
@@ -120,6 +121,7 @@ mod tests {
             };
             return block_on(Box::pin(main)).unwrap();
         }
+
         let mut child = Command::new(std::env::current_exe().unwrap());
         let output = child
             .arg("a_panic_of_an_essential_task")

@@ -26,7 +26,7 @@ pub(super) enum Admission {
     Refuse(Rejection),
 }
 
-/// Decides about a command. The order of the checks is that of Redis.
+/// Decides whether a command runs, waits or is refused. The checks are in the same order as in Redis.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) -> Result<Admission> {
@@ -35,12 +35,14 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
         command,
         args,
     } = call;
+
     if server.global.script.is_paused() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
         let busy = server.global.script.busy(server.tunables.script_timeout);
         return Ok(busy.map_or(Admission::Wait, |busy| {
             Admission::Refuse(Rejection::Busy(busy))
         }));
     }
+
     let shard = server.shard(range)?;
     let max = server.global.config.max_commands;
     if max > 0
@@ -48,6 +50,7 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     {
         return Ok(Admission::Refuse(error.into()));
     }
+
     if let Err(error) = check(server, shard, session, call) {
         return Ok(if has_new_room(server, range) {
             Admission::Wait
@@ -55,11 +58,13 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
             Admission::Refuse(error)
         });
     }
+
     if !command.has(flag::NO_AUTH)
         && let Err(error) = server.check_permission(session.client(), command, args, Occasion::Sent)
     {
         return Ok(Admission::Refuse(error.into()));
     }
+
     let shard = server.shard(range)?;
     let global = &server.global;
     let may_pause = global.pause.may_be_active()
@@ -136,6 +141,7 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
     {
         return true;
     }
+
     let is_write =
         command.writes || command.has(flag::RUNS_QUEUE) && session.transaction().may_write();
     if shard.backlog.is_on() && is_write {
@@ -143,11 +149,12 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
         shard.request_commit();
         return true;
     }
+
     global.pause.is_active()
         && (is_write || global.pause.is_for_all() && !command.has(flag::ALLOW_PAUSED))
 }
 
-/// Returns true if a command must [wait](wait_for_room) because it can publish.
+/// Returns true if a command must [wait](wait_for_room) because it can publish and the queues are full.
 #[cold]
 fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<'_>) -> bool {
     let Routed { command, args, .. } = call;
@@ -193,6 +200,7 @@ pub(super) async fn wait_for_room(server: &ServerHandle) {
     if pressure().is_overloaded_elsewhere && !pressure().is_full {
         return sleep(2 * POLL_INTERVAL).await;
     }
+
     let (line, room) = server.borrow().global.broker.congestion().line();
     let _first = line.lock().await;
     while pressure().is_full {

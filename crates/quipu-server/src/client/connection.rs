@@ -51,7 +51,7 @@ const HELLO_TIMEOUT: Duration = Duration::from_millis(200);
 /// connection, and the replies that the operating system has not sent yet are lost.
 const LINGER: Duration = Duration::from_millis(50);
 
-/// The reason for which a connection is no longer read.
+/// The reason why a connection is no longer read.
 enum ConnectionEnd {
     Left,
     /// The other end is a site that requests a link.
@@ -74,6 +74,7 @@ pub(crate) async fn serve(
     };
     let (mut reader, writer) =
         opened.inspect_err(|error| server.borrow_mut().drop_unopened(&client, error))?;
+
     let mut session = Session::new(&server.borrow(), &client);
     let outgoing = Rc::new(Outgoing::new(writer, session.client()));
     let mut connection = Connection::new(
@@ -90,11 +91,13 @@ pub(crate) async fn serve(
         }),
         () = client.killed() => Ok(ConnectionEnd::Left),
     };
+
     if server.borrow().global.pause.is_closing() && matches!(end, Ok(ConnectionEnd::Left)) {
         Box::pin(connection.flush()).await;
     }
     drop(connection);
     session.close(&mut server.borrow_mut());
+
     let end = end?;
     let Some(outgoing) = Rc::into_inner(outgoing) else {
         return Ok(());
@@ -129,6 +132,7 @@ pub(crate) async fn serve(
 pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) -> io::Result<()> {
     let acceptor = server.borrow().certificates.acceptor();
     let (mut reader, mut writer) = socket.open(acceptor, 0).await?;
+
     let mut input = Vec::with_capacity(INITIAL_INPUT);
     let first = async {
         while input.len() < INITIAL_INPUT
@@ -143,6 +147,7 @@ pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) 
     };
     // A site sends its first message at once.
     let _ = timeout(HELLO_TIMEOUT, first).await;
+
     if let Some(hello) = first_message(&input) {
         let transport = Transport::Socket(reader.session().copied());
         return handshake::accept(
@@ -157,6 +162,7 @@ pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) 
     if input == proxy::GREETING {
         return Box::pin(proxy::accept(server, reader, writer, "proxy:0")).await;
     }
+
     writer.write_all(format!("-{error}\r\n").as_bytes()).await?;
     writer.close().await;
     Ok(())
@@ -202,20 +208,21 @@ impl<'a> Connection<'a> {
             };
             self.send_all().await?;
             self.session.client().set_idle(false);
+
             if let Some(message) = message {
                 if !self.deliver(&message) {
                     return Ok(ConnectionEnd::Left);
                 }
                 self.send_all().await?;
             }
+
             if self.input.bytes.len() < needed {
                 continue;
             }
             if self.input.bytes.starts_with(b"GET /metrics ") {
-                self.outgoing.take(&mut prometheus::response(
-                    &mut self.server.borrow_mut(),
-                    self.session.client(),
-                ));
+                let mut response =
+                    prometheus::response(&mut self.server.borrow_mut(), self.session.client());
+                self.outgoing.take(&mut response);
                 break;
             }
             if let Some(hello) = first_message(&self.input.bytes) {
@@ -224,6 +231,7 @@ impl<'a> Connection<'a> {
             if self.input.bytes == proxy::GREETING {
                 return Ok(ConnectionEnd::Proxy);
             }
+
             match self.run_commands().await? {
                 Some(more) if more <= MAX_COMMAND => needed = more,
                 _ => break,
@@ -242,6 +250,7 @@ impl<'a> Connection<'a> {
             .reply_limit(self.server.borrow().global.config.max_memory);
         session.out().set_limit(limit);
         session.deliver_from(message);
+
         if session.out().is_full() {
             session.client().buffers.set_over_output_limit(true);
             return false;
@@ -254,6 +263,7 @@ impl<'a> Connection<'a> {
     pub(crate) async fn run_commands(&mut self) -> io::Result<Option<usize>> {
         let now = self.set_time()?;
         self.session.client().note_input(now);
+
         let mut done = 0;
         loop {
             self.session.client().buffers.wait_for_evictions().await;
@@ -273,6 +283,7 @@ impl<'a> Connection<'a> {
                 self.session.hand_over(&mut server, self.outgoing);
                 stop
             };
+
             // Removing the commands after each stop would move a long input too often.
             if done > self.input.bytes.len() / 2 || matches!(stop, Stop::Incomplete(_)) {
                 self.input.remove(std::mem::take(&mut done));
@@ -318,8 +329,8 @@ impl<'a> Connection<'a> {
                 Stop::Wait(range, wait_for, millis) => {
                     self.reply_after(range, &wait_for, millis).await?;
                 }
-                Stop::Saves(saves, sends) => {
-                    if self.reply_after_saves(saves, sends).await? {
+                Stop::Saves(saves, sends_file) => {
+                    if self.reply_after_saves(saves, sends_file).await? {
                         return Ok(None);
                     }
                 }
@@ -342,6 +353,7 @@ impl<'a> Connection<'a> {
         if self.outgoing.is_done() {
             return Ok(());
         }
+
         let max = if self.session.is_authorized() {
             MAX_COMMAND
         } else {
@@ -368,6 +380,7 @@ impl<'a> Connection<'a> {
             () = client.woken() => {}
             }
         }
+
         self.set_time()?;
         Ok(())
     }
@@ -379,6 +392,7 @@ impl<'a> Connection<'a> {
         let is_backlogged = || shard.get().is_ok_and(|shard| shard.backlog.is_on());
         let was_backlogged = is_backlogged();
         self.send_all().await?;
+
         let pause = server.borrow().global.pause.clone();
         if was_backlogged && !is_backlogged() {
             // The disk has caught up meanwhile.
@@ -387,6 +401,7 @@ impl<'a> Connection<'a> {
         } else if let Ok(cleared) = shard.get().map(|shard| shard.backlog.cleared()) {
             tokio::select! { () = sleep(POLL_INTERVAL) => {}, () = cleared.notified() => {} }
         }
+
         self.set_time()?;
         Ok(())
     }
@@ -395,12 +410,13 @@ impl<'a> Connection<'a> {
     async fn reply_after(&mut self, range: u16, wait_for: &WaitFor, millis: u64) -> io::Result<()> {
         self.send_all().await?;
         let shard = &ShardHandle::new(self.server, range);
+
         let block = self.wait(shard, wait_for, millis).await?;
-        if let Some(millis) = shard
+        let extra_time = shard
             .get()
             .ok()
-            .and_then(|mut shard| wait_for.withdraw(&mut shard))
-        {
+            .and_then(|mut shard| wait_for.withdraw(&mut shard));
+        if let Some(millis) = extra_time {
             self.wait(shard, wait_for, millis).await?;
         }
         self.session
@@ -410,7 +426,11 @@ impl<'a> Connection<'a> {
 
     /// Waits for the saves of shards, and writes the reply. Returns true if it has sent a file, which ends the
     /// connection.
-    async fn reply_after_saves(&mut self, saves: Vec<(u16, u64)>, sends: bool) -> io::Result<bool> {
+    async fn reply_after_saves(
+        &mut self,
+        saves: Vec<(u16, u64)>,
+        sends_file: bool,
+    ) -> io::Result<bool> {
         self.send_all().await?;
         let mut files = Vec::new();
         for (range, number) in saves {
@@ -426,24 +446,24 @@ impl<'a> Connection<'a> {
                 shard
                     .get()
                     .map_err(io::Error::from)
-                    .and_then(|it| it.saves.open(it.directory())),
+                    .and_then(|shard| shard.saves.open(shard.directory())),
             );
         }
+
         let file = match files.into_iter().collect::<io::Result<Vec<_>>>() {
-            Ok(_) if !sends => Ok(None),
+            Ok(_) if !sends_file => Ok(None),
             Ok(mut files) if files.len() == 1 => Ok(files.pop()),
             Ok(files) => {
                 let directory = self.server.borrow().shards.first().directory().to_owned();
-                let (files, client) = (
-                    files.into_iter().map(|(file, _)| file).collect(),
-                    self.session.client().id,
-                );
-                spawn_blocking(move || export::joined(files, &directory, client))
+                let files = files.into_iter().map(|(file, _)| file).collect();
+                let client = self.session.client().id;
+                spawn_blocking(move || export::join_files(files, &directory, client))
                     .await?
                     .map(Some)
             }
             Err(error) => Err(error),
         };
+
         match file {
             Ok(Some((file, size))) => {
                 self.session
@@ -458,6 +478,7 @@ impl<'a> Connection<'a> {
                 .out()
                 .error(&format!("ERR cannot save: {error}")),
         }
+
         self.session.end_late_reply();
         self.session
             .hand_over(&mut self.server.borrow_mut(), self.outgoing);
@@ -478,6 +499,7 @@ impl<'a> Connection<'a> {
         else {
             return Ok(client.set_block(Block::None));
         };
+
         // The progress of all clients would wake those that wait for elements too often.
         let needs_progress = !matches!(wait_for, WaitFor::Element(_));
         let is_over = || {
@@ -496,6 +518,7 @@ impl<'a> Connection<'a> {
                 }
             }
         };
+
         client.set_block(Block::Waits);
         tokio::select! {
             biased;
@@ -507,16 +530,14 @@ impl<'a> Connection<'a> {
         Ok(client.set_block(Block::None))
     }
 
+    /// Sends a file after the pending replies.
     async fn send_file(&mut self, mut file: File) -> io::Result<()> {
         loop {
             self.outgoing.take(&mut self.session.out().bytes);
             self.send_all().await?;
             self.session.out().bytes.clear();
-            if Read::by_ref(&mut file)
-                .take(OUTPUT as u64)
-                .read_to_end(&mut self.session.out().bytes)?
-                == 0
-            {
+            let mut chunk = Read::by_ref(&mut file).take(OUTPUT as u64);
+            if chunk.read_to_end(&mut self.session.out().bytes)? == 0 {
                 return Ok(());
             }
         }
@@ -538,12 +559,14 @@ impl<'a> Connection<'a> {
             }
             outgoing.finish().await
         };
+
         let mut input = vec![0; 4 << 10];
         // The client may have to write a whole pipeline before it reads.
         let discard = async {
             while reader.read(&mut input).await.is_ok_and(|length| length > 0) {}
             pending().await
         };
+
         let sent = tokio::select! { sent = replies => sent, never = discard => never };
         while sent.is_ok() && matches!(timeout(LINGER, reader.read(&mut input)).await, Ok(Ok(1..)))
         {
@@ -571,25 +594,24 @@ impl InputBuffer<'_> {
                 .try_reserve_exact(more)
                 .map_err(|_| io::ErrorKind::OutOfMemory)?;
         }
+
         let count = self.reader.read_buf(&mut self.bytes).await?;
         if self.bytes.len() == self.bytes.capacity() && self.bytes.len() < PIPELINE_INPUT {
             self.bytes.reserve_exact(self.bytes.len());
         }
-        self.note_size();
+        self.update_size();
         Ok(count)
     }
 
     /// Charges the input to the client. A large buffer counts whole, because most of it can still be empty.
-    fn note_size(&self) {
+    fn update_size(&self) {
         let capacity = self.bytes.capacity();
-        self.client.buffers.set(
-            Buffer::Input,
-            if capacity > MAX_READ_AHEAD {
-                capacity
-            } else {
-                self.bytes.len()
-            },
-        );
+        let size = if capacity > MAX_READ_AHEAD {
+            capacity
+        } else {
+            self.bytes.len()
+        };
+        self.client.buffers.set(Buffer::Input, size);
     }
 
     /// Lets `execute` run the commands after the position `done`, and advances that position.
@@ -619,16 +641,17 @@ impl InputBuffer<'_> {
         self.client.buffers.set(Buffer::Input, 0);
         let input = SharedBytes::new(std::mem::take(&mut self.bytes));
         let (executed, stop) = execute(&input);
+
         self.bytes = match executed {
             0 => input.try_into_vec().unwrap_or_else(|input| input.to_vec()),
             _ => input[executed..].to_vec(),
         };
         self.bytes.reserve_exact(INITIAL_INPUT);
-        self.note_size();
+        self.update_size();
         (executed, stop)
     }
 
-    /// Keeps reading until the client sends no more. Pauses for ever once the input has the size `max`.
+    /// Keeps reading until the client sends no more. Waits forever once the input has the size `max`.
     async fn read_ahead(&mut self, max: usize) -> io::Result<()> {
         while self.bytes.len() < max {
             if self.read(max.min(2 * self.bytes.len())).await? == 0 {
@@ -638,6 +661,7 @@ impl InputBuffer<'_> {
         pending().await
     }
 
+    /// Reads ahead until the client disconnects.
     async fn disconnected(&mut self) -> io::Error {
         self.read_ahead(MAX_READ_AHEAD)
             .await
@@ -645,10 +669,11 @@ impl InputBuffer<'_> {
             .unwrap_or(io::ErrorKind::UnexpectedEof.into())
     }
 
+    /// Removes executed bytes from the front of the buffer.
     fn remove(&mut self, length: usize) {
         self.bytes.drain(..length);
         self.bytes.shrink_to(MAX_READ_AHEAD);
-        self.note_size();
+        self.update_size();
     }
 }
 

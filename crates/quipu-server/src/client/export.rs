@@ -23,8 +23,12 @@ pub(super) fn without_keys(site: Option<&Site>) -> io::Result<Vec<u8>> {
     writer.finish()
 }
 
-/// Joins the files of several shards into one without a name, and returns it with its size. It blocks.
-pub(super) fn joined(files: Vec<File>, directory: &Path, client: u64) -> io::Result<(File, u64)> {
+/// Joins the files of several shards into one unlinked file, and returns it with its size. It blocks.
+pub(super) fn join_files(
+    files: Vec<File>,
+    directory: &Path,
+    client: u64,
+) -> io::Result<(File, u64)> {
     let path = directory.join(format!("export-{client}-unfinished"));
     let file = File::options()
         .read(true)
@@ -33,6 +37,7 @@ pub(super) fn joined(files: Vec<File>, directory: &Path, client: u64) -> io::Res
         .truncate(true)
         .open(&path)?;
     fs::remove_file(path)?;
+
     let mut file = join(files, BufWriter::new(file))?.into_inner()?;
     let size = file.stream_position()?;
     file.rewind()?;

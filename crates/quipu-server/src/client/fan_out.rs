@@ -1,4 +1,4 @@
-//! The shards of a command, on a server that has several.
+//! Routes a command to one or all shards, on a server that has several.
 
 use quipu_site::Place;
 use quipu_store::{CommandSpec, Database, Output, Routing};
@@ -10,7 +10,7 @@ use crate::shard::{Global, Shard};
 use crate::slots::slot;
 
 /// The number of bits of a cursor of `SCAN` within a shard. The others are the number of the range.
-const CURSOR: u32 = 32;
+const CURSOR_BITS: u32 = 32;
 
 /// A call of a known command, with the range to which it was routed.
 #[derive(Clone, Copy)]
@@ -21,22 +21,25 @@ pub(crate) struct Routed<'a> {
     pub(super) args: &'a [&'a [u8]],
 }
 
+/// Returns the range in which a command runs.
 #[inline]
 pub(super) fn choose_range(server: &Server, session: &Session, args: &[&[u8]]) -> u16 {
     let first = server.shards.first().range();
     if !server.shards.has_several() {
         return first;
     }
+
     let previous = expected_range(server, session);
     let (Some(command), Some(ranges)) = (commands::find(args), server.global.config.range(0))
     else {
         return previous;
     };
-    match command
+
+    let key_range = command
         .keys_of(args)
         .first()
-        .map(|key| ranges.of_slot(slot(key)).number)
-    {
+        .map(|key| ranges.of_slot(slot(key)).number);
+    match key_range {
         Some(range) if server.shards.holds(range) => range,
         None if !session.transaction().is_open() && command.routing != Routing::Previous => first,
         // The keys of another server are refused with a redirection.
@@ -58,9 +61,9 @@ pub(super) fn returning_to<T>(
     server: &mut Server,
     session: &mut Session,
     range: u16,
-    act: impl FnOnce(&mut Server, &mut Session) -> Result<T>,
+    f: impl FnOnce(&mut Server, &mut Session) -> Result<T>,
 ) -> Result<T> {
-    let result = act(server, session);
+    let result = f(server, session);
     session.use_shard(server, range)?;
     result
 }
@@ -70,13 +73,13 @@ pub(super) fn in_each_shard<T>(
     server: &mut Server,
     session: &mut Session,
     range: u16,
-    mut act: impl FnMut(&mut Shard, &mut Global) -> Result<T>,
+    mut f: impl FnMut(&mut Shard, &mut Global) -> Result<T>,
 ) -> Result<Vec<T>> {
     returning_to(server, session, range, |server, session| {
         let mut results = Vec::new();
         for range in server.shards.ranges() {
             let (shard, global) = session.use_shard(server, range)?;
-            results.push(act(shard, global));
+            results.push(f(shard, global));
         }
         results.into_iter().collect()
     })
@@ -123,6 +126,7 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
         }
         _ => return Ok(false),
     }
+
     session.use_shard(server, range)?;
     Ok(true)
 }
@@ -178,39 +182,45 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let cursor: u64 = String::from_utf8_lossy(args[0])
         .parse()
         .map_err(|_| "ERR invalid cursor")?;
+
     let mut rest = server
         .shards
         .ranges()
         .into_iter()
-        .skip_while(|range| u64::from(*range) < cursor >> CURSOR);
+        .skip_while(|range| u64::from(*range) < cursor >> CURSOR_BITS);
     let Some(range) = rest.next() else {
         return Ok(page(0, Vec::new()));
     };
-    let first = u64::from(range) << CURSOR;
+
+    let first = u64::from(range) << CURSOR_BITS;
     let within = cursor.saturating_sub(first).to_string();
     let site = &session.use_shard(server, range)?.0.site;
     let database = site.database(session.database())?;
-    Ok(
-        match site.scan_keys(database, &[&[within.as_bytes()], &args[1..]].concat())? {
-            (0, keys) => page(
-                rest.next()
-                    .map_or(0, |following| u64::from(following) << CURSOR),
-                keys,
-            ),
-            (next, keys) => page(first | next as u64, keys),
-        },
-    )
+    let args = [&[within.as_bytes()], &args[1..]].concat();
+    let (next, keys) = site.scan_keys(database, &args)?;
+
+    // A cursor of 0 ends this shard, so the scan continues with the next one.
+    let next = if next == 0 {
+        rest.next()
+            .map_or(0, |following| u64::from(following) << CURSOR_BITS)
+    } else {
+        first | next as u64
+    };
+    Ok(page(next, keys))
 }
 
 /// Chooses a shard by its number of keys, so that each key is as likely as the others.
 fn random_range(server: &Server, database: usize) -> Option<u16> {
     let size = |shard: &Shard| shard.site.database_stats(database).keys;
-    let mut place = fastrand::usize(..server.shards.iter().map(size).sum::<usize>().max(1));
-    let is_chosen = |shard: &&Shard| {
-        place
-            .checked_sub(size(shard))
-            .map(|rest| place = rest)
-            .is_none()
-    };
-    server.shards.iter().find(is_chosen).map(Shard::range)
+    let total: usize = server.shards.iter().map(size).sum();
+
+    let mut index = fastrand::usize(..total.max(1));
+    for shard in server.shards.iter() {
+        let keys = size(shard);
+        if index < keys {
+            return Some(shard.range());
+        }
+        index -= keys;
+    }
+    None
 }

@@ -43,7 +43,7 @@ fn too_large() -> Vec<u8> {
     format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes()
 }
 
-/// Returns the place at which the replies for [`execute`] wait.
+/// Returns the in-memory buffer that collects the replies for [`execute`].
 pub(crate) fn outgoing(client: &Rc<Client>) -> Rc<Outgoing> {
     Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), client))
 }
@@ -55,7 +55,7 @@ pub(super) async fn execute(
     outgoing: &Rc<Outgoing>,
     input: Vec<u8>,
 ) -> EncodedReplies {
-    // Errors are those of sockets.
+    // Only sockets cause errors, and there is none.
     let end = Connection::new(server, session, &mut ReadEnd::Quiet, outgoing, input)
         .run_commands()
         .await;

@@ -16,8 +16,8 @@ use crate::registry::{AdmitError, Client};
 use crate::server::ServerHandle;
 use crate::{Config, StartError};
 
-/// Number of further ports that are tried if the requested one is in use.
-const PORTS: u16 = 100;
+/// The number of further ports that are tried if the requested one is in use.
+const MAX_EXTRA_PORTS: u16 = 100;
 
 /// A socket that accepts clients.
 pub(crate) enum Listener {
@@ -29,14 +29,17 @@ pub(crate) enum Listener {
 
 /// Listens on all addresses. Also returns the port at which other sites reach this one, or 0 without TCP.
 pub(crate) async fn listen(config: &Config) -> Result<(Vec<Listener>, u16), StartError> {
-    let (mut all, mut port) = (Vec::new(), 0);
-    let mut listeners;
+    let mut all = Vec::new();
+    let mut port = 0;
+
     if let Some(tls_port) = config.tls.port {
-        (listeners, port) = listen_on(&config.bind, tls_port)?;
+        let (listeners, bound_port) = listen_on(&config.bind, tls_port)?;
+        port = bound_port;
         all.extend(listeners.into_iter().map(Listener::Tls));
     }
     if !(config.has_only_tls() || config.has_only_unix_socket()) {
-        (listeners, port) = listen_plain(config)?;
+        let (listeners, bound_port) = listen_plain(config)?;
+        port = bound_port;
         all.extend(listeners.into_iter().map(Listener::Tcp));
     }
     if let Some(socket) = &config.unix_socket {
@@ -45,16 +48,18 @@ pub(crate) async fn listen(config: &Config) -> Result<(Vec<Listener>, u16), Star
             file.map_err(|error| StartError::Data(socket.path.clone(), error))?,
         ));
     }
+
     Ok((all, port))
 }
 
 /// Listens on the ordinary port, or on the next free one.
 fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartError> {
     let last = if config.or_next_port {
-        config.port.saturating_add(PORTS)
+        config.port.saturating_add(MAX_EXTRA_PORTS)
     } else {
         config.port
     };
+
     let mut port = config.port;
     loop {
         match listen_on(&config.bind, port) {
@@ -68,6 +73,7 @@ fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartError> 
     }
 }
 
+/// Listens on one port at all addresses. For port 0, the system chooses one at the first address.
 fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListener>, u16), StartError> {
     if cfg!(not(target_os = "linux")) && port != 0 {
         for address in addresses {
@@ -75,6 +81,7 @@ fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListener>, u
             check_overlap(address).map_err(|error| StartError::Listen(address, error))?;
         }
     }
+
     let mut listeners = Vec::new();
     for address in addresses {
         let address = SocketAddr::new(*address, port);
@@ -95,6 +102,7 @@ fn check_overlap(address: SocketAddr) -> io::Result<()> {
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
+
     // The probe never listens, so no client can reach it.
     let probe = if other.is_ipv4() {
         TcpSocket::new_v4()
@@ -105,6 +113,7 @@ fn check_overlap(address: SocketAddr) -> io::Result<()> {
         set_ipv6_v6only(&probe, true)?;
     }
     probe.set_reuseaddr(true)?;
+
     match probe.bind(SocketAddr::new(other, address.port())) {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(error),
         _ => Ok(()),
@@ -121,11 +130,13 @@ fn bind(address: SocketAddr, has_ipv4: bool) -> io::Result<TcpListener> {
     if address.is_ipv6() && has_ipv4 {
         set_ipv6_v6only(&socket, true)?;
     }
+
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
 }
 
+/// Accepts clients forever.
 pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
     loop {
         let (socket, client) = match &listener {
@@ -133,23 +144,19 @@ pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
                 let (socket, address) = accept(tcp).await;
                 let client = server.borrow_mut().admit(&socket, address);
                 let requires_tls = matches!(listener, Listener::Tls(_));
-                (
-                    if requires_tls {
-                        Accepted::Tls(socket)
-                    } else {
-                        Accepted::Tcp(socket)
-                    },
-                    client,
-                )
+                let socket = if requires_tls {
+                    Accepted::Tls(socket)
+                } else {
+                    Accepted::Tcp(socket)
+                };
+                (socket, client)
             }
             Listener::Unix(file) => {
                 let socket = file.accept().await;
-                (
-                    Accepted::Unix(socket),
-                    server
-                        .borrow_mut()
-                        .admit_local(&file.path().to_string_lossy()),
-                )
+                let client = server
+                    .borrow_mut()
+                    .admit_local(&file.path().to_string_lossy());
+                (Accepted::Unix(socket), client)
             }
         };
         spawn_connection(Rc::clone(&server), socket, client);
@@ -171,7 +178,7 @@ pub(crate) async fn accept_own(
     }
 }
 
-/// Serves a client that was admitted, or tells it the error.
+/// Serves a client that was admitted, or sends it the error.
 fn spawn_connection(
     server: ServerHandle,
     socket: Accepted,

@@ -1,4 +1,4 @@
-//! The way of a client's command, in order:
+//! The path of a client's command, in order:
 //!
 //! 1. `listen.rs` accepts the connection, and `connection.rs` reads it.
 //! 2. `pipeline.rs` parses commands for `session.rs`, which has a `transaction.rs` and `subscriptions.rs`.

@@ -16,12 +16,12 @@ use crate::server::eviction::make_room;
 pub(super) const OUTPUT: usize = 1 << 20;
 
 /// Other clients get their turn after this many bytes of commands. More are not read ahead either.
-const SHARE: usize = 1 << 18;
+const MAX_INPUT_PER_TURN: usize = 1 << 18;
 
 /// Maximum number of bytes of local commands that travel to the home because a later command does.
 const MAX_LOOKAHEAD: usize = 64 << 10;
 
-/// The reason for which the execution stops.
+/// The reason why execution stops.
 pub(super) enum Stop {
     /// The next command is incomplete. It has at least this many bytes.
     Incomplete(usize),
@@ -46,8 +46,8 @@ pub(super) enum Stop {
 }
 
 impl Stop {
-    /// Returns the length of the input that is done after a command of a length.
-    const fn taken(&self, length: usize) -> usize {
+    /// Returns the number of input bytes consumed by a command of this length: none if it must run again.
+    const fn consumed(&self, length: usize) -> usize {
         if matches!(
             self,
             Self::Retry(_) | Self::Throttle | Self::Drain | Self::DrainOrCarry
@@ -64,19 +64,21 @@ pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) 
     let mut at = 0;
     let mut batch = CommandBatch::default();
     while at < input.len() {
-        if at >= SHARE {
+        if at >= MAX_INPUT_PER_TURN {
             return (at, Stop::Yield);
         }
+
         make_room(server, fan_out::expected_range(server, session));
         batch.read(&input[at..], session.is_authorized());
         if batch.ends.is_empty() {
             session.client().set_pending_input(input.len() - at);
             let (length, result) = execute_other(server, session, &input[at..]);
             if let Err(stop) = result {
-                return (at + stop.taken(length), stop);
+                return (at + stop.consumed(length), stop);
             }
             at += length;
         }
+
         if !server.shards.has_several() {
             server.shards.first_mut().site.prefetch(&batch.names);
         }
@@ -85,18 +87,18 @@ pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) 
             if !server.shards.has_several() {
                 server.shards.first_mut().site.expect_prefetched(index);
             }
+
             if length > server.tunables.max_bulk
                 && args.iter().any(|arg| arg.len() > server.tunables.max_bulk)
             {
-                return (
-                    at,
-                    refuse_input(session, "ERR Protocol error: invalid bulk length"),
-                );
+                let stop = refuse_input(session, "ERR Protocol error: invalid bulk length");
+                return (at, stop);
             }
+
             if let Err(stop) = session.execute(server, args)
                 && let Err(stop) = carry(server, session, stop, args, &input[at..])
             {
-                return (at + stop.taken(length), stop);
+                return (at + stop.consumed(length), stop);
             }
             at += length;
         }
@@ -117,6 +119,7 @@ fn carry(
     if !matches!(stop, Stop::DrainOrCarry) {
         return Err(stop);
     }
+
     let mut rest = &input[..input.len().min(MAX_LOOKAHEAD)];
     loop {
         let (length, next) = match parse(rest, true) {
@@ -158,15 +161,17 @@ impl<'a> CommandBatch<'a> {
         self.args.clear();
         self.ends.clear();
         self.names.clear();
+
         // The password changes the limits for later commands.
         let max = if is_authorized { PREFETCHED } else { 1 };
         let mut at = 0;
-        while self.ends.len() < max && at < SHARE && input.get(at) == Some(&b'*') {
+        while self.ends.len() < max && at < MAX_INPUT_PER_TURN && input.get(at) == Some(&b'*') {
             let begin = self.args.len();
             let Ok(length) = parse_array(&input[at..], is_authorized, |arg| self.args.push(arg))
             else {
                 return;
             };
+
             self.ends.push((self.args.len(), length));
             self.names.push(match self.args[begin..] {
                 // `EVAL` and `FCALL` begin with the script and the number of keys.
@@ -188,14 +193,15 @@ impl<'a> CommandBatch<'a> {
 
     /// Returns the arguments and the length of each command.
     fn commands(&self) -> impl Iterator<Item = (&[&'a [u8]], usize)> {
-        let (args, mut begin) = (&self.args[..], 0);
+        let args = &self.args[..];
+        let mut begin = 0;
         self.ends
             .iter()
             .map(move |&(end, length)| (&args[std::mem::replace(&mut begin, end)..end], length))
     }
 }
 
-/// Executes a line of text, or stops at input that is no complete command. Returns the length used.
+/// Executes a line of text, or stops at input that is not a complete command. Returns the length used.
 #[inline(never)]
 fn execute_other(
     server: &mut Server,
@@ -209,12 +215,10 @@ fn execute_other(
         Request::Line(args, _) if is_http(&args) => (0, Err(Stop::Close)),
         Request::Line(args, length) => {
             let args = borrowed(&args);
-            (
-                length,
-                session
-                    .execute(server, &args)
-                    .or_else(|stop| carry(server, session, stop, &args, input)),
-            )
+            let result = session
+                .execute(server, &args)
+                .or_else(|stop| carry(server, session, stop, &args, input));
+            (length, result)
         }
         Request::Command(args, length) => (length, session.execute(server, &args)),
     }

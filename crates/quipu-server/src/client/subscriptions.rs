@@ -30,7 +30,7 @@ pub(super) struct SubscriptionCall<'a> {
     pub(super) names: &'a [&'a [u8]],
 }
 
-/// The topics of one client, as its commands have left them.
+/// The topics that one client subscribes to.
 pub(super) struct Subscriptions {
     client: Rc<Client>,
     topics: [BTreeSet<Vec<u8>>; TopicKind::ALL.len()],
@@ -67,6 +67,7 @@ impl Subscriptions {
         } else {
             homes_to_ask(server, call, &names)?
         };
+
         let start = out.bytes.len();
         if names.is_empty() {
             self.write_confirmation(call, None, out);
@@ -81,21 +82,19 @@ impl Subscriptions {
             }
             let is_changed = self.set(server, kind, &name, joins);
             self.write_confirmation(call, Some(&name), out);
-            change
-                .topics
-                .extend(is_changed.then_some((kind, name, joins)));
+            if is_changed {
+                change.topics.push((kind, name, joins));
+            }
         }
+
         let shard = server.shards.first_mut();
         for home in homes {
-            change.barriers.extend(
-                shard
-                    .site
-                    .audience_mut()
-                    .add_barrier(home)
-                    .map(|barrier| (home, barrier)),
-            );
-            shard.requests.urgency(home).notify_one();
+            if let Some(barrier) = shard.site.audience_mut().add_barrier(home) {
+                change.barriers.insert(home, barrier);
+            }
+            shard.requests.link_waker(home).notify_one();
         }
+
         if self.has_deferred || !change.barriers.is_empty() {
             change.reply = out.bytes.split_off(start);
             self.defer(server, change);
@@ -111,6 +110,7 @@ impl Subscriptions {
         if self.is_empty() && !self.has_deferred {
             return;
         }
+
         let mut change = SubscriptionChange::default();
         for kind in TopicKind::ALL {
             for name in self.topics[kind as usize].clone() {
@@ -118,6 +118,7 @@ impl Subscriptions {
                 change.topics.push((kind, name, false));
             }
         }
+
         server.global.broker.apply(&self.client, &change);
         self.has_deferred = false;
         wake_links(server);
@@ -185,10 +186,9 @@ impl Subscriptions {
             } else {
                 self.bytes - size
             };
-            server
-                .shards
-                .iter_mut()
-                .for_each(|shard| shard.site.audience_mut().note(kind, name, joins));
+            for site in server.shards.sites_mut() {
+                site.audience_mut().note(kind, name, joins);
+            }
         }
         is_changed
     }
@@ -205,19 +205,14 @@ impl Subscriptions {
             TopicKind::Pattern => ("p", unsharded),
             TopicKind::ShardChannel => ("s", self.count(TopicKind::ShardChannel)),
         };
+
+        let action = if call.joins {
+            "subscribe"
+        } else {
+            "unsubscribe"
+        };
         out.push(3);
-        out.bulk(
-            [
-                prefix,
-                if call.joins {
-                    "subscribe"
-                } else {
-                    "unsubscribe"
-                },
-            ]
-            .concat()
-            .as_bytes(),
-        );
+        out.bulk([prefix, action].concat().as_bytes());
         match name {
             Some(name) => out.bulk(name),
             None => out.null(),
@@ -234,17 +229,22 @@ fn homes_to_ask(
 ) -> Result<BTreeSet<NodeName>> {
     let shard = server.shards.first();
     let site = &shard.site;
+
     // The leader confirms for an elected home. Published messages are not relayed, so it must be linked.
     let is_reachable =
         |home: &NodeName| home.as_str() != ELECTED && site.is_reachable(home.as_str());
     let leader = shard.election.linked_leader();
-    let resolve = |home: NodeName| leader.filter(|_| home.as_str() == ELECTED).unwrap_or(home);
+    let resolve = |home: NodeName| match leader {
+        Some(leader) if home.as_str() == ELECTED => leader,
+        _ => home,
+    };
+
     let mut homes = BTreeSet::new();
     for name in names {
         let TopicHomes { required, optional } = site.homes_of_topic(call.kind, name);
-        if let Some(home) = required
-            .map(resolve)
-            .filter(|home| call.joins && !is_reachable(home))
+        if call.joins
+            && let Some(home) = required.map(resolve)
+            && !is_reachable(&home)
         {
             return Err(ForwardError::Unreachable(home.to_string()).into());
         }
@@ -256,6 +256,7 @@ fn homes_to_ask(
                 .filter(is_reachable),
         );
     }
+
     homes.remove(&site.name());
     Ok(homes)
 }

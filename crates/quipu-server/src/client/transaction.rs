@@ -52,7 +52,7 @@ impl Transaction {
         }
     }
 
-    /// Notes that the commands run now. The watched keys no longer matter.
+    /// Marks the transaction as running. The watched keys no longer matter.
     pub(super) fn start(&mut self, shards: &mut Shards) {
         self.unwatch(shards);
         self.stage = TransactionStage::Running;
@@ -67,6 +67,7 @@ impl Transaction {
         matches!(self.stage, TransactionStage::Running)
     }
 
+    /// Returns the number of queued commands, if a transaction is open.
     pub(super) fn queued(&self) -> Option<usize> {
         self.is_open().then(|| self.commands().len())
     }
@@ -89,6 +90,7 @@ impl Transaction {
         self.commands().any(|(command, _)| command.writes)
     }
 
+    /// Adds a command to the queue, if a transaction is open.
     pub(super) fn push(
         &mut self,
         command: &'static CommandSpec,
@@ -100,15 +102,18 @@ impl Transaction {
         if !queue.is_empty() && command.begins_batch(&args[1..]) {
             return Err(TransactionError::BatchNotFirst);
         }
+
         let bytes = self.queued_bytes + args.iter().map(|arg| OVERHEAD + arg.len()).sum::<usize>();
         if bytes > MAX_QUEUED {
             return Err(TransactionError::TooLarge);
         }
+
         self.queued_bytes = bytes;
         queue.push((command, args.iter().map(|arg| arg.to_vec()).collect()));
         Ok(())
     }
 
+    /// Returns the approximate memory of the transaction, in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.queued_bytes + self.watched_bytes
     }
@@ -126,9 +131,9 @@ impl Transaction {
 
     pub(super) fn unwatch(&mut self, shards: &mut Shards) {
         if let Some(shard) = shards.get_mut(self.range) {
-            self.watched
-                .iter()
-                .for_each(|watched| shard.site.unwatch(watched));
+            for watched in &self.watched {
+                shard.site.unwatch(watched);
+            }
         }
         self.watched.clear();
         self.watched_bytes = 0;
@@ -143,10 +148,12 @@ impl Transaction {
         }
     }
 
+    /// Returns true if keys of another range are watched.
     pub(super) const fn watches_beside(&self, range: u16) -> bool {
         !self.watched.is_empty() && self.range != range
     }
 
+    /// Returns true if a watched key was changed or has expired.
     pub(super) fn has_changed_key(&self, site: &Site) -> bool {
         self.watched.iter().any(|key| site.has_changed(key))
     }

@@ -41,6 +41,7 @@ pub(crate) enum WaitFor {
 }
 
 impl WaitFor {
+    /// Returns true if the wait can end before its timeout.
     pub(super) fn is_reached(&self, shard: &Shard, global: &Global) -> bool {
         match self {
             Self::Sites { wanted, position } => sites_with(shard, *position) >= *wanted,
@@ -75,7 +76,8 @@ impl WaitFor {
         if shard.requests.answer(number).is_some() || !shard.site.end_waiting(number) {
             return None;
         }
-        // A link tells the home.
+
+        // A link notifies the home.
         shard.notify_progress();
         Some(if shard.site.awaits_elected_home(number) {
             LATE_ELECTED_ANSWER
@@ -129,13 +131,14 @@ fn synced(shard: &Shard, position: WalOffset) -> (bool, usize) {
     )
 }
 
+/// Returns the number of other sites that have the WAL up to a position.
 fn sites_with(shard: &Shard, position: WalOffset) -> i64 {
-    let there = shard
+    let count = shard
         .site
         .peers()
         .filter(|(_, peer)| peer.known() >= position.max(WalOffset(1)))
         .count();
-    i64::try_from(there).unwrap_or(i64::MAX)
+    i64::try_from(count).unwrap_or(i64::MAX)
 }
 
 /// Returns the recorded replies of a request, or the error for each of its commands.

@@ -26,7 +26,7 @@ const QUIET_YIELDS: usize = 2;
 /// Maximum rounds of clients between a change and its commit. Larger frames cost less for each change.
 const MAX_YIELDS: usize = 16;
 
-/// The most commands that a commit waits for. Even larger frames would only need more memory.
+/// The maximum number of commands that a commit waits for. Larger frames would only need more memory.
 const MAX_GROUP_COMMANDS: u64 = 1000;
 
 /// The size of the chunks in which the data is written; clients are served between them.
@@ -41,13 +41,17 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 /// The interval at which the certificate files are checked for changes.
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Spawns all background tasks of a server that has just started.
 pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
     spawn(essential(reload_certificates(Rc::clone(server))));
+
     if server.borrow().ranges.is_none() {
-        return opened
-            .into_iter()
-            .for_each(|opened| spawn_shard(server, opened));
+        for opened in opened {
+            spawn_shard(server, opened);
+        }
+        return;
     }
+
     let mut tasks = BTreeMap::new();
     for opened in opened {
         tasks.insert(opened.range, spawn_movable(server, opened));
@@ -84,6 +88,7 @@ async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let requested = shard.get()?.commit_requested();
     loop {
         requested.notified().await;
+
         // Other clients may have sent commands meanwhile. Their changes go into the same frame.
         let first = shard.global().counters.commands;
         let mut commands = first;
@@ -96,6 +101,7 @@ async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
                 break;
             }
         }
+
         shard.with(Shard::commit)?;
         while shard.with(Shard::save_snapshot_chunk)? {
             yield_now().await;
@@ -107,11 +113,12 @@ async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
 async fn release_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let mut progress = shard.get()?.wal.disk().progress();
     while progress.changed().await.is_ok() {
-        shard.with(Shard::note_disk_progress)?;
+        shard.with(Shard::on_disk_progress)?;
     }
     Ok(())
 }
 
+/// Runs a shard's periodic work, and removes its expired keys.
 async fn tick_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let mut ticks = tokio::time::interval(TICK);
     // After a long tick, others would follow at once, and clients and links would wait for all of them.
@@ -157,25 +164,29 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     }
 }
 
+/// Exports a shard in chunks to a thread that writes `dump.rdb`.
 async fn save(shard: &ShardHandle) -> io::Result<()> {
     let directory = shard.get()?.directory().to_owned();
     let version = shard.get()?.site.export_version();
     let (sender, chunks) = sync_channel(MAX_QUEUED_CHUNKS);
     let file = spawn_blocking(move || write_rdb(&directory, version, &chunks));
+
     loop {
         let chunk = shard.get()?.site.export_chunk(CHUNK);
         let mut chunk = chunk.ok_or_else(|| {
             io::Error::other("the data was replaced by a snapshot from another site")
         })?;
         let is_last = chunk.1;
+
         while let Err(error) = sender.try_send(chunk) {
-            let TrySendError::Full(same) = error else {
+            let TrySendError::Full(unsent) = error else {
                 shard.get()?.site.cancel_export();
                 return file.await?;
             };
-            chunk = same;
+            chunk = unsent;
             sleep(RETRY_INTERVAL).await;
         }
+
         if is_last {
             return file.await?;
         }
@@ -191,7 +202,8 @@ async fn reload_certificates(server: ServerHandle) {
         let mut server = server.borrow_mut();
         let times = modification_times(&server.global.config.tls);
         // A failure is logged. The next file may complete the change.
-        if std::mem::replace(&mut seen, times) != times && server.reload_certificates().is_ok() {
+        let has_changed = std::mem::replace(&mut seen, times) != times;
+        if has_changed && server.reload_certificates().is_ok() {
             server
                 .global
                 .logger

@@ -39,7 +39,8 @@ pub(super) async fn move_all(server: ServerHandle, mut tasks: BTreeMap<u16, Join
     loop {
         sleep(CHECK_INTERVAL).await;
         wait_for_script(&server).await;
-        forget_gone(&mut server.borrow_mut());
+        remove_departed_members(&mut server.borrow_mut());
+
         let next = next_move(&server.borrow());
         match next {
             Some(RangeMove::Acquire(range)) => match open(&server, range) {
@@ -68,7 +69,9 @@ pub(super) async fn move_all(server: ServerHandle, mut tasks: BTreeMap<u16, Join
 }
 
 fn change_ranges(server: &ServerHandle, change: impl FnOnce(&mut Ranges)) {
-    server.borrow_mut().ranges.as_mut().map(change);
+    if let Some(ranges) = &mut server.borrow_mut().ranges {
+        change(ranges);
+    }
 }
 
 /// Keeps the users and functions of all shards the same, also during a move.
@@ -79,8 +82,8 @@ async fn merge_all(server: ServerHandle) {
     }
 }
 
-/// Removes sites from the members of a range that have given it up, so that nothing is kept for them.
-fn forget_gone(server: &mut Server) {
+/// Removes the members that have given up a range, so that its WAL is no longer kept for them.
+fn remove_departed_members(server: &mut Server) {
     let Some(ranges) = &server.ranges else { return };
     for shard in server.shards.iter_mut().filter(|shard| shard.is_current()) {
         for (name, address) in shard.site.members() {
@@ -94,25 +97,26 @@ fn forget_gone(server: &mut Server) {
     }
 }
 
-/// Returns the next step to the wanted ranges. The last one can only be given up by a stop.
+/// Returns the next move towards the wanted ranges. The last range can only be given up by a stop.
 fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
     let ranges = ranges.as_ref()?;
-    let acquire = ranges
-        .wanted()
-        .iter()
-        .copied()
-        .find(|range| !shards.holds(*range))
-        .map(RangeMove::Acquire);
-    let is_over =
+    if let Some(range) = ranges.wanted().iter().find(|range| !shards.holds(**range)) {
+        return Some(RangeMove::Acquire(*range));
+    }
+    if !shards.has_several() {
+        return None;
+    }
+
+    let can_release =
         |range: &u16| !ranges.wanted().contains(range) && ranges.other_holder(*range).is_some();
-    let release = shards
+    shards
         .ranges()
         .into_iter()
-        .find(is_over)
-        .filter(|_| shards.has_several());
-    acquire.or(release.map(RangeMove::Release))
+        .find(can_release)
+        .map(RangeMove::Release)
 }
 
+/// Saves the ranges that the next start opens.
 fn save_held(config: &Config, held: &[u16]) -> Result<(), StartError> {
     let Some(holding) = &config.ranges else {
         return Ok(());
@@ -122,6 +126,7 @@ fn save_held(config: &Config, held: &[u16]) -> Result<(), StartError> {
         .map_err(|error| StartError::Data(config.data.clone(), error))
 }
 
+/// Opens the shard of a range, and adds it to the server.
 fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     let server = &mut *server.borrow_mut();
     let Global { config, logger, .. } = &server.global;
@@ -131,17 +136,19 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
         .site
         .set_eviction_settings(server.shards.first().site.eviction_settings());
     save_held(config, &[server.shards.ranges(), vec![range]].concat())?;
+
     for (kind, name, _) in server.global.broker.subscribers() {
         shard.site.audience_mut().note(kind, name, true);
     }
     server.global.tracking.configure(&mut shard.site);
     server.shards.add(shard);
+
     // The new shard needs the rules for scripts.
     server.read_users();
     // An ACL file that has become invalid since the start must not prevent a move.
-    server
-        .expect_users(range)
-        .unwrap_or_else(|error| server.global.logger.warn(error.to_string()));
+    if let Err(error) = server.expect_users(range) {
+        server.global.logger.warn(error.to_string());
+    }
     server.apply_event_filter();
     Ok(opened)
 }
@@ -150,16 +157,17 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
 async fn catch_up(shard: &ShardHandle) {
     let server = shard.server();
     while shard.get().is_ok_and(|shard| !shard.is_current()) {
-        if !server
+        let is_wanted = server
             .borrow()
             .ranges
             .as_ref()
-            .is_some_and(|ranges| ranges.wanted().contains(&shard.range()))
-        {
+            .is_some_and(|ranges| ranges.wanted().contains(&shard.range()));
+        if !is_wanted {
             return;
         }
         sleep(CHECK_INTERVAL).await;
     }
+
     wait_for_script(server).await;
     server.borrow_mut().share_with(shard.range());
     if let Ok(shard) = shard.get() {
@@ -179,6 +187,7 @@ async fn release(
     if !(is_drained && stop::give_stocks_away(shard).await? && stop::hand_over(shard).await?) {
         return Ok(());
     }
+
     // The shared log is not enough, because it can lose its end.
     let end = shard.get()?.wal.end();
     let mut is_taken_over = |shard: &Shard, _: &Global| {
@@ -193,7 +202,7 @@ async fn release(
     Ok(())
 }
 
-/// Ends a shard whose changes all are at another site.
+/// Closes a shard whose changes have all reached another site, and deletes its directory.
 async fn close(
     shard: &ShardHandle,
     tasks: &mut BTreeMap<u16, JoinHandle<()>>,
@@ -203,6 +212,7 @@ async fn close(
     let disk = shard.get()?.wal.disk().clone();
     let directory = shard.get()?.directory().to_owned();
     disk.finish().await;
+
     let range = shard.range();
     if let Some(tasks) = tasks.remove(&range) {
         tasks.abort();
@@ -210,6 +220,7 @@ async fn close(
     }
     let mut server = shard.server().borrow_mut();
     server.remove_shard(range);
+
     let Global { config, logger, .. } = &server.global;
     if let Err(error) = save_held(config, &server.shards.ranges()) {
         logger.warn(format!("the next start holds range {range} again: {error}"));

@@ -27,10 +27,10 @@ const SNAPSHOT_EVERY: u64 = 10_000;
 /// The size of the chunks in which a snapshot is made; clients are served between them.
 const CHUNK: usize = 256 << 10;
 
-/// The reserved field that marks the directory of a witness, which a site would take for an empty cluster.
+/// The reserved field that marks the directory of a witness. A site would mistake it for an empty cluster.
 const WITNESS: &[u8] = b"\0only votes";
 
-/// The result of opening a shard, beside the shard itself.
+/// The results of opening a shard, other than the shard itself.
 pub(crate) struct OpenedShard {
     pub(crate) range: u16,
     pub(crate) effects: NetworkEffects,
@@ -51,6 +51,7 @@ pub(crate) fn open_all(
         holding.forget_earlier(&config.data);
         holding.held(&config.data, holding.place)
     });
+
     let all = held
         .into_iter()
         .map(|range| open(config, port, range, logger, notes));
@@ -58,6 +59,7 @@ pub(crate) fn open_all(
     Ok(Shards::new(shards).zip(Some(opened)))
 }
 
+/// Reads a range, or all keys, from its directory.
 pub(crate) fn open(
     config: &Config,
     port: u16,
@@ -76,34 +78,34 @@ pub(crate) fn open(
         is_behind,
         notes: found,
     } = recover(config, &directory, fastrand::u64(..))?;
+
     notes.extend(found);
     notes.extend(foreign_dump(&directory).map(|dump| dump.to_string()));
     let failed = |error| StartError::Data(directory.clone(), error);
-    notes.extend(
-        content
-            .store
-            .check_starts()
-            .map_err(std::io::Error::other)
-            .map_err(failed)?,
-    );
+    let starts = content.store.check_starts().map_err(std::io::Error::other);
+    notes.extend(starts.map_err(failed)?);
+
     content.store.set_time(clock::wall());
     if config.ranges.is_some() {
         content.store.set_range();
     }
     content.store.set_policy(config.policy, config.samples);
     content.store.remember_ids(1000 * config.remember_ids);
+
     let is_new = content.store.version() == VersionVector::default();
     check_witness(config, &content.store, is_new)?;
     let mut site = Site::open(content, settings(config, port, &name), fastrand::u64(..));
     if is_new && config.is_witness() {
         site.set_metadata(WITNESS, b"1");
     }
+
     // Sites can have joined since the backup.
     let is_restored = is_behind && !is_new && !site.is_loading() && config.shared_log.is_none();
     let leaves = config.alone && (is_restored || site.members().len() > 1);
     if leaves {
         site.leave(fastrand::u64(1..));
     }
+
     let renamed = previous_name.filter(|previous_name| {
         let was_member = site.members().contains_key(NodeName::new(previous_name).as_str());
         if was_member && config.previous_site == PreviousSite::StaysWithWarning {
@@ -117,27 +119,27 @@ pub(crate) fn open(
         // It is not linked yet.
         let _ = site.forget(previous_name);
     }
+
     if is_new && !site.is_loading() {
-        // The founder of a cluster lacks nothing.
+        // The site that bootstraps a cluster cannot be behind.
         mark_behind(&Directory(directory.clone()), false).map_err(failed)?;
     } else if is_behind && !leaves {
         site.note_behind();
     }
+
     site.set_time(clock::now());
     let logger = logger.of_shard(config.ranges.as_ref().map(|_| range));
     let (shard, effects) = Shard::new(range, directory, lock, site, wal, logger);
-    Ok((
-        shard,
-        OpenedShard {
-            range,
-            effects,
-            is_renamed: renamed.is_some(),
-            has_open_metrics,
-        },
-    ))
+    let opened = OpenedShard {
+        range,
+        effects,
+        is_renamed: renamed.is_some(),
+        has_open_metrics,
+    };
+    Ok((shard, opened))
 }
 
-/// Refuses a witness on the directory of a site and the reverse, and a witness that would find no site.
+/// Fails if a witness has the directory of a site or the reverse, or if a witness has no way to find a site.
 fn check_witness(config: &Config, store: &Store, is_new: bool) -> Result<(), StartError> {
     let reason = match (config.is_witness(), store.reserved_field(WITNESS).is_some()) {
         (true, _) if is_new && config.peers.is_empty() && config.shared_log.is_none() => {
@@ -154,7 +156,7 @@ fn check_witness(config: &Config, store: &Store, is_new: bool) -> Result<(), Sta
     Err(StartError::Setting("witness".to_owned(), reason))
 }
 
-/// Completes a shard before the first client comes.
+/// Finishes the start of a shard, before the first client connects.
 pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Result<(), StartError> {
     let shard = ShardHandle::new(server, opened.range);
     if opened.is_renamed {
@@ -163,6 +165,7 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
             save_name(shard.directory(), shard.site.name().as_str())?;
         }
     }
+
     // Some changes of the WAL are only applied now. Clients must find them.
     let mut server = server.borrow_mut();
     server.tick(opened.range);
@@ -171,10 +174,16 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
         .map_err(|error| StartError::Users(error.into()))
 }
 
+/// Returns the settings of the site's state machine.
 fn settings(config: &Config, port: u16, site: &str) -> Settings {
     let direct = config.address(port);
     let never_waits = config.modes.contains(&(Vec::new(), Mode::Local));
     let defaults = presets().filter(|preset| preset.is_default && !never_waits);
+
+    // Only a site without peers or a shared log bootstraps a cluster on its own.
+    let cluster = NonZeroU64::new(fastrand::u64(1..));
+    let is_alone = config.peers.is_empty() && config.shared_log.is_none();
+
     Settings {
         address: config
             .shared_log
@@ -182,8 +191,7 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
             .map(|log| log.address_of(site, &direct))
             .unwrap_or(direct),
         peers: config.peers.clone(),
-        cluster: NonZeroU64::new(fastrand::u64(1..))
-            .filter(|_| config.peers.is_empty() && config.shared_log.is_none()),
+        cluster: if is_alone { cluster } else { None },
         initial_modes: defaults
             .map(|preset| (preset.prefix.into(), preset.mode))
             .collect(),

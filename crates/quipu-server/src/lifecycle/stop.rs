@@ -40,7 +40,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 /// A stop's timeout for a script, departing clients, the site that takes its stocks, and the shared log.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time without a command after which no client is left.
+/// The time without a command after which all clients are assumed to have left.
 const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
 /// The file in a data directory with the requests that a stop could not drain.
@@ -54,24 +54,26 @@ const STOCKS_STAY: &str =
     "no linked site can take the stocks: their units cannot be sold until this server starts again";
 
 /// Recalls the requests of a shard that gets no new ones, and waits until their clients have the results. The
-/// other blocked clients are redirected, or go on waiting. Returns false if some results have not arrived.
+/// other blocked clients are redirected, or keep waiting. Returns false if some results have not arrived.
 pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, ShardMoved> {
     shard.get()?.site.recall_requests();
     shard.get()?.notify_progress();
+
     let mut linked = clock::instant();
-    let mut is_over = |shard: &Shard, _: &Global| {
+    let mut is_done = |shard: &Shard, _: &Global| {
         if shard.site.undrained_requests().any(|is_linked| is_linked) {
             linked = clock::instant();
         }
         shard.site.undrained_requests().next().is_none() || linked.elapsed() >= RELINK_TIMEOUT
     };
-    shard.poll_until(DRAIN_TIMEOUT, &mut is_over).await;
+    shard.poll_until(DRAIN_TIMEOUT, &mut is_done).await;
     let undrained = shard.get()?.site.undrained_requests().count();
+
     if redirects {
         shard.get()?.requests.redirect_blocked();
     }
     let mut are_served = |shard: &Shard, _: &Global| {
-        let are_released = !shard.has_held_replies() || shard.wal.disk().has_problem();
+        let are_released = !shard.has_held_replies() || shard.wal.disk().has_error();
         !shard.requests.has_answers()
             && are_released
             && (!redirects || shard.requests.blocked_clients() == 0)
@@ -86,6 +88,7 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let successor = shard.get()?.site.hand_over(clock::now());
     shard.with(Shard::commit)?;
     let end = shard.get()?.wal.end();
+
     let behind = |site: &Site| {
         let peers = site
             .peers()
@@ -96,20 +99,22 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
             .map(|(name, _)| name.to_string())
             .collect::<Vec<_>>()
     };
-    let mut is_over = |shard: &Shard, _: &Global| {
-        behind(&shard.site).is_empty() || shard.wal.disk().has_problem() || shard.site.is_loading()
+    let mut is_done = |shard: &Shard, _: &Global| {
+        behind(&shard.site).is_empty() || shard.wal.disk().has_error() || shard.site.is_loading()
     };
-    if !shard.poll_until(HANDOVER_TIMEOUT, &mut is_over).await {
+    if !shard.poll_until(HANDOVER_TIMEOUT, &mut is_done).await {
         let shard = shard.get()?;
         let names = behind(&shard.site).join(", ");
         shard.logger.warn(format!(
             "the latest changes of this site have not reached {names}"
         ));
     }
+
     shard.with(Shard::commit)?;
     let lag = |shard: &Shard, global: &Global| {
-        (global.config.shared_log.is_some() && shard.site.known_to_shared_log().is_some())
-            .then(|| shard.shared_log_lag())
+        let is_connected =
+            global.config.shared_log.is_some() && shard.site.known_to_shared_log().is_some();
+        is_connected.then(|| shard.shared_log_lag())
     };
     shard
         .poll_until(STEP_TIMEOUT, &mut |shard, global| {
@@ -124,14 +129,15 @@ pub(super) async fn transfer_leadership(shard: &ShardHandle) -> Result<(), Shard
     let Some(successor) = shard.with(Shard::transfer_leadership)? else {
         return Ok(());
     };
-    let mut is_over = |shard: &Shard, _: &Global| {
+
+    let mut is_done = |shard: &Shard, _: &Global| {
         shard
             .election
             .linked_leader()
             .is_some_and(|leader| leader != shard.site.name())
             || shard.site.leadership().is_none()
     };
-    if !shard.poll_until(TRANSFER_TIMEOUT, &mut is_over).await {
+    if !shard.poll_until(TRANSFER_TIMEOUT, &mut is_done).await {
         shard.get()?.logger.warn(format!(
             "{successor} has not taken over as the leader: an election follows"
         ));
@@ -141,20 +147,22 @@ pub(super) async fn transfer_leadership(shard: &ShardHandle) -> Result<(), Shard
 
 /// Redirects the clients to other holders of the keys, and waits for them. Returns false if they stay.
 async fn redirect_clients(server: &ServerHandle) -> bool {
-    if !server
+    let can_leave = server
         .borrow_mut()
         .ranges
         .as_mut()
-        .is_some_and(Ranges::leave)
-    {
+        .is_some_and(Ranges::leave);
+    if !can_leave {
         return false;
     }
     discovery::announce_now(server).await;
+
     let begin = clock::instant();
     let mut commands = u64::MAX;
     while begin.elapsed() < STEP_TIMEOUT {
-        let now = server.borrow().global.counters.commands;
-        if std::mem::replace(&mut commands, now) == now {
+        let previous = commands;
+        commands = server.borrow().global.counters.commands;
+        if commands == previous {
             break;
         }
         sleep(QUIET_PERIOD).await;
@@ -162,16 +170,16 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
     true
 }
 
-/// Gives all stock units to another site, or nobody could sell them. Returns false if none can take them.
+/// Gives all stock units to another site, since nobody could sell them otherwise. Returns false if none can take them.
 pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
     while begin < shard.get()?.site.cell_count() {
-        let cells = begin
-            ..begin
-                .saturating_add(CELLS_PER_TURN)
-                .min(shard.get()?.site.cell_count());
-        begin = cells.end;
-        let are_given = shard.get()?.site.give_stocks_away(cells);
+        let end = begin
+            .saturating_add(CELLS_PER_TURN)
+            .min(shard.get()?.site.cell_count());
+        let are_given = shard.get()?.site.give_stocks_away(begin..end);
+        begin = end;
+
         shard.with(Shard::commit)?;
         if !are_given {
             return Ok(false);
@@ -190,6 +198,7 @@ async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
             "the home has not answered {count} requests: {UNDRAINED}"
         ));
     }
+
     let begin = clock::instant();
     // A new server announces its ranges before it has links.
     while has_replacement && !give_stocks_away(&shard).await? {
@@ -199,6 +208,7 @@ async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
         }
         sleep(QUIET_PERIOD).await;
     }
+
     transfer_leadership(&shard).await?;
     shard.get()?.site.close_to_requests();
     hand_over(&shard).await
@@ -209,9 +219,10 @@ async fn close_clients(server: &ServerHandle) {
     server.borrow_mut().global.pause.until_stop(true);
     // Responses over HTTP pass through several tasks.
     sleep(POLL_INTERVAL).await;
+
     let last = server.borrow().global.clients.last_id();
     let mut remaining = 0;
-    let mut is_over = || {
+    let mut is_done = || {
         let server = server.borrow();
         let clients = server
             .global
@@ -225,9 +236,10 @@ async fn close_clients(server: &ServerHandle) {
             client.kill();
         }
         remaining = clients.count();
-        remaining == 0 || server.shards.first().wal.disk().has_problem()
+        remaining == 0 || server.shards.first().wal.disk().has_error()
     };
-    if !poll_until(FLUSH_TIMEOUT, &mut is_over).await {
+
+    if !poll_until(FLUSH_TIMEOUT, &mut is_done).await {
         server.borrow().global.logger.warn(format!(
             "{remaining} clients have not read their last replies"
         ));
@@ -236,14 +248,14 @@ async fn close_clients(server: &ServerHandle) {
 
 /// Reads the requests that the previous stop could not drain.
 fn load_orphans(shard: &mut Shard) {
-    let problem = match fs::read(shard.directory().join(ORPHANS)) {
+    let error = match fs::read(shard.directory().join(ORPHANS)) {
         Ok(bytes) if shard.site.adopt_orphans(&bytes, &shard.wal) => return,
         Ok(_) => "it is damaged".to_owned(),
         Err(error) if error.kind() == ErrorKind::NotFound => return,
         Err(error) => error.to_string(),
     };
     shard.logger.warn(format!(
-        "cannot read `{ORPHANS}`, so jobs may be lost: {problem}"
+        "cannot read `{ORPHANS}`, so jobs may be lost: {error}"
     ));
 }
 
@@ -256,11 +268,12 @@ fn save_orphans(shard: &Shard) {
             .and_then(|()| file.sync())
             .and_then(|()| directory.sync())
     };
-    if let Err(error) = shard
-        .site
-        .save_orphans()
-        .map_or_else(|| directory.remove(ORPHANS), save)
-    {
+
+    let result = match shard.site.save_orphans() {
+        Some(bytes) => save(bytes),
+        None => directory.remove(ORPHANS),
+    };
+    if let Err(error) = result {
         shard
             .logger
             .warn(format!("cannot write `{ORPHANS}`: {error}"));
@@ -301,17 +314,20 @@ pub(crate) async fn wait(
     server.borrow_mut().shards.iter_mut().for_each(load_orphans);
     let stop = Rc::clone(&server.borrow().stop);
     tokio::select! { () = signal => {}, () = stop.notified() => {} }
+
     let has_replacement = redirect_clients(server).await;
     // Writes that are acknowledged from now on could not reach the other sites any more.
     server.borrow_mut().global.pause.until_stop(false);
+
     // Links and commits wait for a script. If it keeps the server busy, the stop drops it with its changes.
-    let mut is_over = || {
+    let mut is_done = || {
         let Server {
             global, tunables, ..
         } = &*server.borrow();
         !global.script.is_paused() || global.script.busy(tunables.script_timeout).is_some()
     };
-    poll_until(STEP_TIMEOUT, &mut is_over).await;
+    poll_until(STEP_TIMEOUT, &mut is_done).await;
+
     let shards: Vec<_> = server
         .borrow()
         .shards
@@ -335,10 +351,12 @@ pub(crate) async fn wait(
         }
         close_clients(server).await;
     }
+
     for shard in &shards {
         // A shard that has just moved away has no links.
         _ = disconnect(shard).await;
     }
+
     let mut result = Ok(());
     for shard in &shards {
         result = sync_wal(shard).await.and(result);
@@ -353,13 +371,12 @@ pub(crate) fn signal() -> impl Future<Output = ()> {
     let size = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()));
     // As in Redis, a closed terminal or a log rotation does not end the server.
     let hangup = signal(SignalKind::hangup());
-    let signals = (
-        signal(SignalKind::interrupt()),
-        signal(SignalKind::terminate()),
-    );
+    let interrupt = signal(SignalKind::interrupt());
+    let terminate = signal(SignalKind::terminate());
+
     async move {
         let _handled = (size, hangup);
-        let (Ok(mut interrupt), Ok(mut terminate)) = signals else {
+        let (Ok(mut interrupt), Ok(mut terminate)) = (interrupt, terminate) else {
             return;
         };
         tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }

@@ -16,6 +16,7 @@ use crate::clock;
 /// Size of the chunks in which the result is read, in bytes.
 const CHUNK: usize = 128 << 10;
 
+/// The local implementation of a server command.
 type Emulation = fn(&mut Scratch, &[&[u8]], &mut Replies) -> Result<(), ErrorReply>;
 
 /// The server's commands that an import sends.
@@ -35,7 +36,7 @@ const COMMANDS: [(&str, Emulation); 7] = [
     ("publish", |_, _, _| Ok(())),
 ];
 
-/// Parses the number of a database. No database has the number of an invalid one.
+/// Parses a database number. An invalid one becomes `usize::MAX`, which no database has.
 fn number(arg: &[u8]) -> usize {
     String::from_utf8_lossy(arg).parse().unwrap_or(usize::MAX)
 }
@@ -64,6 +65,7 @@ impl Scratch {
         }
     }
 
+    /// Executes a command, and queues its reply for [`Self::receive`].
     pub(super) fn send(&mut self, args: &[&[u8]]) {
         let mut out = Replies::default();
         if let Err(error) = self.execute(args, &mut out) {
@@ -81,6 +83,7 @@ impl Scratch {
         {
             return run(self, &args[1..], out);
         }
+
         let database = self.store.database(self.database)?;
         quipu_store::execute(&mut self.store, database, args, out);
         Ok(())
@@ -93,6 +96,7 @@ impl Scratch {
         if call.is_empty() {
             return Ok(());
         }
+
         let database = self.store.database(number(database))?;
         Ok(quipu_store::replay(&mut self.store, database, call)?)
     }
@@ -111,11 +115,12 @@ impl Scratch {
         self.replies.pop_front().unwrap_or(Reply::Null)
     }
 
+    /// Returns the content as an RDB file.
     pub(super) fn into_file(mut self) -> io::Result<impl Read> {
         self.store.begin_save();
         let mut head = Vec::new();
         Writer::new(&mut head)?;
-        Ok(Saved {
+        Ok(RdbStream {
             store: self.store,
             chunk: head.into(),
         })
@@ -123,12 +128,12 @@ impl Scratch {
 }
 
 /// An RDB file that is made while it is read.
-struct Saved {
+struct RdbStream {
     store: Store,
     chunk: VecDeque<u8>,
 }
 
-impl Read for Saved {
+impl Read for RdbStream {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         while self.chunk.is_empty()
             && let Some((chunk, is_last)) = self.store.save_chunk(CHUNK)

@@ -25,18 +25,21 @@ pub(crate) async fn exchange(
     let Some(subject) = session.engine.directory() else {
         return Ok(());
     };
+
     let mut announcements = session
         .engine
         .client()
         .subscribe(subject.clone())
         .await
         .map_err(failed(FAILED))?;
+
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let is_due = |server: &Server| {
         server.shards.first().range() == shard.range()
             || server.ranges.as_ref().is_some_and(Ranges::lacks_echo)
     };
+
     loop {
         tokio::select! {
             _ = ticks.tick() => if is_due(&shard.server().borrow()) {
@@ -51,15 +54,15 @@ pub(crate) async fn exchange(
 }
 
 fn receive(server: &mut Server, announcement: &[u8]) {
-    if let Some(count) = server
-        .ranges
-        .as_mut()
-        .and_then(|ranges| ranges.receive(announcement, &mut server.global.broker))
-    {
-        let problem = format!(
+    let Some(ranges) = &mut server.ranges else {
+        return;
+    };
+
+    if let Some(count) = ranges.receive(announcement, &mut server.global.broker) {
+        let error = format!(
             "a server on this shared log was started with --ranges {count}: all need the same number"
         );
-        server.global.logger.link_state("other ranges", &problem);
+        server.global.logger.link_state("other ranges", &error);
     }
 }
 
@@ -67,7 +70,7 @@ fn receive(server: &mut Server, announcement: &[u8]) {
 async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), NatsError> {
     let announcement = {
         let mut server = server.borrow_mut();
-        let whole = server
+        let current = server
             .shards
             .iter()
             .filter(|shard| shard.is_current())
@@ -77,8 +80,9 @@ async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), Na
         server
             .ranges
             .as_mut()
-            .map(|ranges| ranges.announce(whole, held))
+            .map(|ranges| ranges.announce(current, held))
     };
+
     if let (Some(announcement), Some(subject)) = (announcement, session.engine.directory()) {
         let sent = session
             .engine
@@ -89,6 +93,7 @@ async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), Na
     Ok(())
 }
 
+/// Announces the ranges of this server at once, and waits briefly until NATS has the announcement.
 pub(crate) async fn announce_now(server: &ServerHandle) {
     let session = server.borrow().shards.first().nats();
     if let Some(session) = session {

@@ -88,6 +88,7 @@ pub(crate) async fn accept(
         }
     };
     shard.get()?.site.note_hello(&theirs, clock::now());
+
     let is_trusted = matches!(
         transport,
         Transport::SharedLog
@@ -97,16 +98,18 @@ pub(crate) async fn accept(
             }))
     );
     if shard.global().config.tls.cluster == TlsRule::Yes && !is_trusted {
-        let problem =
+        let error =
             "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
-        shard.get()?.logger.link_state(&theirs.site, problem);
+        shard.get()?.logger.link_state(&theirs.site, error);
         return Err(ErrorKind::PermissionDenied.into());
     }
+
     let binding = transport.binding();
     let secret = secret(&shard, &theirs);
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     let ours = shard.get()?.site.hello(fastrand::u128(..), answer);
     send(&mut writer, &ByteBuf::from(ours.encode())).await?;
+
     let answer: ByteBuf = receive(&mut reader, MAX_HELLO).await?;
     // The other end receives no content unless it knows the secret.
     if answer != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
@@ -115,7 +118,8 @@ pub(crate) async fn accept(
             "a site without the cluster's secret",
         ));
     }
-    if is_roll_call(&shard, &ours, &theirs) {
+
+    if ends_after_hellos(&shard, &ours, &theirs) {
         return Ok(());
     }
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
@@ -123,48 +127,49 @@ pub(crate) async fn accept(
 
 /// Connects to a site and stays linked until one end stops. Returns an error if no link begins.
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
-    let ours = (
-        shard.get()?.site.hello(fastrand::u128(..), Vec::new()),
-        clock::now(),
-    );
+    let ours = shard.get()?.site.hello(fastrand::u128(..), Vec::new());
+    let sent_at = clock::now();
+
     let tunnel_address = SharedLog::parse(address);
-    if let Some((site, _)) = tunnel_address.filter(|_| shard.global().config.shared_log.is_some()) {
-        let (reader, writer) = tunnel::dial(&shard, site, ours.0.encode()).await?;
+    if let Some((site, _)) = tunnel_address
+        && shard.global().config.shared_log.is_some()
+    {
+        let (reader, writer) = tunnel::dial(&shard, site, ours.encode()).await?;
         return authenticate(
             shard,
             address,
-            (reader, writer),
+            reader,
+            writer,
             Transport::SharedLog,
             &ours,
+            sent_at,
         )
         .await;
     }
-    let (reader, mut writer) = connect(
-        shard.server(),
-        tunnel_address.map_or(address, |(_, direct)| direct),
-    )
-    .await?;
+
+    let direct = tunnel_address.map_or(address, |(_, direct)| direct);
+    let (reader, mut writer) = connect(shard.server(), direct).await?;
     writer
-        .write_all(&encode(&[COMMAND, &ours.0.encode()]))
+        .write_all(&encode(&[COMMAND, &ours.encode()]))
         .await?;
     writer.flush().await?;
     let transport = Transport::Socket(reader.session().copied());
-    authenticate(shard, address, (reader, writer), transport, &ours).await
+    authenticate(shard, address, reader, writer, transport, &ours, sent_at).await
 }
 
-/// Exchanges proofs with a site that has this one's hello, made at `asked`. Stays linked until one end stops.
+/// Exchanges proofs with a site that has received this one's hello. Stays linked until one end stops.
 async fn authenticate(
     shard: ShardHandle,
     address: &str,
-    (mut reader, mut writer): (
-        impl AsyncRead + Unpin,
-        impl AsyncWrite + Send + Unpin + 'static,
-    ),
+    mut reader: impl AsyncRead + Unpin,
+    mut writer: impl AsyncWrite + Send + Unpin + 'static,
     transport: Transport,
-    (ours, asked): &(Hello, Now),
+    ours: &Hello,
+    sent_at: Now,
 ) -> io::Result<()> {
     let _connection = shard.get()?.links.connection();
     let binding = transport.binding();
+
     let theirs: ByteBuf =
         receive(&mut reader, MAX_HELLO)
             .await
@@ -183,27 +188,29 @@ async fn authenticate(
             })?;
     let theirs = read_hello(&theirs)?;
     shard.get()?.site.note_hello(&theirs, clock::now());
+
     let secret = secret(&shard, &theirs);
     if theirs.proof != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
-        let problem = "the site does not have the cluster's secret";
-        return Err(io::Error::new(ErrorKind::PermissionDenied, problem));
+        let error = "the site does not have the cluster's secret";
+        return Err(io::Error::new(ErrorKind::PermissionDenied, error));
     }
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     send(&mut writer, &ByteBuf::from(answer)).await?;
+
     shard.get()?.logger.forget(SharedLog::shown(address));
     shard
         .get()?
         .site
-        .note_answer(address, &theirs, *asked, clock::now());
-    if is_roll_call(&shard, ours, &theirs) {
+        .note_answer(address, &theirs, sent_at, clock::now());
+    if ends_after_hellos(&shard, ours, &theirs) {
         return Ok(());
     }
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
-/// Returns true if a connection ends after the hellos, without a problem: it is between two sites that are
-/// founding their cluster, or from a site to its own address in a list of all sites.
-fn is_roll_call(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> bool {
+/// Returns true if a connection ends after the hellos, without an error: it is between two sites that are
+/// bootstrapping their cluster, or from a site to its own address in a list of all sites.
+fn ends_after_hellos(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> bool {
     ours.founding != 0 && ours.founding == theirs.founding
         || ours.incarnation == theirs.incarnation && shard.global().config.peers.len() > 1
 }
@@ -220,10 +227,12 @@ pub(crate) async fn connect(
         socket.set_nodelay(true)?;
         io::Result::Ok(socket)
     };
+
     let socket = begin().await?;
     let Some(connector) = connector else {
         return Ok(plain(socket));
     };
+
     match with_timeout(connector.connect(name_of(address), socket)).await {
         Ok(stream) => encrypted(stream.into()),
         Err(_) if rule == TlsRule::Optional => Ok(plain(begin().await?)),
@@ -250,11 +259,11 @@ fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
 fn secret(shard: &ShardHandle, theirs: &Hello) -> Option<String> {
     let Config { secret, legacy, .. } = &shard.global().config;
     let is_first_release = theirs.formats == (Hello::BEGIN, Hello::BEGIN);
-    legacy
-        .secret
-        .clone()
-        .filter(|_| is_first_release)
-        .or_else(|| secret.clone())
+    if is_first_release && legacy.secret.is_some() {
+        legacy.secret.clone()
+    } else {
+        secret.clone()
+    }
 }
 
 /// Exchanges messages until one end stops. If a reason prevents the link, both ends report it.
@@ -273,6 +282,7 @@ async fn run(
         sleep(3 * HEARTBEAT_INTERVAL).await;
         linked = shard.get()?.site.link(theirs);
     }
+
     let mut writer = shard.global().keepalives.share(writer);
     let mut batch = WriteBatch::default();
     let result = match linked {
@@ -295,6 +305,7 @@ async fn run(
         }
         Err(reason) => Err(link_error(reason)),
     };
+
     let Err(error) = result else { return Ok(()) };
     log_end(
         &mut shard.get()?.logger,
@@ -302,12 +313,13 @@ async fn run(
         begin.elapsed(),
         &error,
     );
+
     if error.kind() == ErrorKind::InvalidInput {
         // The reason can get lost if the connection is closed before the other end has read it.
         let send_reason = async {
-            let problem = Message::Problem(&error.to_string()).encode();
+            let error = Message::Problem(&error.to_string()).encode();
             writer.write_all(batch.rest()).await?;
-            writer.write_all(&frame(Vec::new(), &problem)?).await?;
+            writer.write_all(&frame(Vec::new(), &error)?).await?;
             writer.shutdown().await?;
             copy(&mut reader, &mut sink()).await
         };
@@ -317,10 +329,15 @@ async fn run(
     Ok(())
 }
 
+/// Logs the error that has ended the link to a site. `time` is how long the link lasted.
 fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
-    if time > SILENCE || logger.is(site, IN_SYNC) || logger.is(site, CLOCKS_DIFFER) {
+    if time > SILENCE
+        || logger.has_link_state(site, IN_SYNC)
+        || logger.has_link_state(site, CLOCKS_DIFFER)
+    {
         logger.forget(site);
     }
+
     // If the other site has only stopped, the next attempt to connect finds the reason.
     if !matches!(
         error.kind(),
@@ -330,6 +347,7 @@ fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
     }
 }
 
+/// Connects to each address that a shard asks for, and logs the failures.
 pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedReceiver<String>) {
     while let Some(address) = addresses.recv().await {
         let shard = shard.clone();
@@ -337,6 +355,7 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
             let Err(error) = dial(shard.clone(), &address).await else {
                 return;
             };
+
             let is_tunnel =
                 shard.global().config.shared_log.is_some() && SharedLog::parse(&address).is_some();
             if let Ok(mut shard) = shard.get()
@@ -362,18 +381,17 @@ fn is_expected(shard: &Shard, error: &io::Error) -> bool {
 /// Announces the stop to peers, after queued messages. Returns once they acknowledge, or on a timeout.
 pub(crate) async fn close_all(shard: &ShardHandle) -> Result<(), ShardMoved> {
     shard.get()?.links.all_mut().for_each(Link::announce_stop);
+
     let mut is_drained = |shard: &Shard, global: &Global| {
         !shard.links.all().any(|link| link.is_draining(IDLE_TIMEOUT))
             && !shard.feeds(global).any(Feed::is_draining)
     };
     shard.poll_until(CLOSE_TIMEOUT, &mut is_drained).await;
     shard.with(|shard, global| shard.end_publishing(global))?;
+
     let shard = shard.get()?;
-    for (name, count) in shard
-        .links
-        .iter()
-        .map(|(name, link)| (name, link.undelivered()))
-    {
+    for (name, link) in shard.links.iter() {
+        let count = link.undelivered();
         if count > 0 {
             shard.logger.warn(format!(
                 "the stop drops up to {count} published messages for {name}"

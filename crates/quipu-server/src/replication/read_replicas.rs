@@ -1,7 +1,7 @@
 //! Published messages for read replicas.
 //!
-//! A site sends one batch at a time, and waits until NATS has processed it. Nobody knows the read replicas,
-//! so they cannot slow a publisher down. One that misses a batch disconnects its subscribers.
+//! A site sends one batch at a time, and waits until NATS has processed it. Sites do not know the read replicas,
+//! so these cannot slow a publisher down. One that misses a batch disconnects its subscribers.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -63,12 +63,14 @@ struct BatchSender<'a> {
     min_round_trip: u64,
 }
 
+/// Sends published messages to the read replicas, until the session fails.
 pub(crate) async fn publish_all(
     shard: ShardHandle,
     session: Rc<NatsSession>,
 ) -> Result<(), NatsError> {
     let feed = Rc::clone(shard.get()?.read_replicas());
     let site = shard.get()?.site.name();
+
     let inbox = session.engine.client().new_inbox();
     let replies = session
         .engine
@@ -84,11 +86,13 @@ pub(crate) async fn publish_all(
         limit: MIN_BATCH,
         min_round_trip: u64::MAX,
     };
+
     feed.resume();
     loop {
         shard.with(|shard, global| shard.update_congestion(global))?;
         feed.ready().await;
         wait_for_script(shard.server()).await;
+
         let format = shard.get()?.site.format();
         // Each batch has a stamp, because a read replica can begin to listen at any time.
         let stamp = shard.with(|shard, global| {
@@ -97,6 +101,7 @@ pub(crate) async fn publish_all(
         })?;
         let messages = feed.take(sender.limit, stamp.into_iter().collect());
         let waiting = feed.len();
+
         let has_receiver = if format >= BATCH_FORMAT {
             sender.send_batches(site.as_str(), &messages).await?
         } else {
@@ -104,35 +109,31 @@ pub(crate) async fn publish_all(
             for message in messages.iter().filter(|message| !fits(message)) {
                 feed.note_dropped(message, shard.global().broker.channels());
             }
-            sender
-                .send(
-                    messages
-                        .iter()
-                        .filter(fits)
-                        .map(|message| message.to_vec())
-                        .collect(),
-                )
-                .await?
+            let messages = messages.iter().filter(fits).map(|message| message.to_vec());
+            sender.send(messages.collect()).await?
         };
         feed.set_has_receiver(has_receiver);
+
         // Messages that are older than every read replica's subscription need not be sent.
-        for _ in 0..if has_receiver {
+        let done = if has_receiver {
             messages.len()
         } else {
             waiting
-        } {
+        };
+        for _ in 0..done {
             feed.acknowledge();
         }
     }
 }
 
 impl BatchSender<'_> {
-    /// Returns false if no read replica listens.
+    /// Sends messages in batches of the current size. Returns false if no read replica listens.
     async fn send_batches(&mut self, site: &str, messages: &[Rc<[u8]>]) -> Result<bool, NatsError> {
         let content = messages
             .iter()
             .try_fold(Vec::new(), |content, message| frame(content, message));
         let content = content.map_err(failed(FAILED))?;
+
         let mut sent = 0;
         while let Some(part) = content[sent..].chunks(self.limit).next() {
             let is_first = sent == 0;
@@ -146,12 +147,9 @@ impl BatchSender<'_> {
                 bytes: Bytes::new(part),
             };
             self.number += 1;
-            if !self
-                .send(vec![
-                    postcard::to_extend(&batch, vec![TAG]).map_err(failed(FAILED))?,
-                ])
-                .await?
-            {
+
+            let message = postcard::to_extend(&batch, vec![TAG]).map_err(failed(FAILED))?;
+            if !self.send(vec![message]).await? {
                 return Ok(false);
             }
         }
@@ -168,6 +166,7 @@ impl BatchSender<'_> {
             .wait(self.confirm(engine.client(), messages))
             .await?;
         engine.traffic().confirm(size);
+
         let time = steady() - begin;
         self.min_round_trip = self.min_round_trip.min(time);
         if time > self.min_round_trip + MAX_DELAY {
@@ -178,7 +177,9 @@ impl BatchSender<'_> {
         Ok(has_receiver)
     }
 
-    /// NATS handles a connection's messages in order, so one to this site's inbox confirms the earlier.
+    /// Publishes messages, and waits until NATS has processed them. Returns false if none had a receiver.
+    ///
+    /// NATS handles a connection's messages in order, so one to this site's own inbox confirms the earlier ones.
     async fn confirm(
         &mut self,
         client: &Client,
@@ -186,6 +187,7 @@ impl BatchSender<'_> {
     ) -> Result<bool, NatsError> {
         let count = messages.len();
         let mut unreceived = 0;
+
         for message in messages {
             let sent = client.publish_with_reply(
                 subject(self.session),
@@ -198,6 +200,7 @@ impl BatchSender<'_> {
             .publish(self.inbox.clone(), Vec::new().into())
             .await
             .map_err(failed(FAILED))?;
+
         while let Some(reply) = self.replies.next().await {
             if reply.status != Some(StatusCode::NO_RESPONDERS) {
                 return Ok(unreceived == 0 || unreceived < count);
@@ -218,29 +221,29 @@ struct Publisher {
 }
 
 impl Publisher {
-    /// Adds a batch. Returns false if an earlier one is lost, and the content that is complete.
+    /// Adds a batch. Returns whether nothing was lost before it, and the content that is now complete.
     fn add(&mut self, batch: &PublishedBatch<'_>, now: u64) -> (bool, Vec<u8>) {
         let is_next = self
             .next
             .is_none_or(|next| [0, next].contains(&batch.number));
-        let is_whole = is_next && batch.is_first == self.partial.is_empty();
+        let is_intact = is_next && batch.is_first == self.partial.is_empty();
         self.next = Some(batch.number + 1);
         self.last_part = now;
+
         let fits = self.partial.len() + batch.bytes.len() <= MAX_MESSAGE;
-        if !is_whole || !fits {
+        if !is_intact || !fits {
             self.partial = Vec::new();
         }
         if batch.is_first || !self.partial.is_empty() {
             self.partial.extend_from_slice(batch.bytes);
         }
-        (
-            is_whole && fits,
-            if batch.is_last {
-                std::mem::take(&mut self.partial)
-            } else {
-                Vec::new()
-            },
-        )
+
+        let complete = if batch.is_last {
+            std::mem::take(&mut self.partial)
+        } else {
+            Vec::new()
+        };
+        (is_intact && fits, complete)
     }
 }
 
@@ -256,9 +259,11 @@ pub(crate) async fn receive_all(
         .subscribe(subject(&session))
         .await
         .map_err(failed(FAILED))?;
+
     if was_down {
         shard.global().broker.channels().disconnect_all();
     }
+
     let mut sources: BTreeMap<String, Publisher> = BTreeMap::new();
     while let Some(message) = messages.next().await {
         let disconnect_all = || shard.global().broker.channels().disconnect_all();
@@ -267,6 +272,7 @@ pub(crate) async fn receive_all(
                 shard.receive_published(global, NodeName::new(site), message.to_vec());
             })
         };
+
         let now = steady();
         let Some(batch) = message.payload.strip_prefix(&[TAG]) else {
             // A single message names no site, and has no stamp.
@@ -277,17 +283,19 @@ pub(crate) async fn receive_all(
             disconnect_all();
             continue;
         };
+
         let count = sources.len();
         sources
             .retain(|_, source| source.partial.is_empty() || now < source.last_part + PART_TIMEOUT);
         let has_timed_out = sources.len() < count;
-        let (is_whole, content) = sources
+        let (is_intact, content) = sources
             .entry(batch.site.to_owned())
             .or_default()
             .add(&batch, now);
-        if has_timed_out || !is_whole {
+        if has_timed_out || !is_intact {
             disconnect_all();
         }
+
         let mut rest = &content[..];
         while let Some((length, more)) = rest.split_first_chunk()
             && let Some((message, more)) =

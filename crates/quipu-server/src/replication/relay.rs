@@ -38,6 +38,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// The time for which the dropped messages of a server that is gone are remembered, in milliseconds.
 const ROUTE_TIMEOUT: u64 = 600_000;
 
+/// Spawns a task for each new route to another server.
 pub(crate) async fn relay_all(server: ServerHandle) {
     loop {
         let (routes, added) = server.borrow_mut().global.broker.take_new_routes();
@@ -51,14 +52,15 @@ pub(crate) async fn relay_all(server: ServerHandle) {
 /// Serves a route until its server has been gone for long. A connection outlasts missing announcements.
 async fn relay(server: ServerHandle, route: Rc<Route>) {
     let feed = &route.feed;
-    let mut known = steady();
-    let place = format!("{} for published messages", route.address);
+    let mut last_seen = steady();
+    let log_name = format!("{} for published messages", route.address);
     let connection = RelayConnection {
         server: &server,
         feed,
-        place: &place,
+        log_name: &log_name,
         progress: Cell::new(0),
     };
+
     loop {
         feed.ready().await;
         let is_known = server
@@ -69,7 +71,7 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
         feed.set_has_receiver(is_known);
         if is_known {
             let Err(error) = connection.run(&route.address).await;
-            known = steady();
+            last_seen = steady();
             // The other server may close an idle connection.
             if feed.is_idle() {
                 continue;
@@ -78,16 +80,18 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
                 .borrow_mut()
                 .global
                 .logger
-                .link_state(&place, &error.to_string());
-        } else if steady() >= known + ROUTE_TIMEOUT {
+                .link_state(&log_name, &error.to_string());
+        } else if steady() >= last_seen + ROUTE_TIMEOUT {
             break;
         }
+
         feed.interrupt(true, server.borrow().global.broker.channels());
         server.borrow_mut().global.broker.measure_routes();
         sleep(RETRY_INTERVAL).await;
     }
+
     let mut server = server.borrow_mut();
-    server.global.logger.forget(&place);
+    server.global.logger.forget(&log_name);
     server.global.broker.remove_route(&route.address);
 }
 
@@ -95,8 +99,8 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
 struct RelayConnection<'a> {
     server: &'a ServerHandle,
     feed: &'a Feed,
-    /// The name under which problems are logged.
-    place: &'a str,
+    /// The name under which errors are logged.
+    log_name: &'a str,
     /// The number of writes and replies, to detect silence.
     progress: Cell<u64>,
 }
@@ -109,15 +113,17 @@ impl RelayConnection<'_> {
             || encode(&["PING"]),
             |password| encode(&["AUTH", &password]),
         );
+
         let (reader, mut writer) = handshake::connect(self.server, address).await?;
         let mut reader = BufReader::new(reader);
         let greet = async {
             writer.write_all(&greeting).await?;
             writer.flush().await?;
-            reply(&mut reader).await
+            read_reply(&mut reader).await
         };
         // After an error, the replies to the messages show whether they are accepted.
         with_timeout(greet).await?;
+
         self.feed.resume();
         self.server.borrow_mut().global.broker.measure_routes();
         tokio::select! {
@@ -133,24 +139,25 @@ impl RelayConnection<'_> {
             self.feed.ready().await;
             wait_for_script(self.server).await;
             let stamps = new_stamps(&mut self.server.borrow_mut(), &mut sent_stamps);
+
             let mut commands = Vec::new();
             for message in self.feed.take(BATCH, stamps) {
-                let args: &[&[u8]] = match (Publication::decode(&message), Signal::decode(&message))
+                let args: &[&[u8]] = if let Some(Publication {
+                    channel, payload, ..
+                }) = Publication::decode(&message)
                 {
-                    (
-                        Some(Publication {
-                            channel, payload, ..
-                        }),
-                        _,
-                    ) => &[b"QUIPU.RELAY", channel, payload],
-                    (_, Some(Signal::After { .. })) => &[b"QUIPU.RELAY", b"", &message, b"AFTER"],
-                    _ => &[b"QUIPU.RELAY", b"", &message, b"DROPPED"],
+                    &[b"QUIPU.RELAY", channel, payload]
+                } else if let Some(Signal::After { .. }) = Signal::decode(&message) {
+                    &[b"QUIPU.RELAY", b"", &message, b"AFTER"]
+                } else {
+                    &[b"QUIPU.RELAY", b"", &message, b"DROPPED"]
                 };
                 write_command(&mut commands, args)?;
             }
+
             for (number, chunk) in commands.chunks(2 * BATCH).enumerate() {
                 writer.write_all(chunk).await?;
-                // Only a large message has no reply for long.
+                // A large message gets no reply for a long time, so its chunks count as progress.
                 self.progress
                     .update(|progress| progress + u64::from(number > 0));
             }
@@ -160,10 +167,11 @@ impl RelayConnection<'_> {
 
     async fn read_all(&self, mut reader: BufReader<ReadEnd>) -> io::Result<Infallible> {
         loop {
-            let reply = reply(&mut reader).await?;
+            let reply = read_reply(&mut reader).await?;
             if reply.starts_with("-BUSY") || self.feed.in_flight() == 0 {
                 return Err(io::Error::other(reply));
             }
+
             let global = &mut self.server.borrow_mut().global;
             let was_full = self.feed.holds_publishers();
             let message = self.feed.acknowledge().unwrap_or_default();
@@ -171,7 +179,7 @@ impl RelayConnection<'_> {
             // Earlier releases refuse stamps and the list of dropped messages.
             if reply.starts_with('-') && is_published(&message) {
                 self.feed.note_dropped(&message, global.broker.channels());
-                global.logger.link_state(self.place, &reply[1..]);
+                global.logger.link_state(self.log_name, &reply[1..]);
             }
             if was_full && !self.feed.holds_publishers() {
                 global.broker.measure_routes();
@@ -208,7 +216,8 @@ fn new_stamps(server: &mut Server, sent: &mut BTreeMap<u16, Rc<[u8]>>) -> Vec<Rc
     stamps
 }
 
-async fn reply(reader: &mut BufReader<ReadEnd>) -> io::Result<String> {
+/// Reads a reply of one line.
+async fn read_reply(reader: &mut BufReader<ReadEnd>) -> io::Result<String> {
     let mut line = Vec::new();
     reader.take(MAX_REPLY).read_until(b'\n', &mut line).await?;
     let line = line.strip_suffix(b"\r\n");

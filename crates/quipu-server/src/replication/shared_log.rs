@@ -26,6 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The time after which a witness connects again.
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 
+/// Executes the requests of a shard's site to the shared log.
 pub(crate) async fn serve(
     shard: ShardHandle,
     mut requests: UnboundedReceiver<EngineRequest>,
@@ -36,6 +37,7 @@ pub(crate) async fn serve(
     if shard.global().config.is_witness() {
         return Box::pin(serve_witness(&shard, &shared_log)).await;
     }
+
     let mut session: Option<Rc<NatsSession>> = None;
     let mut was_down = false;
     spawn(offer_room(shard.clone()));
@@ -50,7 +52,9 @@ pub(crate) async fn serve(
             }
             session = Box::pin(begin(&shard, &shared_log, was_down)).await?;
             was_down = true;
-        } else if let Some(session) = session.as_ref().filter(|session| !session.is_over()) {
+        } else if let Some(session) = &session
+            && !session.is_over()
+        {
             spawn_in(&shard, session, |shard, session| {
                 execute(shard, session, request)
             });
@@ -80,7 +84,7 @@ fn stall_read_replicas(shard: &ShardHandle, has_failed: bool) -> Result<(), Shar
     })
 }
 
-/// Tells the site after each commit that there can be frames to append.
+/// Notifies the site after each commit that there can be frames to append.
 async fn offer_room(shard: ShardHandle) -> Result<(), ShardMoved> {
     let mut progress = shard.get()?.watch_progress();
     while progress.changed().await.is_ok() {
@@ -104,6 +108,7 @@ async fn begin(
         let removed = engine.removed().await?;
         Ok::<_, NatsError>((engine, state, removed))
     };
+
     let (engine, (first, last, own), removed) = match Box::pin(connect).await {
         Ok(connected) => connected,
         Err(error) => {
@@ -116,6 +121,7 @@ async fn begin(
             return Ok(None);
         }
     };
+
     let session = NatsSession::new(engine);
     shard.get()?.set_nats(&session);
     spawn_in(shard, &session, watch);
@@ -132,6 +138,7 @@ async fn begin(
         spawn_in(shard, &session, read_replicas::publish_all);
         spawn_in(shard, &session, discovery::exchange);
     }
+
     reply(shard, EngineReply::Began { first, last, own }).await?;
     reply(shard, EngineReply::Removed(removed)).await?;
     Ok(Some(session))
@@ -159,8 +166,8 @@ async fn execute(
 ) -> Result<(), NatsError> {
     let is_append = matches!(request, EngineRequest::Append(..));
     let answer = session.engine.execute(request).await?;
-    // Others would take what is only in memory for saved. Appends go on, so that a home can be moved away.
-    while shard.get()?.wal.disk().has_problem() && !is_append {
+    // Other sites would consider frames durable that are only in memory. Appends continue, so that a home can move.
+    while shard.get()?.wal.disk().has_error() && !is_append {
         sleep(TICK).await;
     }
     Ok(reply(&shard, answer.as_reply()).await?)
@@ -186,6 +193,7 @@ fn spawn_in<F>(
     spawn(supervise(shard.clone(), Rc::clone(session), task));
 }
 
+/// Waits for a task of a session. If it fails, ends the session and notifies the site.
 async fn supervise(
     shard: ShardHandle,
     session: Rc<NatsSession>,
@@ -196,19 +204,23 @@ async fn supervise(
         () = session.ended() => return Ok(()),
         result = task => result,
     };
-    let Some(error) = result.err().filter(|_| !session.is_over()) else {
+    let Err(error) = result else {
         return Ok(());
     };
+    if session.is_over() {
+        return Ok(());
+    }
+
     session.finish();
     shard.with(|shard, global| {
         // A killed process can still append as this session begins, so a duplicate name is logged later.
         let has_worked = shard.site.known_to_shared_log().is_some();
         global.counters.shared_log_failures += u64::from(has_worked);
-        let is_twin = has_worked && error.kind == FailureKind::Twin;
-        session.set_back_off(is_twin || error.kind == FailureKind::Refused);
+        let is_duplicate = has_worked && error.kind == FailureKind::Twin;
+        session.set_back_off(is_duplicate || error.kind == FailureKind::Refused);
         let is_logged = match error.kind {
             FailureKind::Transient => !has_worked,
-            FailureKind::Twin => is_twin,
+            FailureKind::Twin => is_duplicate,
             FailureKind::Refused | FailureKind::Other => true,
         };
         if is_logged {

@@ -30,7 +30,7 @@ const READ_BUFFER: usize = 64 << 10;
 
 /// The number of received bytes that count as a heartbeat for elections. On a slow link, heartbeats can queue
 /// behind a window of data for longer than the election timeout.
-const SIGN_OF_LIFE: usize = 4 << 10;
+const HEARTBEAT_BYTES: usize = 4 << 10;
 
 /// The bytes that are being written.
 #[derive(Default)]
@@ -61,7 +61,8 @@ pub(crate) async fn write_all(
     batch: &mut WriteBatch,
 ) -> io::Result<()> {
     let mut progress = shard.get()?.watch_progress();
-    let urgency = Rc::clone(shard.get()?.requests.urgency(name));
+    let urgent = Rc::clone(shard.get()?.requests.link_waker(name));
+
     loop {
         let begin = instant();
         let NextBatch {
@@ -70,6 +71,7 @@ pub(crate) async fn write_all(
             keepalive,
         } = shard.with(|shard, global| next_batch(shard, global, name, writer))??;
         let is_small = bytes.len() < BATCH / 2;
+
         *batch = WriteBatch { bytes, written: 0 };
         while !batch.rest().is_empty() {
             match writer.write(batch.rest()).await? {
@@ -77,18 +79,18 @@ pub(crate) async fn write_all(
                 written => batch.written += written,
             }
             shard.with(|shard, global| {
-                if shard
-                    .links
-                    .get_mut(name)
-                    .is_some_and(|link| link.note_written(batch.rest().len()))
-                {
+                let remaining = batch.rest().len();
+                let link = shard.links.get_mut(name);
+                if link.is_some_and(|link| link.note_written(remaining)) {
                     shard.update_congestion(global);
                 }
             })?;
         }
+
         *batch = WriteBatch::default();
         writer.flush().await?;
         writer.end_batch(keepalive);
+
         if next != AfterBatch::Continue {
             tokio::select! {
                 _ = timeout(HEARTBEAT_INTERVAL, wake.notified()) => {}
@@ -98,7 +100,7 @@ pub(crate) async fn write_all(
         if is_small {
             let _ = timeout(
                 MIN_INTERVAL.saturating_sub(begin.elapsed()),
-                urgency.notified(),
+                urgent.notified(),
             )
             .await;
         } else {
@@ -119,20 +121,22 @@ pub(crate) async fn read_all(
     loop {
         // Earlier releases send every message whole.
         let message = receive_bytes(reader, usize::MAX).await?;
+
         let size = size_of::<u32>() + message.len();
         received += size;
-        if received / SIGN_OF_LIFE != (received - size) / SIGN_OF_LIFE {
+        if received / HEARTBEAT_BYTES != (received - size) / HEARTBEAT_BYTES {
             shard.with(|shard, _| shard.site.note_traffic(name))?;
         }
         if received >= BATCH {
             received = 0;
             yield_now().await;
         }
+
         if let Received::Message(message) =
             shard.with(|shard, global| receive(shard, global, name, message))??
         {
-            // The other site would take what is only in memory for saved.
-            while shard.get()?.wal.disk().has_problem() {
+            // The other site would consider frames durable that are only in memory.
+            while shard.get()?.wal.disk().has_error() {
                 sleep(RETRY_INTERVAL).await;
                 shard
                     .get()?
@@ -142,6 +146,7 @@ pub(crate) async fn read_all(
             }
             shard.step(Input::Received(name, &message)).await?;
         }
+
         if let Some(link) = shard.get()?.links.get_mut(name) {
             link.note_received(size);
             link.check()?;
@@ -156,16 +161,18 @@ fn next_batch(
     name: NodeName,
     writer: &SharedWriter,
 ) -> io::Result<NextBatch> {
-    const NOTHING: NextBatch = NextBatch {
+    const EMPTY: NextBatch = NextBatch {
         bytes: Vec::new(),
         next: AfterBatch::AwaitProgress,
         keepalive: None,
     };
+
     let now = steady();
     let is_busy = global.script.is_paused();
     let Some(link) = shard.links.get_mut(name) else {
-        return Ok(NOTHING);
+        return Ok(EMPTY);
     };
+
     let room = link.room(now);
     if (room > 0 || link.needs_heartbeat(now)) && !is_busy {
         // The site may send a heartbeat, and messages of the classes whose queues are empty.
@@ -174,6 +181,7 @@ fn next_batch(
         shard.step(global, Input::Room(name, BATCH));
         shard.stamp_link(name);
     }
+
     let status = SiteStatus {
         is_overloaded: global.broker.congestion().pressure().is_overloaded,
         is_busy,
@@ -181,10 +189,12 @@ fn next_batch(
         is_idle: is_busy || shard.site.peer(name).is_none_or(Peer::is_idle),
         held: shard.held_from(name),
     };
+
     let Some(link) = shard.links.get_mut(name) else {
-        return Ok(NOTHING);
+        return Ok(EMPTY);
     };
     link.check()?;
+
     // The site's step can take long, so keepalives may flow until here.
     link.note_keepalives(writer.begin_batch(), now);
     let (bytes, next) = link.take_batch(room, status, now)?;
@@ -195,6 +205,7 @@ fn next_batch(
     })
 }
 
+/// Passes received bytes to the link, and handles everything but messages for the site.
 fn receive(
     shard: &mut Shard,
     global: &mut Global,
@@ -204,6 +215,7 @@ fn receive(
     let Some(link) = shard.links.get_mut(name) else {
         return Ok(Received::Handled);
     };
+
     match link.receive(bytes)? {
         Received::Ack { is_busy } => {
             if is_busy {

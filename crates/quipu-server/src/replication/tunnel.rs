@@ -34,20 +34,23 @@ const CANNOT_LINK: &str = "cannot accept links";
 /// The reading end and the writing end of a tunnel.
 type Tunnel = (DuplexStream, DuplexStream);
 
+/// Opens a tunnel to a site, and sends it the hello.
 pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io::Result<Tunnel> {
     let session = shard.get()?.nats();
     let session = session.ok_or_else(|| io::Error::other("no connection to the shared log"))?;
     let client = session.engine.client().clone();
-    let here = Subject::from(client.new_inbox());
+
+    let local = Subject::from(client.new_inbox());
     let messages = with_timeout(async {
         client
-            .subscribe(here.clone())
+            .subscribe(local.clone())
             .await
             .map_err(io::Error::other)
     })
     .await?;
+
     let mut headers = async_nats::HeaderMap::new();
-    headers.insert(REPLY_TO, here.as_str());
+    headers.insert(REPLY_TO, local.as_str());
     let subject = session.dial_subject(site);
     let answer = async {
         let answer = client
@@ -56,8 +59,9 @@ pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io:
         answer.map_err(|_| io::Error::other("the site is not connected to the shared log"))
     };
     let answer = with_timeout(answer).await?;
-    let there = String::from_utf8_lossy(&answer.payload).into_owned();
-    Ok(begin(session, messages, [here, there.into()]))
+
+    let remote = String::from_utf8_lossy(&answer.payload).into_owned();
+    Ok(begin(session, messages, [local, remote.into()]))
 }
 
 /// Accepts the links of other sites until the session ends.
@@ -71,13 +75,14 @@ pub(crate) async fn accept_all(
         .subscribe(subject)
         .await
         .map_err(failed(CANNOT_LINK))?;
+
     while let Some(call) = calls.next().await {
-        let there = call
+        let remote = call
             .headers
             .as_ref()
             .and_then(|headers| headers.get(REPLY_TO))
             .map(ToString::to_string);
-        let (Some(there), Some(reply)) = (there, call.reply) else {
+        let (Some(remote), Some(reply)) = (remote, call.reply) else {
             // A read replica lacks a value, and gets it via the shared log. It asks again during a script.
             if matches!(
                 Message::decode(&call.payload),
@@ -90,17 +95,19 @@ pub(crate) async fn accept_all(
             }
             continue;
         };
-        let here = Subject::from(client.new_inbox());
+
+        let local = Subject::from(client.new_inbox());
         let messages = client
-            .subscribe(here.clone())
+            .subscribe(local.clone())
             .await
             .map_err(failed(CANNOT_LINK))?;
         client
-            .publish(reply, here.to_string().into())
+            .publish(reply, local.to_string().into())
             .await
             .map_err(failed(CANNOT_LINK))?;
-        let (reader, writer) = begin(Rc::clone(&session), messages, [here, there.into()]);
-        // The other end logs a problem.
+
+        let (reader, writer) = begin(Rc::clone(&session), messages, [local, remote.into()]);
+        // The other end logs any error.
         spawn(handshake::accept(
             shard.clone(),
             reader,
@@ -112,18 +119,19 @@ pub(crate) async fn accept_all(
     Ok(())
 }
 
-/// Begins to move the bytes of a link between two subjects.
-fn begin(session: Rc<NatsSession>, messages: Subscriber, [here, there]: [Subject; 2]) -> Tunnel {
-    session.add_tunnel(there.clone());
+/// Spawns the tasks that move the bytes of a link between two subjects.
+fn begin(session: Rc<NatsSession>, messages: Subscriber, [local, remote]: [Subject; 2]) -> Tunnel {
+    session.add_tunnel(remote.clone());
     let (incoming, writer) = duplex(MAX_RECEIVED);
     let (outgoing, reader) = duplex(4 * MAX_MESSAGE);
 
     let client = session.engine.client().clone();
     let mut pump = session.engine.runtime().spawn({
-        let (client, there) = (client.clone(), there.clone());
+        let client = client.clone();
+        let remote = remote.clone();
         async move {
             tokio::select! {
-                _ = send_all(&client, reader, [&here, &there]) => {}
+                _ = send_all(&client, reader, [&local, &remote]) => {}
                 _ = receive_all(messages, writer) => {}
             }
         }
@@ -137,10 +145,10 @@ fn begin(session: Rc<NatsSession>, messages: Subscriber, [here, there]: [Subject
         // An empty message ends the link. If it is lost, silence does.
         let _ = timeout(
             SHORT_TIMEOUT,
-            client.publish(there.clone(), Vec::new().into()),
+            client.publish(remote.clone(), Vec::new().into()),
         )
         .await;
-        session.remove_tunnel(&there);
+        session.remove_tunnel(&remote);
     });
     (incoming, outgoing)
 }
@@ -148,7 +156,7 @@ fn begin(session: Rc<NatsSession>, messages: Subscriber, [here, there]: [Subject
 async fn send_all(
     client: &Client,
     mut reader: DuplexStream,
-    [here, there]: [&Subject; 2],
+    [local, remote]: [&Subject; 2],
 ) -> io::Result<()> {
     let mut buffer = vec![0; MAX_MESSAGE];
     for number in 0_u32.. {
@@ -158,7 +166,7 @@ async fn send_all(
         }
         let message = [&number.to_le_bytes(), &buffer[..length]].concat();
         let sent = client
-            .publish_with_reply(there.clone(), here.clone(), message.into())
+            .publish_with_reply(remote.clone(), local.clone(), message.into())
             .await;
         sent.map_err(io::Error::other)?;
     }

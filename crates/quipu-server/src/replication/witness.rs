@@ -42,13 +42,13 @@ pub(super) async fn link_all(
     let mut announcements = subscription
         .await
         .map_err(failed("cannot listen for witnesses"))?;
+
     while let Some(announcement) = announcements.next().await {
         let address = String::from_utf8_lossy(&announcement.payload);
         let shard = shard.get()?;
-        if SharedLog::parse(&address)
-            .is_some_and(|(name, _)| shard.links.get(name.into()).is_none())
-            && !shard.site.is_loading()
-        {
+        let is_unlinked = SharedLog::parse(&address)
+            .is_some_and(|(name, _)| shard.links.get(name.into()).is_none());
+        if is_unlinked && !shard.site.is_loading() {
             shard.dial(address.into_owned());
         }
     }

@@ -15,7 +15,7 @@ use crate::acl::file::{self, UserSource, UserSourceKind};
 use crate::acl::{DEFAULT, User, UserError, stored_users};
 use crate::registry::Client;
 
-/// The configured users of a range that has not taken them yet: it has no data, or cannot write.
+/// The configured users of a range that has not applied them yet, because it has no data or cannot write.
 pub(super) struct Pending {
     source: UserSource,
     /// True if the range had no data at its start.
@@ -29,6 +29,7 @@ impl Pending {
         if site.only_reads() {
             return false;
         }
+
         match (source.kind, file::applied_at(site)) {
             (UserSourceKind::None, _) => false,
             // The last `user` line may have been removed, or there never was one.
@@ -43,7 +44,7 @@ impl Pending {
         }
     }
 
-    /// Returns the users that apply meanwhile, unless the stored ones do.
+    /// Returns the users that are in effect until the range is ready, or `None` if the stored ones are.
     pub(super) fn provisional(&self, site: &Site) -> Option<&BTreeMap<String, User>> {
         (site.is_loading() || self.replaces(site)).then_some(&self.source.users)
     }
@@ -62,6 +63,7 @@ impl Server {
                 source.name
             ));
         }
+
         let Some(shard) = self.shards.get(range) else {
             return Ok(());
         };
@@ -72,6 +74,7 @@ impl Server {
         if !pending.is_new && pending.replaces(&shard.site) {
             Self::check_format(&shard.site)?;
         }
+
         self.pending_users.insert(range, pending);
         self.read_users();
         self.settle_users();
@@ -83,30 +86,33 @@ impl Server {
         if self.pending_users.is_empty() || self.global.script.is_paused() {
             return;
         }
+
         for range in self.pending_users.keys().copied().collect::<Vec<_>>() {
             let Some(shard) = self.shards.get(range) else {
                 self.pending_users.remove(&range);
                 continue;
             };
-            let can_write = || shard.accepts_writes(&self.global.config);
-            // A restored directory would take a file that the cluster has long replaced for a changed one.
+
+            // A restored directory would mistake a file that the cluster has long replaced for a changed one.
             let is_restored = shard.site.is_behind() && !self.pending_users[&range].is_new;
-            if !shard.site.is_loading()
-                && (shard.site.only_reads() || !is_restored && can_write())
-                && let Some(pending) = self.pending_users.remove(&range)
-            {
+            let is_ready = !shard.site.is_loading()
+                && (shard.site.only_reads()
+                    || !is_restored && shard.accepts_writes(&self.global.config));
+            if is_ready && let Some(pending) = self.pending_users.remove(&range) {
                 self.settle(range, &pending);
             }
         }
     }
 
+    /// Applies the pending users of a range, and disconnects the clients whose logins have changed.
     fn settle(&mut self, range: u16, pending: &Pending) {
         let provisional = Arc::clone(self.acl.users());
-        if let Err(problem) = self.apply(range, pending) {
+        if let Err(error) = self.apply(range, pending) {
             self.global
                 .logger
-                .warn(format!("the configured users are not in effect: {problem}"));
+                .warn(format!("the configured users are not in effect: {error}"));
         }
+
         self.read_users();
         if range != self.shards.first().range() {
             return;
@@ -119,23 +125,20 @@ impl Server {
             !client.is_own()
                 && provisional.get(&name).map(User::logins) != users.get(&name).map(User::logins)
         };
-        for id in self
+        let outdated: Vec<_> = self
             .global
             .clients
             .iter()
             .filter(is_outdated)
             .map(|client| client.id)
-            .collect::<Vec<_>>()
-        {
+            .collect();
+        for id in outdated {
             self.global.clients.kill(id);
         }
+
         let default = self.acl.users().get(DEFAULT);
-        if self
-            .global
-            .config
-            .password
-            .as_ref()
-            .is_some_and(|own| default.is_some_and(|it| it.ignores(own)))
+        if let Some(password) = &self.global.config.password
+            && default.is_some_and(|user| user.ignores(password))
         {
             self.global.logger.warn(
                 "`requirepass` has no effect, because the user `default` has another password: change that with \
@@ -145,13 +148,13 @@ impl Server {
     }
 
     fn apply(&mut self, range: u16, pending: &Pending) -> Result<(), UserError> {
-        let (site, source) = (
-            &self.shards.get(range).ok_or(UserError::RangeMoved)?.site,
-            &pending.source,
-        );
+        let site = &self.shards.get(range).ok_or(UserError::RangeMoved)?.site;
+        let source = &pending.source;
+
         if site.only_reads() {
             return Ok(());
         }
+
         if pending.replaces(site) {
             self.replace_users(range, source)?;
         } else if Self::check_format(site).is_ok() {
@@ -161,8 +164,9 @@ impl Server {
                     source.name
                 ));
             }
-            self.note_applied(range, source);
+            self.record_applied(range, source);
         }
+
         self.follow_password(range)
     }
 
@@ -180,27 +184,22 @@ impl Server {
     }
 
     fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), UserError> {
-        let before = stored_users(
-            self.acl.catalog(),
-            &self.shards.get(range).ok_or(UserError::RangeMoved)?.site,
-        );
+        let site = &self.shards.get(range).ok_or(UserError::RangeMoved)?.site;
+        let before = stored_users(self.acl.catalog(), site);
         let removed: Vec<_> = before
             .keys()
             .filter(|name| !source.users.contains_key(*name))
             .collect();
-        let kept = source
+
+        let removals = removed.iter().map(|name| (name.as_str(), None));
+        let updates = source
             .users
             .iter()
-            .map(|(name, user)| (&**name, Some(user)));
-        self.store_users(
-            range,
-            &removed
-                .iter()
-                .map(|name| (&***name, None))
-                .chain(kept)
-                .collect::<Vec<_>>(),
-        )?;
-        self.note_latest(range, source);
+            .map(|(name, user)| (name.as_str(), Some(user)));
+        let changes: Vec<_> = removals.chain(updates).collect();
+        self.store_users(range, &changes)?;
+        self.record_latest(range, source);
+
         self.global.logger.notice(format!(
             "the users of all sites are now those of {}: {} defined, {} removed",
             source.name,
@@ -214,28 +213,30 @@ impl Server {
     pub(crate) fn save_users(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
         let source = UserSource::saved(UserSourceKind::File, self.acl.users().text());
         file::write(path, &source.text)?;
-        self.note_latest(range, &source);
+        self.record_latest(range, &source);
         Ok(())
     }
 
     /// Returns the `user` lines that `CONFIG REWRITE` must write. `None` if those of the file are current.
     pub(crate) fn changed_user_lines(&self) -> Option<String> {
-        let (catalog, config) = (self.acl.catalog(), &self.global.config);
+        let catalog = self.acl.catalog();
+        let config = &self.global.config;
         let site = &self.shards.first().site;
         if config.acl_file.is_some() || site.is_loading() {
             return None;
         }
+
         let text = file::text(stored_users(catalog, site).iter());
         let configured = UserSource::of(catalog, config).ok()?;
         (text != file::text(configured.users.iter())).then_some(text)
     }
 
-    /// Notes that the configuration file now has these `user` lines.
-    pub(crate) fn note_user_lines(&mut self, text: String) {
+    /// Records that the configuration file now has these `user` lines.
+    pub(crate) fn record_user_lines(&mut self, text: String) {
         self.global.config.users.clone_from(&text);
         let source = UserSource::saved(UserSourceKind::Lines, text);
         for range in self.shards.ranges() {
-            self.note_latest(range, &source);
+            self.record_latest(range, &source);
         }
     }
 
@@ -246,6 +247,7 @@ impl Server {
         let Some(mut default) = stored.filter(|user| !user.needs_no_password()) else {
             return Ok(());
         };
+
         default.set_password(self.global.config.password.as_deref());
         self.store_users(first.range(), &[(DEFAULT, Some(&default))])
     }
@@ -261,6 +263,7 @@ impl Server {
         let Some(mut default) = stored_users(self.acl.catalog(), site).remove(DEFAULT) else {
             return Ok(());
         };
+
         let former = file::password_at(site);
         if former.is_some_and(|former| default.replace_password(&former, password)) {
             self.store_users(range, &[(DEFAULT, Some(&default))])?;
@@ -268,36 +271,37 @@ impl Server {
                 "`requirepass` has changed, and so has the password of `default` at all sites",
             );
         }
-        self.note_password(range);
+        self.record_password(range);
         Ok(())
     }
 
-    /// Notes the hash of the site's password if `default` has it. The other sites then know that hash anyway.
-    pub(super) fn note_password(&mut self, range: u16) {
-        let (Some(password), Some(shard)) =
-            (&self.global.config.password, self.shards.get_mut(range))
-        else {
+    /// Records the hash of the site's password if `default` has it. The other sites then know that hash anyway.
+    pub(super) fn record_password(&mut self, range: u16) {
+        let Some(password) = &self.global.config.password else {
             return;
         };
+        let Some(shard) = self.shards.get_mut(range) else {
+            return;
+        };
+
         let default = stored_users(self.acl.catalog(), &shard.site).remove(DEFAULT);
         if default.is_some_and(|default| default.has_password(password)) {
             file::note_password(&mut shard.site, password);
         }
     }
 
-    /// Notes that the cluster's users are those of a source.
-    fn note_latest(&mut self, range: u16, source: &UserSource) {
-        if let Some(shard) = self
-            .shards
-            .get_mut(range)
-            .filter(|shard| !shard.site.only_reads())
+    /// Records that the cluster's users are those of a source.
+    fn record_latest(&mut self, range: u16, source: &UserSource) {
+        if let Some(shard) = self.shards.get_mut(range)
+            && !shard.site.only_reads()
         {
             file::note_latest(&mut shard.site, source);
-            self.note_applied(range, source);
+            self.record_applied(range, source);
         }
     }
 
-    fn note_applied(&mut self, range: u16, source: &UserSource) {
+    /// Records that this site has applied a source, so that a restart does not apply it again.
+    fn record_applied(&mut self, range: u16, source: &UserSource) {
         if let Some(shard) = self.shards.get_mut(range) {
             file::note_applied(&mut shard.site, source);
             shard.request_commit();

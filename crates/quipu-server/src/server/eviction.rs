@@ -18,11 +18,11 @@ const TIME_SLICE: Duration = Duration::from_micros(500);
 pub(super) struct EvictingRange {
     range: u16,
     /// The position of the shard that was compared last.
-    rival: usize,
+    candidate: usize,
 }
 
 impl EvictingRange {
-    /// Returns `None` if no range has a key to remove.
+    /// Returns the range that evicts next, or `None` if no range has a key to remove.
     fn choose(&mut self, shards: &mut Shards) -> Option<u16> {
         if !shards.has_several() {
             return Some(shards.first().range());
@@ -31,21 +31,21 @@ impl EvictingRange {
         let ranked = |shard: &mut Shard| Some((shard.eviction_rank()?, shard.range()));
         let count = shards.iter().count();
         let latest = shards.get_mut(self.range).and_then(ranked);
-        let rival = (0..count).find_map(|_| {
-            self.rival = (self.rival + 1) % count;
+        let candidate = (0..count).find_map(|_| {
+            self.candidate = (self.candidate + 1) % count;
             shards
                 .iter_mut()
-                .nth(self.rival)
+                .nth(self.candidate)
                 .filter(|shard| shard.range() != self.range)
                 .and_then(ranked)
         });
 
-        (_, self.range) = latest.into_iter().chain(rival).min()?;
+        (_, self.range) = latest.into_iter().chain(candidate).min()?;
         Some(self.range)
     }
 }
 
-/// Prepares a range for commands.
+/// Evicts keys before a range runs commands, if there is a memory limit.
 #[inline]
 pub(crate) fn make_room(server: &mut Server, range: u16) {
     if server.global.config.max_memory > 0 && server.global.config.allocated.is_some() {
@@ -53,23 +53,25 @@ pub(crate) fn make_room(server: &mut Server, range: u16) {
     }
 }
 
-/// Returns true if the memory was full for a range, and the commands since then have made room.
+/// Rechecks a range whose memory was full. Returns true if there is room now.
 #[cold]
 pub(crate) fn has_new_room(server: &mut Server, range: u16) -> bool {
     let is_full = |server: &Server| server.shards.get(range).is_some_and(Shard::is_full);
-    is_full(server) && {
-        enforce_maxmemory(server, range);
-        !is_full(server)
+    if !is_full(server) {
+        return false;
     }
+
+    enforce_maxmemory(server, range);
+    !is_full(server)
 }
 
-/// Removes keys if memory is over the limit. If none can go, the range refuses commands that need memory.
+/// Evicts keys if memory is over the limit. If none can be evicted, the range refuses commands that need memory.
 pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
-    let room = match server
-        .shard_mut(range)
-        .ok()
-        .and_then(|(shard, global)| shard.measure_room(global))
-    {
+    let Ok((shard, global)) = server.shard_mut(range) else {
+        return;
+    };
+
+    let room = match shard.measure_room(global) {
         Some(Room::Lacking) => {
             let begin = server.global.latency.begin();
             let room = evict(server);
@@ -82,11 +84,11 @@ pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
     };
 
     if let Ok((shard, global)) = server.shard_mut(range) {
-        shard.note_room(global, room);
+        shard.set_room(global, room);
     }
 }
 
-/// Returns true while keys stay despite full memory: some is being freed, or clients are paused.
+/// Returns true while eviction must wait: memory is being freed, or clients are paused.
 pub(crate) fn holds_eviction(server: &Server) -> bool {
     server
         .shards
@@ -94,6 +96,7 @@ pub(crate) fn holds_eviction(server: &Server) -> bool {
         .any(|shard| shard.holds_eviction(&server.global))
 }
 
+/// Evicts keys for one time slice, or until there is enough room.
 fn evict(server: &mut Server) -> Room {
     let begin = clock::instant();
     while begin.elapsed() < TIME_SLICE && !holds_eviction(server) {

@@ -1,4 +1,4 @@
-//! The access of tasks to the server and to one shard. No borrow lasts across an `await`.
+//! The handles through which tasks access the server and its shards. No borrow lasts across an `await`.
 
 use std::cell::{Ref, RefCell, RefMut};
 use std::io;
@@ -14,10 +14,10 @@ use crate::nats::error::NatsError;
 use crate::shard::{Global, Shard};
 use crate::tasks::{POLL_INTERVAL, poll_until};
 
-/// The server, as its tasks share it.
+/// The shared handle to the server.
 pub(crate) type ServerHandle = Rc<RefCell<Server>>;
 
-/// One shard, as its tasks use it. The shard can move away while a task waits, so each access can fail.
+/// A handle to one shard. The shard can move to another server while a task waits, so each access can fail.
 #[derive(Clone)]
 pub(crate) struct ShardHandle {
     server: ServerHandle,
@@ -56,6 +56,7 @@ impl ShardHandle {
         }
     }
 
+    /// Returns the handle of the server's first shard.
     pub(crate) fn first(server: &ServerHandle) -> Self {
         Self::new(server, server.borrow().shards.first().range())
     }
@@ -72,6 +73,7 @@ impl ShardHandle {
         Ref::map(self.server.borrow(), |server| &server.global)
     }
 
+    /// Borrows the shard. The borrow covers the whole server.
     pub(crate) fn get(&self) -> Result<RefMut<'_, Shard>, ShardMoved> {
         RefMut::filter_map(self.server.borrow_mut(), |server| {
             server.shards.get_mut(self.range)
@@ -79,14 +81,15 @@ impl ShardHandle {
         .map_err(|_| ShardMoved)
     }
 
+    /// Calls a function with the shard and the global state.
     pub(crate) fn with<T>(
         &self,
-        act: impl FnOnce(&mut Shard, &mut Global) -> T,
+        f: impl FnOnce(&mut Shard, &mut Global) -> T,
     ) -> Result<T, ShardMoved> {
         self.server
             .borrow_mut()
             .shard_mut(self.range)
-            .map(|(shard, global)| act(shard, global))
+            .map(|(shard, global)| f(shard, global))
     }
 
     /// Passes an event to the site once no script is paused: the store must not change before its end.
@@ -112,6 +115,7 @@ impl ShardHandle {
     }
 }
 
+/// Waits until no script is paused.
 pub(crate) async fn wait_for_script(server: &ServerHandle) {
     while server.borrow().global.script.is_paused() {
         sleep(POLL_INTERVAL).await;

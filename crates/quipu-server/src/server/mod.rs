@@ -70,12 +70,12 @@ pub(crate) struct Server {
     pub(crate) stop: Rc<Notify>,
     evicting: EvictingRange,
     merged: Merged,
-    /// The configured users, for each range that has not taken them yet.
+    /// The configured users of each range that has not applied them yet.
     pending_users: BTreeMap<u16, configured_users::Pending>,
     sentinel: Sentinel,
 }
 
-/// The facts that the start of a server has established.
+/// Values that are fixed when the server starts.
 #[derive(Clone, Copy)]
 pub(crate) struct Startup {
     pub(crate) port: u16,
@@ -105,6 +105,7 @@ impl Server {
             .ranges
             .as_ref()
             .map(|holding| Ranges::new(holding, config, startup.port, broker));
+
         Self {
             shards,
             global,
@@ -133,15 +134,14 @@ impl Server {
         self.shards.get(range).ok_or(ShardMoved)
     }
 
+    /// Returns the shard of a range, with the global state that its methods take.
     #[inline]
     pub(crate) fn shard_mut(
         &mut self,
         range: u16,
     ) -> Result<(&mut Shard, &mut Global), ShardMoved> {
-        Ok((
-            self.shards.get_mut(range).ok_or(ShardMoved)?,
-            &mut self.global,
-        ))
+        let shard = self.shards.get_mut(range).ok_or(ShardMoved)?;
+        Ok((shard, &mut self.global))
     }
 
     #[inline]
@@ -166,6 +166,7 @@ impl Server {
             self.tick_migration();
             self.tick_clients();
         }
+
         if let Some(shard) = self.shards.get_mut(range) {
             let is_new = shard.site.is_loading() && shard.site.cluster() == 0;
             shard.tick(&mut self.global);
@@ -175,6 +176,7 @@ impl Server {
                     .notice("all sites in --peer are new, so this one has founded their cluster");
             }
         }
+
         eviction::enforce_maxmemory(self, range);
         self.settle_users();
         if self.ranges.is_none() && !self.global.script.is_paused() {
@@ -182,6 +184,7 @@ impl Server {
         }
     }
 
+    /// Enforces the limits on clients, and samples the traffic rates.
     fn tick_clients(&mut self) {
         let global = &mut self.global;
         let Counters {
@@ -192,11 +195,12 @@ impl Server {
         } = global.counters;
         global.pause.tick();
         global.clients.enforce_budget(global.config.max_memory);
-        if global
+
+        let has_sampled = global
             .counters
             .rates
-            .measure(clock::steady(), [commands, input, output])
-        {
+            .measure(clock::steady(), [commands, input, output]);
+        if has_sampled {
             self.quotas.forget_idle(clock::steady());
             global.clients.check_buffers(global.config.max_memory);
             global
@@ -207,7 +211,7 @@ impl Server {
         }
     }
 
-    /// Releases some held TTLs everywhere unless a client replays commands, and watches the followed Redis.
+    /// Releases a batch of held TTLs unless a client replays commands, and checks on the followed Redis.
     fn tick_migration(&mut self) {
         let Global {
             migration,
@@ -223,6 +227,7 @@ impl Server {
                 shard.site.release_expiries(MAX_RELEASED);
             }
         }
+
         let held = self.shards.ranges();
         let first = self.shards.first_mut();
         let directory = first.directory().to_owned();
@@ -241,7 +246,7 @@ impl Server {
         self.global.clients.admit(&self.global.config, client)
     }
 
-    /// Registers a further client of the same connection. Fails if there are too many.
+    /// Registers another client on the connection of `first`. Fails if there are too many.
     pub(crate) fn admit_beside(&mut self, first: &Client) -> Result<Rc<Client>, AdmitError> {
         let client = first.sibling(DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
@@ -253,20 +258,20 @@ impl Server {
         self.global.clients.admit(&self.global.config, client)
     }
 
-    /// Removes a client whose connection could not begin. Logs the cause if it is the client's certificate.
+    /// Removes a client whose connection could not be opened. Logs the cause if it is the client's certificate.
     pub(crate) fn drop_unopened(&mut self, client: &Client, error: &std::io::Error) {
         self.global.clients.remove(client);
-        if let Some(problem) = certificate_problem(error) {
-            self.global.logger.link_state("a TLS client", problem);
+        if let Some(cause) = certificate_problem(error) {
+            self.global.logger.link_state("a TLS client", cause);
         }
     }
 
     /// Enables `CLIENT TRACKING` for a client, changes its options, or disables it.
     pub(crate) fn set_tracking(&mut self, client: &Client, mode: Option<TrackingMode>) {
         if self.global.tracking.set_mode(client, mode) {
-            self.shards
-                .sites_mut()
-                .for_each(|site| self.global.tracking.configure(site));
+            for site in self.shards.sites_mut() {
+                self.global.tracking.configure(site);
+            }
         }
     }
 
@@ -297,6 +302,7 @@ impl Server {
         self.shards.remove(range);
         self.global.broker.note_pressure(range, Pressure::default());
         self.global.tracking.invalidate_all(&self.global.clients);
+
         // Subscribers of its shard channels connect again, and are redirected.
         let moved = self.global.config.range(range);
         self.global
@@ -318,7 +324,7 @@ impl Server {
         Ok(())
     }
 
-    /// Logs a bug that a client's command has run into.
+    /// Counts and logs a panic in a client's command.
     pub(crate) fn report_panic(&mut self, client: &Client) {
         self.global.counters.panics += 1;
         let bug = format!(

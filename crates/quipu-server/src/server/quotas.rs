@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-/// The time for which a client may save up its rate, in microseconds. This is the size of a burst.
+/// The size of a burst: the time for which a client may accumulate unused rate, in microseconds.
 const BURST: u64 = 2_000_000;
 
 /// The owner of a quota.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Account {
-    /// A client, as its token names it.
+    /// A client, by the name in its token.
     Client(String),
     /// A key, which all its writers share.
     Key(Vec<u8>),
@@ -20,7 +20,7 @@ pub(crate) enum Account {
     },
 }
 
-/// The use of all quotas.
+/// The current usage of all quotas.
 #[derive(Default)]
 pub(crate) struct Quotas {
     /// For each busy account, the time until which its rate is used up, in microseconds.
@@ -50,7 +50,7 @@ impl Quotas {
         *busy_until = (now * 1000).max(*busy_until) + cost;
     }
 
-    /// Forgets the accounts that have their whole burst again.
+    /// Removes the accounts whose whole burst is available again.
     pub(crate) fn forget_idle(&mut self, now: u64) {
         self.busy_until
             .retain(|_, busy_until| *busy_until > now * 1000);
@@ -63,13 +63,18 @@ impl Quotas {
         *streams
     }
 
-    /// Notes the end of a stream. Returns true if it was the last one of the account.
+    /// Counts the end of a stream. Returns true if it was the last one of the account.
     pub(crate) fn close_stream(&mut self, account: &Account) -> bool {
         let Some(streams) = self.streams.get_mut(account) else {
             return false;
         };
         *streams -= 1;
-        *streams == 0 && self.streams.remove(account).is_some()
+        if *streams > 0 {
+            return false;
+        }
+
+        self.streams.remove(account);
+        true
     }
 }
 
@@ -93,6 +98,7 @@ mod tests {
             ],
             [20, 20, 10]
         );
+
         quotas.forget_idle(7000);
         assert_eq!(quotas.busy_until.len(), 1);
         assert!(

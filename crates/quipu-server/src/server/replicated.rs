@@ -7,14 +7,14 @@ use super::Server;
 use crate::cluster::Ranges;
 use crate::shard::Shard;
 
-/// The beginnings of the fields of the reserved key that hold users, libraries and the hash of the ACL file.
+/// The prefixes of the reserved key's fields that hold users, libraries and the hash of the ACL file.
 const FIELDS: [&[u8]; 3] = [b"\0user ", b"\0function ", b"\0aclfile"];
 
 /// The metadata version and the format of each shard that has its data.
 pub(crate) type Merged = Vec<(MetadataVersion, u8)>;
 
 impl Server {
-    /// Gives the latest users and functions to all shards, if those of one have changed.
+    /// Copies the latest users and functions to all shards, if those of any shard have changed.
     pub(crate) fn merge_shared(&mut self) {
         let Some(releasing) = self.ranges.as_ref().map(Ranges::releasing) else {
             return;
@@ -22,6 +22,7 @@ impl Server {
         if self.global.script.is_paused() || self.merged == self.shared_state() {
             return;
         }
+
         let latest = self.revisions();
         for shard in self
             .shards
@@ -31,13 +32,14 @@ impl Server {
             shard.site.apply_revisions(&latest);
             shard.request_commit();
         }
+
         self.read_users();
         if releasing.is_none() {
             self.merged = self.shared_state();
         }
     }
 
-    /// Prepares a shard that has its data. It also gets the entries of older releases, without revisions.
+    /// Copies the shared state to a shard that has loaded its data, including legacy entries without revisions.
     pub(crate) fn share_with(&mut self, range: u16) {
         let latest = self.revisions();
         let first = &self.shards.first().site;
@@ -45,6 +47,7 @@ impl Server {
         let fields = FIELDS
             .map(|prefix| first.metadata_with_prefix(prefix))
             .concat();
+
         if let Some(shard) = self.shards.get_mut(range) {
             shard.site.set_stream_node_entries(entries);
             for user in unmatched_users(&fields, &shard.site, &latest) {
@@ -57,6 +60,7 @@ impl Server {
                 shard.site.set_metadata(field, value);
             }
         }
+
         self.merge_shared();
     }
 
@@ -69,8 +73,9 @@ impl Server {
 
     fn revisions(&self) -> Revisions {
         let mut latest = Revisions::default();
-        self.loaded_sites()
-            .for_each(|site| site.collect_revisions(&mut latest));
+        for site in self.loaded_sites() {
+            site.collect_revisions(&mut latest);
+        }
         latest
     }
 
@@ -82,19 +87,19 @@ impl Server {
     }
 }
 
-/// Returns the users without a revision that either a server's `fields` or an arriving range has. Nothing tells
-/// whether the other one has deleted them. A range without keys may be new.
+/// Returns the users without a revision that are only in a server's `fields`, or only in an arriving range. It is
+/// unknown whether the other side has deleted them. A range without keys may be new, so it lacks none.
 fn unmatched_users(fields: &[(Vec<u8>, Vec<u8>)], range: &Site, latest: &Revisions) -> Vec<String> {
     let theirs = range.metadata_with_prefix(FIELDS[0]);
     let added = theirs
         .iter()
         .filter(|(field, _)| fields.iter().all(|(own, _)| own != field));
     let has_keys = range.keyspace_stats().keys > 0;
-    let lacked = fields
+    let missing = fields
         .iter()
         .filter(|(field, _)| has_keys && range.metadata(field).is_none());
 
-    let unmatched = added.chain(lacked).filter(|(field, _)| !latest.has(field));
+    let unmatched = added.chain(missing).filter(|(field, _)| !latest.has(field));
     unmatched
         .filter_map(|(field, _)| Some(field.strip_prefix(FIELDS[0])?.escape_ascii().to_string()))
         .collect()
@@ -113,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_of_an_earlier_release_that_only_one_side_has_are_named() {
+    fn legacy_users_that_only_one_side_has_are_reported() {
         let user = |name: &str| ([FIELDS[0], name.as_bytes()].concat(), b"on".to_vec());
         let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
         let mut range = Site::open(store.into(), Settings::new("paris"), 7);

@@ -23,9 +23,9 @@ pub(crate) struct Sentinel {
     latest: Option<Member>,
     /// False while no site is named.
     has_master: bool,
-    /// True while the named site is a home that decides nothing for this one.
+    /// True while the named site is a home that this site cannot use.
     is_down: bool,
-    /// The steady time since which the home is unreachable.
+    /// The monotonic time since which the home is unreachable.
     unreachable_since: Option<u64>,
 }
 
@@ -49,7 +49,7 @@ impl Member {
         }
     }
 
-    /// Returns true if the host means this site to a client that has connected to the address `reached`.
+    /// Returns true if a client that has connected to the address `reached` can use this member's host.
     fn has_usable_host(&self, reached: Option<IpAddr>) -> bool {
         let is_near = reached.is_none_or(|reached| reached.is_loopback());
         match self.host.parse::<IpAddr>() {
@@ -64,30 +64,26 @@ pub(super) fn tick(server: &mut Server) {
     let chosen = choose(server);
     server.sentinel.has_master = chosen.is_some();
     let Some(new) = chosen else { return };
-    let Some(old) = server
-        .sentinel
-        .latest
-        .replace(new.clone())
-        .filter(|old| *old != new)
-    else {
+
+    let previous = server.sentinel.latest.replace(new.clone());
+    let Some(old) = previous.filter(|old| *old != new) else {
         return;
     };
+
     server
         .global
         .broker
         .channels()
         .publish_each(SWITCH_MASTER, &|client| {
-            let (old, new) = (
-                as_master(server, client, &old)?,
-                as_master(server, client, &new)?,
-            );
+            let old = as_master(server, client, &old)?;
+            let new = as_master(server, client, &new)?;
             let name = &server.tunables.master_name;
             (old != new)
                 .then(|| format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port))
         });
 }
 
-/// Returns the master, and notes its state. Without an answer, clients ask the next server on their list.
+/// Chooses the master, and records whether it is down. After `None`, clients ask the next server on their list.
 fn choose(server: &mut Server) -> Option<Member> {
     let shard = server.shards.first();
     let site = &shard.site;
@@ -95,6 +91,7 @@ fn choose(server: &mut Server) -> Option<Member> {
     if site.only_reads() || site.is_witness() || site.is_loading() {
         return None;
     }
+
     let is_elected = site.home_of(b"") == Some(ELECTED);
     let deciding = shard.deciding_site();
     let is_lost = if is_elected {
@@ -102,26 +99,32 @@ fn choose(server: &mut Server) -> Option<Member> {
     } else {
         deciding.is_some_and(|home| !site.is_reachable(home.as_str()))
     };
+
     let since = &mut server.sentinel.unreachable_since;
     *since = is_lost.then(|| since.unwrap_or_else(steady));
-    let is_given_up = since.is_some_and(|since| steady() - since >= DOWN_AFTER);
-    server.sentinel.is_down = is_lost && !is_given_up;
+    let has_timed_out = since.is_some_and(|since| steady() - since >= DOWN_AFTER);
+    server.sentinel.is_down = is_lost && !has_timed_out;
 
-    let home = deciding.or(shard.election.latest_leader().filter(|_| is_elected));
-    match home
-        .and_then(|name| site.members().remove_entry(name.as_str()))
-        .filter(|_| !is_given_up)
-    {
+    let home = if is_elected {
+        deciding.or(shard.election.latest_leader())
+    } else {
+        deciding
+    };
+    let member = match home {
+        Some(name) if !has_timed_out => site.members().remove_entry(name.as_str()),
+        _ => None,
+    };
+    match member {
         Some((name, _)) if name == site.name().as_str() => (!is_lost).then(|| this_site(server)),
         Some((name, address)) => Some(Member::new(name, &address)),
         // The majority has another leader, or no site can do more than this one.
         None if is_lost && (is_elected || !can_stand_in(site)) => None,
-        None => takes_writes(server).then(|| this_site(server)),
+        None => accepts_writes(server).then(|| this_site(server)),
     }
 }
 
-/// Returns true if a site may take the clients of a lost fixed home: some commands work without that, and the sites
-/// that this one reaches are no minority. Otherwise the home probably works, and this site is cut off.
+/// Returns true if a site may take over the clients of a lost fixed home: some commands work without the home, and
+/// this site reaches at least half of the members. Otherwise the home probably works, and this site is cut off.
 fn can_stand_in(site: &Site) -> bool {
     let members = site.members();
     let reached = members
@@ -135,22 +138,17 @@ fn can_stand_in(site: &Site) -> bool {
             .any(|(_, mode)| mode != Mode::Strong)
 }
 
-/// Returns true if the named master is a home that decides nothing for this site.
+/// Returns true if the named master is a home that this site cannot use.
 pub(crate) const fn is_master_down(server: &Server) -> bool {
     server.sentinel.is_down
 }
 
 /// Returns the master for a client.
 pub(crate) fn master(server: &Server, client: &Client) -> Option<Member> {
-    as_master(
-        server,
-        client,
-        server
-            .sentinel
-            .latest
-            .as_ref()
-            .filter(|_| server.sentinel.has_master)?,
-    )
+    if !server.sentinel.has_master {
+        return None;
+    }
+    as_master(server, client, server.sentinel.latest.as_ref()?)
 }
 
 /// Returns the master for a client, if that is another site.
@@ -159,12 +157,17 @@ pub(crate) fn other_master(server: &Server, client: &Client) -> Option<Member> {
         .filter(|master| master.name != server.shards.first().site.name().as_str())
 }
 
-/// Returns the chosen site at its address for a client, or this site if that forwards to one that the client
-/// cannot reach.
+/// Returns the chosen site, with its address for a client. If the client cannot reach it, returns this site instead,
+/// provided that it can forward the client's commands.
 fn as_master(server: &Server, client: &Client, chosen: &Member) -> Option<Member> {
-    let forwards = |_: &Member| takes_writes(server) && !is_master_down(server);
-    let instead = || locate(server, client, this_site(server)).filter(forwards);
-    locate(server, client, chosen.clone()).or_else(instead)
+    if let Some(master) = locate(server, client, chosen.clone()) {
+        return Some(master);
+    }
+
+    if !accepts_writes(server) || is_master_down(server) {
+        return None;
+    }
+    locate(server, client, this_site(server))
 }
 
 /// Returns a site with the address at which a client reaches it, or `None` if that is unknown.
@@ -176,15 +179,18 @@ pub(crate) fn locate(server: &Server, client: &Client, mut member: Member) -> Op
     let own = this_site(server);
     let local = client.local.parse::<SocketAddr>().ok();
     let reached = local.map(|local| local.ip().to_canonical());
+
     let is_tls_port = |port| config.tls.port == Some(port) || config.has_only_tls();
-    // All sites are taken to announce the same kind of port.
+    // All sites are assumed to announce the same kind of port.
     let other_port = local
         .map(|local| local.port())
         .filter(|port| is_tls_port(*port) != is_tls_port(own.port));
+
     let has_usable_host = member.has_usable_host(reached);
     if member.name != own.name {
         return (has_usable_host && other_port.is_none()).then_some(member);
     }
+
     if !has_usable_host {
         member.host = reached.map_or_else(|| "127.0.0.1".to_owned(), |reached| reached.to_string());
     }
@@ -211,7 +217,7 @@ pub(crate) fn this_site(server: &Server) -> Member {
     Member::new(name, &server.global.config.address(server.startup.port))
 }
 
-fn takes_writes(server: &Server) -> bool {
+fn accepts_writes(server: &Server) -> bool {
     server.shards.first().accepts_writes(&server.global.config)
 }
 

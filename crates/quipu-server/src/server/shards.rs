@@ -16,10 +16,12 @@ pub(crate) struct Shards {
 impl Shards {
     /// Returns `None` if there is no shard.
     pub(crate) fn new(mut all: Vec<Shard>) -> Option<Self> {
-        (!all.is_empty()).then(|| Self {
-            first: all.remove(0),
-            rest: all,
-        })
+        if all.is_empty() {
+            return None;
+        }
+
+        let first = all.remove(0);
+        Some(Self { first, rest: all })
     }
 
     #[inline]
@@ -37,18 +39,18 @@ impl Shards {
 
     #[inline]
     pub(crate) fn get(&self, range: u16) -> Option<&Shard> {
-        let has_range = |shard: &&Shard| shard.range() == range;
-        Some(&self.first)
-            .filter(has_range)
-            .or_else(|| self.rest.iter().find(has_range))
+        if self.first.range() == range {
+            return Some(&self.first);
+        }
+        self.rest.iter().find(|shard| shard.range() == range)
     }
 
     #[inline]
     pub(crate) fn get_mut(&mut self, range: u16) -> Option<&mut Shard> {
-        let has_range = |shard: &&mut Shard| shard.range() == range;
-        Some(&mut self.first)
-            .filter(has_range)
-            .or_else(|| self.rest.iter_mut().find(has_range))
+        if self.first.range() == range {
+            return Some(&mut self.first);
+        }
+        self.rest.iter_mut().find(|shard| shard.range() == range)
     }
 
     pub(crate) fn holds(&self, range: u16) -> bool {
@@ -71,11 +73,12 @@ impl Shards {
         self.iter().map(number).sum()
     }
 
-    /// Returns the names of sites that operators must see in place of their hashes.
+    /// Returns the long site names, which replace their hashes in text for operators.
     pub(crate) fn long_names(&self) -> SiteNames {
         let mut names = SiteNames::default();
-        self.iter()
-            .for_each(|shard| shard.site.collect_long_names(&mut names));
+        for shard in self.iter() {
+            shard.site.collect_long_names(&mut names);
+        }
         names
     }
 
@@ -90,6 +93,7 @@ impl Shards {
         self.rest.push(shard);
     }
 
+    /// Removes a shard, unless it is the only one.
     pub(crate) fn remove(&mut self, range: u16) {
         if self.first.range() == range && self.has_several() {
             self.first = self.rest.remove(0);

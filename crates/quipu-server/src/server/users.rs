@@ -10,7 +10,7 @@ use crate::shard::Global;
 use crate::shard::script::gauges;
 
 /// The first format in which `FLUSHALL` leaves the reserved key.
-const FORMAT: u8 = 5;
+const MIN_FORMAT: u8 = 5;
 
 const AWAITS_MEMBERS: &str = "LOADING this site uses its own ACL file until it has caught up with all members: \
     change users at another site, or run ACL LOAD";
@@ -35,7 +35,7 @@ impl From<PermissionError> for ErrorReply {
     }
 }
 
-/// The check of a client's permissions. It notes each denial in `ACL LOG`.
+/// The check of a client's permissions. It records each denial in `ACL LOG`.
 pub(crate) struct AclCheck<'a> {
     acl: &'a mut Acl,
     global: &'a Global,
@@ -74,7 +74,8 @@ impl<'a> AclCheck<'a> {
             Occasion::Sent if !client.is_in_transaction() => "toplevel",
             _ => "multi",
         };
-        self.note_denial(client, &user, [reason, context], object);
+        self.record_denial(client, &user, [reason, context], object);
+
         Err(PermissionError::Denied {
             occasion,
             denial,
@@ -82,8 +83,8 @@ impl<'a> AclCheck<'a> {
         })
     }
 
-    /// Notes that a user was not allowed to do something. `kind` is the reason and the context.
-    pub(crate) fn note_denial(
+    /// Adds an entry to `ACL LOG`. `kind` is the reason and the context.
+    pub(crate) fn record_denial(
         &mut self,
         client: &Client,
         user: &str,
@@ -139,18 +140,20 @@ impl Server {
         for (name, user) in users {
             store_user(&mut shard.site, name, *user);
         }
-        self.note_password(range);
+        self.record_password(range);
         self.read_users();
         Ok(())
     }
 
+    /// Fails if the site's format is too old to store users.
     pub(super) fn check_format(site: &Site) -> Result<(), UserError> {
-        if site.format() < FORMAT {
+        if site.format() < MIN_FORMAT {
             return Err(UserError::OldFormat);
         }
         Ok(())
     }
 
+    /// Applies pending users, and reads the users again if they may have changed.
     pub(super) fn refresh_users(&mut self) {
         self.settle_users();
         if self.acl.is_outdated(&self.shards.first().site) {
@@ -172,11 +175,12 @@ impl Server {
             .get(&first.range())
             .and_then(|pending| pending.provisional(&first.site));
         acl.read(&first.site, &global.config, provisional);
+
         for shard in shards.iter_mut() {
-            shard.site.set_guard(Some(
-                acl.guard(global.config.range(shard.range()), gauges(&global.config)),
-            ));
+            let guard = acl.guard(global.config.range(shard.range()), gauges(&global.config));
+            shard.site.set_guard(Some(guard));
         }
+
         let user = |client: &Client| acl.users().get(&client.user());
         let removed = global
             .clients
@@ -186,10 +190,10 @@ impl Server {
         let denied = global.broker.subscribers().filter(|(kind, name, client)| {
             !user(client).is_some_and(|user| user.allows_channel(name, *kind == TopicKind::Pattern))
         });
-        for id in removed
+        let ids: Vec<_> = removed
             .chain(denied.map(|(.., client)| client.id))
-            .collect::<Vec<_>>()
-        {
+            .collect();
+        for id in ids {
             global.clients.kill(id);
         }
     }

@@ -24,16 +24,18 @@ pub(crate) struct Backpressure {
 }
 
 impl Backpressure {
+    /// Returns true while writes must wait.
     #[inline]
     pub(crate) const fn is_on(&self) -> bool {
         self.is_on
     }
 
+    /// Returns the notification that writes may continue.
     pub(crate) fn cleared(&self) -> Rc<Notify> {
         Rc::clone(&self.cleared)
     }
 
-    /// Notes a write. Further ones wait if the uncommitted changes are large.
+    /// Call this after a write. It makes further writes wait if the uncommitted changes are large.
     #[inline]
     pub(crate) fn note_write(&mut self, site: &Site) {
         if site.pending_bytes() > MAX_UNCOMMITTED {
@@ -45,12 +47,14 @@ impl Backpressure {
     pub(super) fn update(&mut self, site: &Site, wal: &FileWal, max_memory: u64) {
         let is_unsynced = wal.end().since(wal.synced()) > max_unsynced(max_memory);
         // A disk that fails makes the server refuse writes instead.
-        let waits_for_disk = is_unsynced && !wal.disk().has_problem();
+        let waits_for_disk = is_unsynced && !wal.disk().has_error();
         if waits_for_disk {
             wal.disk().sync_once();
         }
+
         let is_on = waits_for_disk || site.pending_bytes() > MAX_UNCOMMITTED;
-        if std::mem::replace(&mut self.is_on, is_on) && !is_on {
+        let was_on = std::mem::replace(&mut self.is_on, is_on);
+        if was_on && !is_on {
             self.cleared.notify_waiters();
         }
     }

@@ -26,6 +26,7 @@ impl Shard {
             // All changes of a script are in one frame.
             return;
         }
+
         let end = self.wal.end();
         self.site.commit(&mut self.wal, now());
         if self.site.needs_poll() {
@@ -33,9 +34,11 @@ impl Shard {
                 site.step(Input::Poll, wal, now(), effects);
             });
         }
+
         self.publish_events(global);
         self.invalidate(global, None);
         global.tracking.broadcast(&global.clients);
+
         let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.wal);
         let begin = global.latency.begin();
         self.wal.write(is_urgent);
@@ -45,6 +48,7 @@ impl Shard {
         } else if self.site.syncs.is_due(&self.wal) {
             self.wal.disk().sync_once();
         }
+
         if self.wal.end() != end {
             self.notify_progress();
         }
@@ -52,6 +56,7 @@ impl Shard {
         self.release_replies(&global.config);
         self.backlog
             .update(&self.site, &self.wal, global.config.max_memory);
+
         self.free_lazily();
         self.share_excluded_memory(global);
     }
@@ -66,7 +71,7 @@ impl Shard {
 
     #[cold]
     fn spill_frames(&mut self) {
-        if self.wal.disk().has_problem() {
+        if self.wal.disk().has_error() {
             return;
         }
         self.site.spill(&mut self.wal, now().steady);
@@ -78,10 +83,10 @@ impl Shard {
 
     /// Makes a client's replies wait until everything that they depend on is durable.
     ///
-    /// The client's changes are before the position `wrote`. They must be with the operating system, which
+    /// The client's own changes end at the offset `wrote`. They must have reached the operating system, which
     /// keeps them if the process is killed. With `--fsync always` or `log`, replies to reads wait as well,
-    /// because they can show changes of other clients. So they do if all keys are strong: a kill must not
-    /// undo what was read. A result from a home is before the position `decided`.
+    /// because they can show changes of other clients. The same holds if all keys are strong: a kill must not
+    /// undo what was read. The results from homes end at the offset `decided`.
     pub(crate) fn hold_replies(
         &mut self,
         config: &Config,
@@ -106,6 +111,7 @@ impl Shard {
         if self.held.is_empty() {
             return;
         }
+
         let DiskProgress {
             done, mut is_stuck, ..
         } = self.wal.disk().durable();
@@ -118,14 +124,16 @@ impl Shard {
             is_stuck |= known.is_none();
             done = done.min(known.unwrap_or(WalOffset::ZERO));
         }
+
         self.held.release(done, is_stuck);
     }
 
-    /// Continues everything that has waited for the disk, after it has written or synced something.
-    pub(crate) fn note_disk_progress(&mut self, global: &mut Global) {
+    /// Resumes everything that waits for the disk. Call this after it has written or synced something.
+    pub(crate) fn on_disk_progress(&mut self, global: &mut Global) {
         if self.site.leadership().is_some() && !global.script.is_paused() {
             self.step(global, Input::Poll);
         }
+
         let config = &global.config;
         self.release_replies(config);
         self.backlog
@@ -133,9 +141,10 @@ impl Shard {
         if self.site.is_snapshotting() {
             self.request_commit();
         }
+
         let has_withheld = self.site.take_withheld();
         if has_withheld {
-            self.requests.hurry_all();
+            self.requests.wake_all_links();
         }
         if self.site.syncs.note_progress(&self.wal) || has_withheld || self.site.has_unconfirmed() {
             self.notify_progress();
@@ -148,6 +157,7 @@ impl Shard {
         let has_grown = self.drive(global, |site, wal, effects| {
             site.step(input, wal, now(), effects);
         });
+
         if self.site.syncs.is_due(&self.wal) {
             self.request_commit();
         }
@@ -159,32 +169,35 @@ impl Shard {
         }
     }
 
-    /// Lets the site act, and applies the effects. Returns true if the WAL has grown.
+    /// Runs a step of the site, and applies its effects. Returns true if the WAL has grown.
     pub(super) fn drive(
         &mut self,
         global: &mut Global,
-        act: impl FnOnce(&mut Site, &mut FileWal, &mut Vec<Effect>),
+        run_step: impl FnOnce(&mut Site, &mut FileWal, &mut Vec<Effect>),
     ) -> bool {
         let end = self.wal.end();
         let removed = self.site.remote_removals();
         let mut effects = std::mem::take(&mut self.effects);
         self.logger
-            .log_events(|| act(&mut self.site, &mut self.wal, &mut effects));
+            .log_events(|| run_step(&mut self.site, &mut self.wal, &mut effects));
+
         self.count_remote_evictions(global, removed);
         let has_grown = self.wal.end() != end;
         if has_grown {
             self.notify_progress();
         }
+
         self.invalidate(global, None);
         self.publish_events(global);
         // A request that has waited for the same frame publishes after these messages.
         self.release_messages(global);
         while let Some(site) = self.site.take_answered_site() {
-            self.hurry(site);
+            self.wake_link(site);
         }
-        effects
-            .drain(..)
-            .for_each(|effect| self.apply(global, effect));
+
+        for effect in effects.drain(..) {
+            self.apply(global, effect);
+        }
         self.effects = effects;
         self.share_excluded_memory(global);
         has_grown
@@ -222,19 +235,17 @@ impl Shard {
                 channel,
                 payload,
             } => {
-                self.publish(
-                    global,
-                    Publication {
-                        kind,
-                        channel: &channel,
-                        payload: &payload,
-                    },
-                );
+                let message = Publication {
+                    kind,
+                    channel: &channel,
+                    payload: &payload,
+                };
+                self.publish(global, message);
             }
             Effect::Subscribers(name, barrier) => {
                 if let Some(link) = self.links.get_mut(name) {
                     link.confirm_barrier(barrier);
-                    self.requests.urgency(name).notify_one();
+                    self.requests.link_waker(name).notify_one();
                 }
             }
             Effect::LinkState(name, state) => self.logger.link_state(name.as_str(), &state),
@@ -251,18 +262,18 @@ impl Shard {
             let is_urgent = Message::is_urgent(message.piece_at(0));
             link.send(message);
             if is_urgent {
-                self.hurry(name);
+                self.wake_link(name);
             }
         }
     }
 
     /// Makes the link to a site send at once, without its pause between small batches.
-    fn hurry(&mut self, name: NodeName) {
-        self.requests.urgency(name).notify_one();
+    fn wake_link(&mut self, name: NodeName) {
+        self.requests.link_waker(name).notify_one();
         self.notify_progress();
     }
 
-    /// Lets another voter lead an elected home, if this site does. Returns that voter.
+    /// Transfers the leadership of an elected home, if this site has it. Returns the successor.
     pub(crate) fn transfer_leadership(&mut self, global: &mut Global) -> Option<NodeName> {
         let mut successor = None;
         self.drive(global, |site, wal, effects| {
@@ -272,19 +283,19 @@ impl Shard {
         successor
     }
 
-    /// Sets the store's clock, which stands still for a script.
+    /// Sets the store's clock, unless a script is paused: time stands still for a script.
     pub(crate) fn set_time(&mut self, global: &Global) {
         if !global.script.is_paused() {
             self.site.set_time(now());
         }
     }
 
-    /// Restarts the silence of all linked sites, after a time in which this site has not read its links.
+    /// Resets the liveness timers of all linked sites, after a period in which this site did not read its links.
     pub(crate) fn excuse_silence(&mut self, global: &Global) {
         self.set_time(global);
-        self.links
-            .iter()
-            .for_each(|(name, _)| self.site.note_alive(name));
+        for (name, _) in self.links.iter() {
+            self.site.note_alive(name);
+        }
     }
 
     /// Does the periodic work, every tenth of a second.
@@ -295,44 +306,48 @@ impl Shard {
         self.links.tick(&self.logger);
         self.update_congestion(global);
         global.broker.tick();
+
         if global.script.is_paused() {
             return;
         }
         if !self.site.is_loading() {
             self.is_current |= self.site.known_to_shared_log().is_some();
         }
+
         self.expire_messages(global);
         self.expect_members();
         self.free_lazily();
         self.release_for_others(global);
-        self.site.limit_replies(
-            global
-                .clients
-                .ordinary_reply_limit(global.config.max_memory),
-        );
+        let reply_limit = global
+            .clients
+            .ordinary_reply_limit(global.config.max_memory);
+        self.site.limit_replies(reply_limit);
+
         self.sync_scripts(&global.config);
-        self.log_disk_problems();
+        self.log_disk_errors();
         self.site.expect_link(self.links.has_connection());
         self.set_time(global);
         self.log_clock_events();
         self.share_long_names(&global.config);
         // Keys that have just expired are reported before they are removed.
         self.report_expired(global);
+
         let snapshots = self.wal.disk().snapshots();
-        if let Some(ended) = snapshots
-            .ended
-            .filter(|ended| self.last_snapshot != Some(*ended))
+        if let Some(ended) = snapshots.ended
+            && self.last_snapshot != Some(ended)
         {
             let size = (snapshots.completed >= Some(ended)).then_some(snapshots.size);
             self.last_snapshot = Some(ended);
             self.step(global, Input::SnapshotSaved(WalOffset(ended), size));
         }
+
         let is_stuck =
             self.election
                 .is_disk_stuck(&self.site, &self.wal, 2 * global.config.failover.after);
         self.site.note_unwritable(is_stuck);
         self.step(global, Input::Tick);
         self.commit(global);
+
         self.election.update(&self.site, global, &self.logger);
         self.home_health
             .tick(&mut self.site, &self.wal, &self.directory, &self.logger);
@@ -344,34 +359,37 @@ impl Shard {
         self.free_frames();
     }
 
+    /// Stores this site's long name if it may write, and passes all long names to the logger.
     fn share_long_names(&mut self, config: &Config) {
         let may_write = !self.site.is_clock_unverified() && self.accepts_writes(config);
-        if let Some(name) = config.site.as_ref().filter(|_| may_write) {
+        if may_write && let Some(name) = &config.site {
             self.site.declare_long_name(name);
         }
         self.logger.read_names(&self.site);
     }
 
-    fn log_disk_problems(&mut self) {
+    fn log_disk_errors(&mut self) {
         let disk = self.wal.disk();
-        let problem = if disk.has_problem() {
-            disk.problem().map(|error| error.to_string())
+        let error = if disk.has_error() {
+            disk.error().map(|error| error.to_string())
         } else {
             None
         };
+
         for warning in disk.take_warnings() {
             self.logger.warn(warning);
         }
-        self.logger.wal_problem(problem.as_deref());
+        self.logger.set_wal_error(error.as_deref());
     }
 
-    /// Logs when the site begins or ceases to ignore its host's clock.
+    /// Logs when the site starts or stops ignoring its host's clock.
     fn log_clock_events(&mut self) {
         for state in self.site.take_clock_events() {
             let Some(error) = state.error else {
                 self.logger.notice("the clock of this host is used again");
                 continue;
             };
+
             let seconds = error.unsigned_abs().div_ceil(1000);
             let side = if error > 0 { "ahead" } else { "behind" };
             let text = format!(
@@ -387,6 +405,7 @@ impl Shard {
         if global.script.is_paused() {
             return false;
         }
+
         let begin = global.latency.begin();
         let has_more = self.site.expire(now());
         global.latency.end("expire-cycle", begin, self.site.now());
@@ -400,6 +419,7 @@ impl Shard {
         {
             return false;
         }
+
         self.commit(global);
         self.step(global, Input::SnapshotRoom);
         true
@@ -408,11 +428,7 @@ impl Shard {
     /// Frees the frames in memory that all linked sites have. Others receive them from the WAL's files.
     fn free_frames(&mut self) {
         let linked = self.site.peers().filter(|(_, peer)| peer.is_linked());
-        self.wal.free_frames(
-            linked
-                .map(|(_, peer)| peer.known())
-                .min()
-                .unwrap_or(WalOffset::MAX),
-        );
+        let needed = linked.map(|(_, peer)| peer.known()).min();
+        self.wal.free_frames(needed.unwrap_or(WalOffset::MAX));
     }
 }

@@ -31,8 +31,8 @@ const AWAITS_VOTERS: &str =
 pub(super) const SUSPENDED: &str = "failover is suspended, because fewer than three sites are left: elections \
     resume once a third site or a witness has joined, and `quipu home SITE --fixed` keeps a fixed home";
 
-/// The lag of the chain's clock that is a problem, in milliseconds.
-const NOTABLE_LAG: u64 = 500;
+/// The lag of the Raft group's clock from which it is reported, in milliseconds.
+const LAG_THRESHOLD: u64 = 500;
 
 const CLOCK_LAGS: &str = "the clock of the elected home is behind, so reads see its TTLs end early: it catches \
     up once fewer than 100,000 locks are about to expire";
@@ -44,16 +44,16 @@ pub(crate) struct ElectionWatch {
     latest: Option<(NodeName, Term)>,
     /// The leader with its term, while it is this site or linked to it.
     linked: Option<(NodeName, Term)>,
-    /// The steady time since which an elected home has no such leader.
+    /// The monotonic time since which an elected home has no such leader.
     vacant_since: Option<u64>,
     /// The voters that were logged last. There are none while the home is fixed.
     voters: Vec<Voter>,
-    /// The number of leaders since the start, and the steady times of the recent ones.
+    /// The number of leaders since the start, and the monotonic times of the recent ones.
     changes: u64,
     recent: VecDeque<u64>,
-    /// The synced position of the WAL, and the steady time since which an fsync is due without advancing it.
+    /// The synced position of the WAL, and the monotonic time since which an fsync is due without advancing it.
     pending_sync: Option<(WalOffset, u64)>,
-    /// The advice about a fixed home, and the steady time since which it applies.
+    /// The advice about a fixed home, and the monotonic time since which it applies.
     advice: Option<(&'static str, u64)>,
 }
 
@@ -83,15 +83,18 @@ impl ElectionWatch {
 
     /// Returns true if the WAL cannot be written, or an fsync has taken more than `timeout` milliseconds.
     pub(super) fn is_disk_stuck(&mut self, site: &Site, wal: &FileWal, timeout: u64) -> bool {
-        let (synced, now) = (wal.synced(), steady());
-        let earlier = self
+        let synced = wal.synced();
+        let now = steady();
+        if !site.syncs.is_due(wal) {
+            self.pending_sync = None;
+        } else if self
             .pending_sync
-            .filter(|(position, _)| *position == synced);
-        self.pending_sync = site
-            .syncs
-            .is_due(wal)
-            .then(|| earlier.unwrap_or((synced, now)));
-        wal.disk().has_problem()
+            .is_none_or(|(position, _)| position != synced)
+        {
+            self.pending_sync = Some((synced, now));
+        }
+
+        wal.disk().has_error()
             || self
                 .pending_sync
                 .is_some_and(|(_, since)| now - since > timeout)
@@ -100,37 +103,40 @@ impl ElectionWatch {
     /// Logs new leaders and voters, and disconnects the subscribers that depended on the previous leader.
     pub(super) fn update(&mut self, site: &Site, global: &mut Global, logger: &Logger) {
         let status = site.election();
-        // A site that hears of a leader only through a relay may not know its term.
+        // A site that learns of a leader only through a relay may not know its term.
         let direct = status.as_ref().filter(|status| !status.is_relayed);
         let linked = direct.and_then(|status| Some((status.leader?, status.term)));
-        if std::mem::replace(&mut self.linked, linked)
-            .is_some_and(|earlier| Some(earlier) != linked)
-        {
+        let previous = std::mem::replace(&mut self.linked, linked);
+        if previous.is_some() && previous != linked {
             // The next leader may not count these subscribers, and the last messages of this one may be lost.
             let is_elected = |kind, topic: &[u8]| {
                 site.homes_of_topic(kind, topic).required == Some(ELECTED.into())
             };
             global.broker.channels().disconnect_topics(&is_elected);
         }
+
         let is_vacant = status.is_some() && linked.is_none();
         self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or_else(steady));
+
         if status.is_some() {
             // An operator who ends the elections needs no advice.
             global.has_advised = true;
         } else if !global.has_advised {
             global.has_advised = self.advise(site, global.config.failover.elects, logger);
         }
+
         self.log_voters(
             status.map(|status| status.voters).unwrap_or_default(),
             logger,
         );
+
         let now = steady();
-        while self
-            .recent
-            .pop_front_if(|time| now - *time > RECENT)
-            .is_some()
-        {}
-        if let Some((name, term)) = linked.filter(|_| linked != self.latest) {
+        while self.recent.front().is_some_and(|time| now - *time > RECENT) {
+            self.recent.pop_front();
+        }
+        if let Some((name, term)) = linked
+            && linked != self.latest
+        {
             self.latest = linked;
             self.changes += 1;
             self.recent.push_back(now);
@@ -159,8 +165,10 @@ impl ElectionWatch {
             (false, true) => Some(IGNORED_FLAG),
             (false, false) => site.can_elect().then_some(FIXED),
         };
-        let earlier = self.advice.filter(|(text, _)| Some(*text) == advice);
-        self.advice = advice.map(|text| earlier.unwrap_or_else(|| (text, steady())));
+
+        let unchanged = self.advice.filter(|(text, _)| Some(*text) == advice);
+        self.advice = advice.map(|text| unchanged.unwrap_or_else(|| (text, steady())));
+
         match self
             .advice
             .filter(|(_, since)| steady() - since >= ADVISE_AFTER)
@@ -198,7 +206,7 @@ pub(crate) fn spare_voters(site: &Site, status: &ElectionStatus) -> isize {
     reachable_voters(site, status).cast_signed() - (status.voters.len() / 2 + 1).cast_signed()
 }
 
-/// Returns the status of an elected home, and its problem.
+/// Returns the status of an elected home for `INFO`, and a description of its problem if it has one.
 pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, Option<String>) {
     let causes = [
         (Presence::Unreachable, ["cannot be reached"; 2]),
@@ -223,6 +231,7 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         (!names.is_empty()).then(|| format!("{} {cause}", names.join(", ")))
     });
     let causes = causes.collect::<Vec<_>>().join(", and ");
+
     let spare = spare_voters(site, status);
     if status.leader.is_some() {
         let cause = if status.voters.len() < 3 {
@@ -230,19 +239,14 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         } else if spare == 0 {
             format!("{causes}: restart or replace the missing voters")
         } else {
-            // With less, this site is cut off from voters that the leader reaches.
-            return (
-                "up",
-                (status.lag >= NOTABLE_LAG).then(|| CLOCK_LAGS.to_owned()),
-            );
+            // A negative number means that this site is cut off from voters that the leader reaches.
+            let problem = (status.lag >= LAG_THRESHOLD).then(|| CLOCK_LAGS.to_owned());
+            return ("up", problem);
         };
-        return (
-            "up",
-            Some(format!(
-                "the elected home has no spare voter, because {cause}"
-            )),
-        );
+        let problem = format!("the elected home has no spare voter, because {cause}");
+        return ("up", Some(problem));
     }
+
     let is_away = |voter: &Voter| {
         matches!(
             site.presence_of(voter),
@@ -250,7 +254,7 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         )
     };
     let force = "run `quipu home SITE --force`";
-    let cure = if site.misses_shared_log() {
+    let hint = if site.misses_shared_log() {
         "votes travel through the shared log, which cannot be reached: restore NATS".to_owned()
     } else if spare < 0 && status.voters.iter().any(is_away) {
         format!("{causes}: restart the voters, or if a majority is lost for good, {force}")
@@ -269,10 +273,8 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
     } else {
         "a majority is linked, so check its disks and clocks with `quipu doctor`".to_owned()
     };
-    (
-        "no_leader",
-        Some(format!(
-            "the elected home has no leader, so locks, pops and scripts fail ({cure})"
-        )),
-    )
+
+    let problem =
+        format!("the elected home has no leader, so locks, pops and scripts fail ({hint})");
+    ("no_leader", Some(problem))
 }

@@ -6,7 +6,7 @@
 //!
 //! `server/eviction.rs` chooses the range that evicts.
 //!
-//! The draft of an elected home never causes an eviction or a refusal: its copies are freed before either.
+//! The speculative store (draft) of an elected home never causes an eviction or an error: its copies are freed first.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -23,6 +23,7 @@ use crate::config::Config;
 use crate::metrics::process::allocated;
 use crate::pubsub::feed::Feed;
 
+/// The minimum time between two warnings about full memory, in milliseconds.
 const WARNING_INTERVAL: u64 = 60_000;
 
 /// The number of keys after which the clock is read.
@@ -38,7 +39,7 @@ const TWO_TICKS: u64 = 200;
 /// The time after full memory for which all ranges release their drafts at each tick, in milliseconds.
 const PRESSURE_LASTS: u64 = 10_000;
 
-/// The agreement of a server's ranges on releasing their drafts, which share one limit. Times are steady.
+/// Coordinates the release of drafts between a server's ranges, which share one limit. Times are monotonic.
 #[derive(Default)]
 pub(super) struct DraftReleases {
     /// The time until which each leader releases its draft at each tick.
@@ -80,7 +81,7 @@ pub(super) struct Eviction {
     warned: Option<u64>,
     /// Other threads hold clones of this while they free large removed values.
     freeing: Arc<()>,
-    /// The steady time until which the draft is not released again.
+    /// The monotonic time until which the draft is not released again.
     measured_until: u64,
     /// The excluded memory that the server's other ranges know of.
     share: Option<ExcludedShare>,
@@ -112,7 +113,7 @@ impl Shard {
         own as u64 + self.link_memory(global) + self.wal_memory()
     }
 
-    /// Tells the other ranges this one's excluded memory. They share one limit, and must not evict keys for it.
+    /// Publishes this range's excluded memory to the other ranges. They share one limit, and must not evict keys for it.
     pub(super) fn share_excluded_memory(&mut self, global: &Global) {
         if global.config.ranges.is_some() {
             // Each range counts the values in transit, which belong to the process.
@@ -154,7 +155,7 @@ impl Shard {
             Room::NotYet
         } else if !self.has_eviction() {
             Room::Full
-        } else if self.wal.disk().has_problem() {
+        } else if self.wal.disk().has_error() {
             // The WAL could not take the removals. Writes are refused for that reason.
             Room::Enough
         } else {
@@ -162,12 +163,13 @@ impl Shard {
         })
     }
 
-    /// Lets the commands that need memory run, wait or fail.
-    pub(crate) fn note_room(&mut self, global: &mut Global, room: Room) {
+    /// Applies a measurement: commands that need memory then run, wait or fail.
+    pub(crate) fn set_room(&mut self, global: &mut Global, room: Room) {
         self.eviction.is_behind = room == Room::NotYet;
         if self.eviction.is_behind {
             self.eviction.wake.notify_one();
         }
+
         let is_full = room == Room::Full;
         if is_full != self.is_full() {
             self.step(global, Input::Full(is_full));
@@ -182,6 +184,7 @@ impl Shard {
         if self.site.copied_bytes().is_none() || now < self.eviction.measured_until {
             return true;
         }
+
         self.site.release_copies();
         let is_over = self.is_over(global);
         if is_over {
@@ -195,6 +198,7 @@ impl Shard {
         if global.config.ranges.is_none() || self.site.copied_bytes().is_none() {
             return;
         }
+
         let now = clock::steady();
         if now < global.releases.wanted_until {
             self.site.release_copies();
@@ -235,12 +239,11 @@ impl Shard {
     /// Logs that commands are refused, at most once a minute.
     fn warn_if_full(&mut self, is_full: bool) {
         let now = clock::steady();
-        if is_full
-            && self
-                .eviction
-                .warned
-                .is_none_or(|warned| warned + WARNING_INTERVAL < now)
-        {
+        let is_due = self
+            .eviction
+            .warned
+            .is_none_or(|warned| warned + WARNING_INTERVAL < now);
+        if is_full && is_due {
             self.eviction.warned = Some(now);
             self.logger
                 .warn("memory is full: commands that need more memory are refused");
@@ -259,12 +262,16 @@ impl Shard {
             .used_memory(global)
             .saturating_sub(global.clients.budget().total())
             .saturating_sub(max);
-        let copies = || {
-            self.site
-                .copied_bytes()
-                .filter(|_| clock::steady() < self.eviction.measured_until)
-        };
-        max > 0 && excess > 0 && excess > copies().unwrap_or(0)
+
+        if max == 0 || excess == 0 {
+            return false;
+        }
+
+        // Right after a release, the draft's new copies do not count.
+        match self.site.copied_bytes() {
+            Some(copies) if clock::steady() < self.eviction.measured_until => excess > copies,
+            _ => true,
+        }
     }
 
     /// Returns true if the policy removes keys now. A snapshot needs its memory only for a while, and an evicted
@@ -275,9 +282,9 @@ impl Shard {
 
     /// Returns the rank of the key that this range would remove next, or `None` if it can remove none.
     pub(crate) fn eviction_rank(&mut self) -> Option<u64> {
-        let is_able =
-            self.has_eviction() && !self.site.is_loading() && !self.wal.disk().has_problem();
-        if is_able {
+        let can_evict =
+            self.has_eviction() && !self.site.is_loading() && !self.wal.disk().has_error();
+        if can_evict {
             self.site.eviction_rank()
         } else {
             None
@@ -293,7 +300,7 @@ impl Shard {
         room.unwrap_or(Room::NotYet)
     }
 
-    /// Removes a key. Returns `None` if the next one should follow.
+    /// Evicts a key. Returns `None` if the caller should evict another one.
     fn evict_one(&mut self, global: &Global) -> Option<Room> {
         match self.site.evict() {
             EvictionResult::Evicted(_) => {}
@@ -303,10 +310,11 @@ impl Shard {
 
         self.publish_events(global);
         self.free_lazily();
+
         (!self.is_over(global)).then_some(Room::Enough)
     }
 
-    /// Returns true while keys stay despite full memory: some is being freed, or clients are paused.
+    /// Returns true while eviction must wait: memory is being freed, or clients are paused.
     pub(crate) fn holds_eviction(&self, global: &Global) -> bool {
         self.is_freeing() || awaits_releases(global) || global.pause.is_active()
     }

@@ -46,7 +46,7 @@ impl Shard {
         }
     }
 
-    /// Notes the keys that a client reads with a command, if it uses tracking.
+    /// Records the keys that a client reads with a command, if it uses tracking.
     #[inline]
     pub(crate) fn track_reads(
         &mut self,
@@ -61,7 +61,7 @@ impl Shard {
         }
     }
 
-    /// Notes the keys that a forwarded script declares. Returns true if the home must list its other reads.
+    /// Records the keys that a forwarded script declares. Returns true if the home must list its other reads.
     pub(crate) fn track_script(
         &mut self,
         global: &Global,
@@ -78,7 +78,7 @@ impl Shard {
         is_tracked && self.site.format() >= SCRIPT_READS
     }
 
-    /// Notes the undeclared keys that the scripts of a task have read, and invalidates those that have changed since.
+    /// Records the undeclared keys that the scripts of a task have read, and invalidates those that have changed since.
     #[cold]
     pub(crate) fn track_result(
         &mut self,
@@ -101,14 +101,11 @@ impl Shard {
             if is_stale {
                 stale.extend(keys);
             } else {
-                self.track_keys(
-                    global,
-                    client,
-                    database,
-                    &keys.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-                );
+                let keys: Vec<_> = keys.iter().map(Vec::as_slice).collect();
+                self.track_keys(global, client, database, &keys);
             }
         }
+
         for key in stale {
             global
                 .tracking
@@ -148,6 +145,7 @@ impl Shard {
                 .is_some_and(|status| status.leader.is_none()),
             _ => !home.is_empty() && !site.is_reachable(home),
         };
+
         let used: BTreeSet<&str> = site
             .home_map()
             .modes()
@@ -159,6 +157,7 @@ impl Shard {
             .filter(|home| is_lost(home))
             .map(NodeName::new)
             .collect();
+
         // A read replica has no links, and its clients accept stale data.
         if !lost.is_subset(&self.lost_homes) && !site.only_reads() {
             self.site.invalidate_all();
@@ -175,10 +174,12 @@ impl Shard {
             // The clock was set back, and expired keys have appeared again.
             self.site.invalidate_all();
         }
+
         if global.tracking.is_on() {
             self.site.invalidate_expired(since);
             self.invalidate(global, None);
         }
+
         self.site.raise_expired();
         self.publish_events(global);
     }
@@ -206,6 +207,7 @@ impl Shard {
                 .ok()
                 .filter(|max| *max > 0),
         );
+
         let log = self.site.take_script_log();
         for (level, text) in log.messages {
             let level = [Level::Debug, Level::Verbose, Level::Notice]
@@ -233,7 +235,7 @@ impl Shard {
     ) -> Result<(), Unavailable> {
         let refusal = self.site.refusal(grows);
         let refuses_writes = || {
-            self.wal.disk().has_problem() || self.lacks_shared_log(config) || self.site.only_reads()
+            self.wal.disk().has_error() || self.lacks_shared_log(config) || self.site.only_reads()
         };
         if refusal.is_none() && !(writes && refuses_writes()) {
             return Ok(());
@@ -241,12 +243,12 @@ impl Shard {
         self.diagnose(config, refusal)
     }
 
-    /// Returns true if the shard takes writes that need no further memory.
+    /// Returns true if the shard accepts writes that need no further memory.
     pub(crate) fn accepts_writes(&self, config: &Config) -> bool {
         self.check_available(config, true, false).is_ok()
     }
 
-    /// Fails if the shard cannot run one call now. It may do less than other calls of its command.
+    /// Fails if the shard cannot run a call now. It looks at the arguments, since some calls of a write command only read.
     #[cold]
     pub(crate) fn check_call(
         &self,
@@ -264,6 +266,7 @@ impl Shard {
         )
     }
 
+    /// Returns true if writes need the shared log, and it cannot be reached.
     fn lacks_shared_log(&self, config: &Config) -> bool {
         config.fsync == Fsync::SharedLog && self.site.known_to_shared_log().is_none()
     }
@@ -271,17 +274,18 @@ impl Shard {
     /// Finds the cause for which a command is refused. Succeeds if the disk has just recovered.
     #[cold]
     fn diagnose(&self, config: &Config, refusal: Option<Refusal>) -> Result<(), Unavailable> {
-        Err(match refusal {
+        let error = match refusal {
             _ if self.site.is_witness() => Unavailable::Witness,
             Some(Refusal::Loading) if self.site.is_bootstrapping() => Unavailable::Bootstrapping,
             Some(Refusal::Loading) => Unavailable::Loading,
             Some(Refusal::Full) => Unavailable::OutOfMemory,
             None if self.site.only_reads() => Unavailable::ReadOnly,
             None if self.lacks_shared_log(config) => Unavailable::SharedLogUnreachable,
-            None => match self.wal.disk().problem() {
+            None => match self.wal.disk().error() {
                 Some(error) => Unavailable::WalUnwritable(error),
                 None => return Ok(()),
             },
-        })
+        };
+        Err(error)
     }
 }

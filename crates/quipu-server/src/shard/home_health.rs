@@ -61,7 +61,7 @@ impl HomeHealth {
         }
     }
 
-    /// Returns each home with its status, and true if that is a problem.
+    /// Returns each home's name and status, and whether it has a problem.
     pub(crate) fn statuses(&self) -> impl Iterator<Item = (&str, &'static str, bool)> {
         self.homes
             .iter()
@@ -72,6 +72,7 @@ impl HomeHealth {
         self.is_missing
     }
 
+    /// Returns the problems of all homes, each with a hint at its fix.
     pub(crate) fn problems(&self) -> impl Iterator<Item = &str> {
         let problems = self
             .homes
@@ -93,27 +94,31 @@ impl HomeHealth {
         let is_member = !site.only_reads() && !site.is_loading();
         let has_others = is_member && site.members().len() > 1;
         self.keep_mark(site, wal, directory, has_others);
-        let is_writable = !wal.disk().has_problem();
+
+        let is_writable = !wal.disk().has_error();
         let fixed = site
             .home_states()
             .into_iter()
             .filter(|(name, _)| is_member && *name != ELECTED);
-        let elected = site.election().filter(|_| is_member || site.is_witness());
+        let elected = if is_member || site.is_witness() {
+            site.election()
+        } else {
+            None
+        };
         let elected = elected.map(|status| ("AUTO".to_owned(), election::describe(site, &status)));
         let fixed = fixed.map(|(name, state)| {
             // A site does not read its links while it cannot write, so silence means nothing.
             let is_unread = !is_writable && site.peer(name.into()).is_some_and(Peer::is_linked);
             let state = if is_unread { HomeState::Up } else { state };
-            (
-                name.to_owned(),
-                describe(name, &state, name == site.name().as_str() && !is_writable),
-            )
+            let is_unwritable = name == site.name().as_str() && !is_writable;
+            (name.to_owned(), describe(name, &state, is_unwritable))
         });
         self.homes = fixed.chain(elected).collect();
         self.is_suspended =
             is_member && site.awaited_election() == Some(AwaitedElection::Suspended);
         self.is_missing =
             has_others && site.format() >= HOMES && !site.home_map().all().contains_key(&b""[..]);
+
         if has_others
             && site.format() >= MODES
             && !std::mem::replace(&mut self.has_checked_modes, true)
@@ -122,35 +127,41 @@ impl HomeHealth {
             logger.warn(advice);
         }
         self.log_modes(site, logger);
+        self.log_problems(logger);
+    }
+
+    /// Logs new problems once they have lasted for a while, and the end of all problems.
+    fn log_problems(&mut self, logger: &Logger) {
         let problems: Vec<String> = self.problems().map(str::to_owned).collect();
         self.since = (!problems.is_empty()).then(|| self.since.unwrap_or_else(steady));
+
         let is_due = self
             .since
             .is_none_or(|since| self.is_missing || steady() - since >= LOG_AFTER);
-        if is_due && problems != self.logged {
-            for problem in problems
-                .iter()
-                .filter(|problem| !self.logged.contains(problem))
-            {
+        if !is_due || problems == self.logged {
+            return;
+        }
+
+        for problem in &problems {
+            if !self.logged.contains(problem) {
                 logger.warn(problem);
             }
-            if problems.is_empty() {
-                logger.notice("all homes are available");
-            }
-            self.logged = problems;
         }
+        if problems.is_empty() {
+            logger.notice("all homes are available");
+        }
+        self.logged = problems;
     }
 
     /// Logs the changes of modes. The flags of any starting site can cause them.
     fn log_modes(&mut self, site: &Site, logger: &Logger) {
-        let earlier = std::mem::replace(&mut self.modes, modes_of(site));
-        let (Some(old), Some(new)) = (&earlier, &self.modes) else {
+        let previous = std::mem::replace(&mut self.modes, modes_of(site));
+        let (Some(old), Some(new)) = (&previous, &self.modes) else {
             return;
         };
-        for prefix in new
-            .keys()
-            .chain(old.keys().filter(|prefix| !new.contains_key(*prefix)))
-        {
+
+        let removed = old.keys().filter(|prefix| !new.contains_key(*prefix));
+        for prefix in new.keys().chain(removed) {
             let mode = site.home_map().mode_of(prefix);
             if old.get(prefix) != new.get(prefix) {
                 logger.notice(format!(
@@ -172,11 +183,12 @@ impl HomeHealth {
         has_others: bool,
     ) {
         let mark = |behind| mark_behind(&Directory(directory.to_owned()), behind).is_ok();
-        let has_problem = wal.disk().has_problem();
+        let has_error = wal.disk().has_error();
+
         self.mark = match self.mark {
-            BehindMark::Set if has_problem => BehindMark::Set,
-            _ if has_problem && has_others && mark(true) => BehindMark::Set,
-            BehindMark::Inherited | BehindMark::Set if !has_problem && !site.is_behind() => {
+            BehindMark::Set if has_error => BehindMark::Set,
+            _ if has_error && has_others && mark(true) => BehindMark::Set,
+            BehindMark::Inherited | BehindMark::Set if !has_error && !site.is_behind() => {
                 wal.disk().sync();
                 BehindMark::Until(wal.end())
             }
@@ -196,6 +208,7 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
             .collect::<Vec<_>>()
             .join(", ")
     };
+
     let (status, problem) = match state {
         _ if is_unwritable => (
             "unwritable",
@@ -211,8 +224,8 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
         }
         HomeState::CatchingUp { absent, .. } => {
             let awaited = if absent.is_empty() { "its cluster".to_owned() } else { list(absent) };
-            let remedy = format!("to go on without, run `quipu home {site} --force` at this site");
-            ("catching_up", format!("may lack earlier decisions, and waits for {awaited}: {remedy}"))
+            let hint = format!("to go on without, run `quipu home {site} --force` at this site");
+            ("catching_up", format!("may lack earlier decisions, and waits for {awaited}: {hint}"))
         }
     };
     (status, Some(format!("the home {site} {problem}")))
@@ -226,10 +239,18 @@ fn missing_presets(homes: &HomeMap) -> Option<String> {
         presets().filter(|preset| preset.is_default && is_missing(preset.prefix.as_bytes()));
     let mut packages: Vec<&str> = missing.map(|preset| preset.package).collect();
     packages.dedup();
-    (!packages.is_empty()).then(|| format!(
-"some packages go wrong without an error if they run at several sites, and this cluster lacks their modes: run `quipu home --for {}`", packages.join(",")))
+    if packages.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "some packages go wrong without an error if they run at several sites, and this cluster lacks their \
+         modes: run `quipu home --for {}`",
+        packages.join(",")
+    ))
 }
 
+/// Returns the mode of each prefix, or `None` while the site is loading.
 fn modes_of(site: &Site) -> Option<BTreeMap<Vec<u8>, Mode>> {
     let modes = site
         .home_map()

@@ -15,7 +15,7 @@ const LINK_TIMEOUT: u64 = 3000;
 #[derive(Default)]
 pub(crate) struct Lag {
     /// The time of the first tick.
-    begun: Option<u64>,
+    first_tick: Option<u64>,
     /// True once the site has caught up after its start. A site that joins gets a snapshot instead.
     has_started: bool,
     /// The sites that have reported since the start.
@@ -30,7 +30,7 @@ struct LagSource {
     /// A reported version that has not arrived, with the time of the report. It stays until it has arrived, or a
     /// site that keeps writing would always be ahead.
     awaited: Option<(VersionVector, u64)>,
-    /// The verdict on the latest report that has arrived or is overdue.
+    /// Whether the latest report that has arrived or is overdue was late.
     is_late: Option<bool>,
 }
 
@@ -74,27 +74,29 @@ impl Lag {
         reads_backlog: bool,
         now: u64,
     ) {
-        let is_early = now - *self.begun.get_or_insert(now) < LINK_TIMEOUT;
+        let is_early = now - *self.first_tick.get_or_insert(now) < LINK_TIMEOUT;
         self.has_started |= site.is_loading() || site.only_reads();
+
         for (name, peer) in site.peers() {
-            if let Some(reported) = peer
-                .latest_report()
-                .filter(|_| site.is_reachable(name.as_str()))
+            if let Some(reported) = peer.latest_report()
+                && site.is_reachable(name.as_str())
             {
-                self.sources
-                    .entry(name)
-                    .or_default()
-                    .update(reported, |it| site.knows(it), now);
+                self.sources.entry(name).or_default().update(
+                    reported,
+                    |version| site.knows(version),
+                    now,
+                );
             } else if let Some(source) = self.sources.get_mut(&name) {
                 // Nothing can arrive, and a partition must not stop local commands.
                 *source = LagSource::default();
             }
         }
+
         if self.has_started {
             self.ahead = home.filter(|home| {
                 self.sources
                     .get(home)
-                    .is_some_and(|it| it.is_late == Some(true))
+                    .is_some_and(|source| source.is_late == Some(true))
             });
             return;
         }

@@ -118,6 +118,7 @@ impl Shard {
         let home_health = HomeHealth::new(&site);
         let unreported = UnreportedMark::open(&directory);
         let lost_until = unreported.inherited().filter(|_| !site.only_reads());
+
         let mut shard = Self {
             site,
             wal,
@@ -151,13 +152,12 @@ impl Shard {
             confirmed: watch::Sender::new(()),
         };
         shard.expect_members();
-        (
-            shard,
-            NetworkEffects {
-                dials: dial_receiver,
-                engine_requests: request_receiver,
-            },
-        )
+
+        let effects = NetworkEffects {
+            dials: dial_receiver,
+            engine_requests: request_receiver,
+        };
+        (shard, effects)
     }
 
     /// Returns the number of the range, or 0 for all keys.
@@ -169,6 +169,7 @@ impl Shard {
         &self.directory
     }
 
+    /// Wakes the task that commits changes.
     pub(crate) fn request_commit(&self) {
         self.commit_requested.notify_one();
     }
@@ -185,7 +186,7 @@ impl Shard {
     /// Makes the link to the home of a request send it at once.
     pub(crate) fn send_request(&mut self, number: u64) {
         if let Some(home) = self.site.asked_site(number) {
-            self.requests.urgency(home).notify_one();
+            self.requests.link_waker(home).notify_one();
         }
         if self.site.needs_poll() {
             self.request_commit();
@@ -193,7 +194,7 @@ impl Shard {
         self.notify_progress();
     }
 
-    /// Gives up a request that is no longer awaited. Elements that the home took for it are put back.
+    /// Cancels a request that is no longer awaited. Elements that the home popped for it are put back.
     pub(crate) fn abandon_request(&mut self, global: &mut Global, number: u64, task: &Task) {
         match self.requests.remove(number) {
             Some(Outcome::Reply(reply)) => _ = self.put_back(global, task, &reply),
@@ -201,7 +202,7 @@ impl Shard {
             None => {
                 self.site.abandon(number);
                 if self.site.may_forward() {
-                    // A link tells the home.
+                    // A link notifies the home.
                     self.notify_progress();
                 }
             }
@@ -230,7 +231,7 @@ impl Shard {
         !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", Mode::Decisions))
     }
 
-    /// Returns the site that decides about all keys: the fixed home, or the leader that this site hears of.
+    /// Returns the site that decides about all keys: the fixed home, or the leader that this site knows.
     pub(crate) fn deciding_site(&self) -> Option<NodeName> {
         match self.site.home_of(b"")? {
             "" => None,
@@ -250,6 +251,7 @@ impl Shard {
         _ = self.dials.send(address);
     }
 
+    /// Returns the current connection to the shared log.
     pub(crate) fn nats(&self) -> Option<Rc<NatsSession>> {
         self.nats.upgrade()
     }
@@ -294,16 +296,14 @@ impl Shard {
         (host.to_owned(), port.parse().unwrap_or(0))
     }
 
+    /// Returns the error for a stop at which the disk refuses the latest changes.
     pub(crate) fn unsaved(&self) -> StartError {
         let mut keys = self.wal.unwritten_keys();
         keys.remove(RESERVED);
+
+        let error = self.wal.disk().error();
         StartError::Unsaved {
-            problem: self
-                .wal
-                .disk()
-                .problem()
-                .map(|error| error.to_string())
-                .unwrap_or_default(),
+            error: error.map(|error| error.to_string()).unwrap_or_default(),
             keys,
         }
     }

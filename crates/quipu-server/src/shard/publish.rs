@@ -55,6 +55,7 @@ impl Shard {
                 receivers.saturating_add(audience.remote_receivers(message.kind, message.channel));
             self.update_congestion(global);
         }
+
         i64::try_from(receivers).unwrap_or(i64::MAX)
     }
 
@@ -69,21 +70,21 @@ impl Shard {
         }
     }
 
-    /// Remembers from now on what the members without a link miss.
+    /// Starts tracking the messages that members without a link miss.
     pub(super) fn expect_members(&mut self) {
-        if !self.site.only_reads() {
-            let members = self
-                .site
-                .members()
-                .into_keys()
-                .map(|name| NodeName::new(&name));
-            members
-                .filter(|name| *name != self.site.name())
-                .for_each(|name| self.links.expect(name));
+        if self.site.only_reads() {
+            return;
+        }
+
+        for name in self.site.members().into_keys() {
+            let name = NodeName::new(&name);
+            if name != self.site.name() {
+                self.links.expect(name);
+            }
         }
     }
 
-    /// Notes at a stop whether the next start must report lost messages.
+    /// Records at a stop whether the next start must report lost messages.
     pub(crate) fn end_publishing(&mut self, global: &Global) {
         let has_read_replicas = global.config.shared_log.is_some();
         if self.links.have_reported_all()
@@ -101,6 +102,7 @@ impl Shard {
     pub(crate) fn stamp(&mut self) -> Rc<[u8]> {
         let state = (self.site.id(), self.wal.end());
         self.stamp.take_if(|stamp| stamp.state != state);
+
         let stamp = self.stamp.get_or_insert_with(|| {
             let version = wire::encode(&self.site.frontier());
             let signal = Signal::After {
@@ -163,13 +165,13 @@ impl Shard {
         match self.held_messages.receive(
             from,
             message,
-            &|version| serves(&self.site, version),
+            &|version| can_read(&self.site, version),
             steady(),
         ) {
             Ok(Some(message)) => self.deliver(global, from, &message),
             Ok(None) => self.release_messages(global),
-            Err(refused) => {
-                global.broker.channels().note_lost(&refused, steady());
+            Err(dropped) => {
+                global.broker.channels().note_lost(&dropped, steady());
                 global.broker.fail_barriers(from);
             }
         }
@@ -181,7 +183,7 @@ impl Shard {
         if !self.held_messages.is_empty() {
             for (from, message) in self
                 .held_messages
-                .release(&|version| serves(&self.site, version))
+                .release(&|version| can_read(&self.site, version))
             {
                 self.deliver(global, from, &message);
             }
@@ -249,10 +251,12 @@ impl Shard {
         } else {
             self.held_messages.discard(name, channels);
         }
+
         // The home no longer counts these subscribers. One that holds a lock in this way must learn that.
         channels.disconnect_topics(&|kind, topic| {
             self.site.homes_of_topic(kind, topic).required == Some(name)
         });
+
         global.broker.fail_barriers(name);
         self.update_congestion(global);
         self.step(global, Input::Unlinked(name));
@@ -268,6 +272,7 @@ impl Shard {
                 .publish_from(self.links.get(from).map(|_| from), message);
             return;
         }
+
         if let Some(Signal::Barrier(barrier)) = Signal::decode(message) {
             global.broker.confirm_barrier(from, barrier);
         }
@@ -275,6 +280,6 @@ impl Shard {
 }
 
 /// Returns true if the clients of a site can read all changes of a version.
-fn serves(site: &Site, version: &VersionVector) -> bool {
+fn can_read(site: &Site, version: &VersionVector) -> bool {
     !site.is_loading() && site.knows(version)
 }

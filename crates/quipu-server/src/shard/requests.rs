@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use crate::registry::{Block, Buffer, Client};
 
-/// The maximum number of queues that are shown. The one that was used first makes room.
+/// The maximum number of queues that are shown. The oldest one is dropped first.
 const MAX_QUEUES: usize = 100;
 
 /// The longest key that is shown, in bytes.
@@ -32,7 +32,7 @@ pub(crate) struct WaitingClients {
     /// The clients of the other requests, with their tasks.
     forwarded: BTreeMap<u64, (Rc<Client>, Arc<Task>)>,
     /// Wakes the link to a site from its pause between small batches.
-    urgent: BTreeMap<NodeName, Rc<Notify>>,
+    link_wakers: BTreeMap<NodeName, Rc<Notify>>,
     /// The database and key of each queue that is shown.
     queues: VecDeque<(usize, Vec<u8>)>,
     /// The number of blocked clients by database and key.
@@ -58,10 +58,11 @@ impl WaitingClients {
         } else if let Some((client, _)) = self.blocked.get(&number) {
             client.wake();
         }
+
         self.answers.insert(number, outcome);
     }
 
-    /// Notes the client of a request that the home answers at once.
+    /// Registers the client of a request that does not block at the home.
     pub(crate) fn forward(&mut self, number: u64, client: &Rc<Client>, task: &Arc<Task>) {
         self.forwarded
             .insert(number, (Rc::clone(client), Arc::clone(task)));
@@ -69,14 +70,13 @@ impl WaitingClients {
 
     /// Returns the client of a request, if one of its commands may write a key.
     pub(super) fn writer_of(&self, number: u64, key: &[u8]) -> Option<u64> {
-        let forwarded = self
-            .forwarded
-            .get(&number)
-            .map(|(client, task)| (client, &**task));
-        let (client, task) = forwarded.or(self
-            .blocked
-            .get(&number)
-            .map(|(client, task)| (client, task)))?;
+        let (client, task) = if let Some((client, task)) = self.forwarded.get(&number) {
+            (client, &**task)
+        } else {
+            let (client, task) = self.blocked.get(&number)?;
+            (client, task)
+        };
+
         let writes = task.commands.iter().any(|args| {
             let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
             CommandSpec::find(&args)
@@ -85,16 +85,16 @@ impl WaitingClients {
         writes.then_some(client.id)
     }
 
-    /// Returns the notification that the link to a site has a request or a result to send.
-    pub(crate) fn urgency(&mut self, site: NodeName) -> &Rc<Notify> {
-        self.urgent.entry(site).or_default()
+    /// Returns the notification that makes the link to a site send a request or a result at once.
+    pub(crate) fn link_waker(&mut self, site: NodeName) -> &Rc<Notify> {
+        self.link_wakers.entry(site).or_default()
     }
 
-    /// Notes that any link can have results to send.
-    pub(super) fn hurry_all(&self) {
-        self.urgent
-            .values()
-            .for_each(|urgency| urgency.notify_one());
+    /// Wakes all links, because any of them can have results to send.
+    pub(super) fn wake_all_links(&self) {
+        for waker in self.link_wakers.values() {
+            waker.notify_one();
+        }
     }
 
     pub(crate) fn blocked_clients(&self) -> usize {
@@ -118,6 +118,7 @@ impl WaitingClients {
         keys.len()
     }
 
+    /// Registers a client that waits for an element.
     pub(crate) fn block(&mut self, number: u64, client: &Rc<Client>, task: Task) {
         self.count(&task, 1);
         self.blocked.insert(number, (Rc::clone(client), task));
@@ -128,6 +129,7 @@ impl WaitingClients {
         if let Some((_, task)) = self.blocked.remove(&number) {
             self.count(&task, -1);
         }
+
         let outcome = self.answers.remove(&number);
         if let (Some((client, _)), Some(outcome)) = (self.forwarded.remove(&number), &outcome) {
             client.buffers.set(
@@ -146,7 +148,7 @@ impl WaitingClients {
         }
     }
 
-    /// Notes a key that a client takes elements from.
+    /// Records a key that a client pops elements from, so that `INFO` shows it.
     pub(crate) fn note_queue(&mut self, database: usize, key: &[u8]) {
         if key.len() > MAX_KEY_LENGTH
             || self
@@ -156,6 +158,7 @@ impl WaitingClients {
         {
             return;
         }
+
         if self.queues.len() == MAX_QUEUES {
             self.queues.pop_front();
         }

@@ -21,7 +21,8 @@ const SYNC_AFTER: usize = 4 << 20;
 /// The saves since the start, numbered from 1.
 #[derive(Default)]
 pub(crate) struct Saves {
-    wanted: u64,
+    /// The numbers of the latest save that was requested, that has begun, and that has ended.
+    last_requested: u64,
     begun: u64,
     ended: u64,
 
@@ -41,7 +42,7 @@ impl Saves {
     }
 
     pub(crate) const fn is_running(&self) -> bool {
-        self.wanted > self.ended
+        self.last_requested > self.ended
     }
 
     pub(crate) const fn has_ended(&self, number: u64) -> bool {
@@ -70,10 +71,10 @@ impl Saves {
 
     /// Requests a save, and returns its number. It begins at once, unless another one is running.
     pub(crate) fn request(&mut self, site: &mut Site) -> u64 {
-        self.wanted = self.begun + 1;
+        self.last_requested = self.begun + 1;
         self.begin(site);
         self.wake.notify_one();
-        self.wanted
+        self.last_requested
     }
 
     /// Begins the next save, unless one has begun.
@@ -97,6 +98,7 @@ impl Saves {
         if let Some(error) = self.error() {
             return Err(io::Error::other(error.to_string()));
         }
+
         let file = File::open(directory.join(NAME))?;
         let size = file.metadata()?.len();
         Ok((file, size))
@@ -138,7 +140,7 @@ pub(crate) fn write_rdb(
     let written = write_to(&unfinished, version, chunks)
         .and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
     if written.is_err() {
-        // It would keep a full disk full. The first error is the one to report.
+        // A partial file would keep a full disk full. Only the first error is reported.
         let _ = fs::remove_file(&unfinished);
     }
     written.and_then(|()| File::open(directory)?.sync_all())
@@ -148,6 +150,7 @@ fn write_to(path: &Path, version: u16, chunks: &Receiver<(Vec<u8>, bool)>) -> io
     let file = File::create(path)?;
     let mut writer = Writer::with_version(BufWriter::new(&file), version)?;
     let mut unsynced = 0;
+
     loop {
         // The server can end before the file does.
         let (chunk, is_last) = chunks.recv().map_err(|_| io::ErrorKind::Interrupted)?;
@@ -155,6 +158,7 @@ fn write_to(path: &Path, version: u16, chunks: &Receiver<(Vec<u8>, bool)>) -> io
         if is_last {
             return writer.finish()?.into_inner()?.sync_all();
         }
+
         unsynced += chunk.len();
         if unsynced >= SYNC_AFTER {
             file.sync_data()?;

@@ -45,6 +45,7 @@ impl From<KillError> for ErrorReply {
     }
 }
 
+/// Returns the clock and the memory gauge against which the budgets of scripts are measured.
 pub(crate) fn gauges(config: &Config) -> Gauges {
     static BEGIN: OnceLock<Instant> = OnceLock::new();
     Gauges {
@@ -82,7 +83,7 @@ impl PausedScript {
         self.0.is_some()
     }
 
-    /// Notes that the script of a client, which `args` have called, has paused for the first time.
+    /// Records that a client's script has paused for the first time. `args` are those of its call.
     pub(crate) fn begin(&mut self, client: u64, script: &Script, args: &[&[u8]]) {
         let function = script.function().map(|name| {
             (
@@ -100,7 +101,7 @@ impl PausedScript {
         });
     }
 
-    /// Notes that the script has paused again.
+    /// Records that the script has paused again.
     pub(crate) fn update(&mut self, script: &Script) {
         if let Some(running) = &mut self.0 {
             running.has_written = script.has_written();
@@ -124,12 +125,13 @@ impl PausedScript {
         self.0.as_ref().is_some_and(|running| running.is_killed)
     }
 
-    /// Shows the paused function, with its call and its time in milliseconds. Returns false if there is none.
+    /// Writes the paused function, with its call and its time in milliseconds. Returns false if there is none.
     pub(crate) fn show_function(&self, out: &mut dyn Output) -> bool {
         let Some(script) = &self.0 else { return false };
         let Some((name, args)) = &script.function else {
             return false;
         };
+
         out.map(3);
         out.bulk(b"name");
         out.bulk(name.as_bytes());

@@ -15,7 +15,7 @@ pub(super) struct ShardElection<'a> {
 }
 
 impl ShardElection<'_> {
-    /// Returns the leader's name, or an empty text.
+    /// Returns the leader's name, or an empty string.
     pub(super) fn leader(&self) -> &str {
         self.status
             .leader
@@ -38,7 +38,7 @@ impl ShardElection<'_> {
 
 /// Returns the elections of all shards that have an elected home.
 pub(super) fn elections<'a>(server: &'a Server) -> Vec<ShardElection<'a>> {
-    let of = |shard: &'a Shard| {
+    let election_of = |shard: &'a Shard| {
         let range = server.ranges.as_ref().map(|_| shard.range());
         Some(ShardElection {
             shard,
@@ -46,7 +46,7 @@ pub(super) fn elections<'a>(server: &'a Server) -> Vec<ShardElection<'a>> {
             status: shard.site.election()?,
         })
     };
-    server.shards.iter().filter_map(of).collect()
+    server.shards.iter().filter_map(election_of).collect()
 }
 
 /// Returns true if the home of some shard is fixed only until there are enough voters.

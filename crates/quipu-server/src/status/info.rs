@@ -34,6 +34,7 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
     out.integer(if out.is_resp3 { 3 } else { 2 });
     out.bulk(b"id");
     out.integer(i64::try_from(id).unwrap_or(i64::MAX));
+
     let role = if server.shards.first().site.only_reads() {
         "replica"
     } else {
@@ -67,6 +68,7 @@ const DEFAULT_SECTIONS: &[(&str, InfoSection)] = &[
     }),
     ("Keyspace", keyspace),
 ];
+
 /// The sections that are only shown on request, as in Redis.
 const EXTRA_SECTIONS: &[(&str, InfoSection)] = &[
     ("Commandstats", |server, info| {
@@ -79,7 +81,7 @@ const EXTRA_SECTIONS: &[(&str, InfoSection)] = &[
 ];
 
 /// Returns the text of `INFO` with the named sections, or with the default ones. `as_sentinel` is true for a
-/// client that takes this server for a Sentinel.
+/// client that treats this server as a Sentinel.
 pub(crate) fn text(server: &Server, names: &[&[u8]], as_sentinel: bool) -> String {
     let is_named = |section: &str| {
         names
@@ -88,6 +90,7 @@ pub(crate) fn text(server: &Server, names: &[&[u8]], as_sentinel: bool) -> Strin
     };
     let all = is_named("all") || is_named("everything");
     let default = all || names.is_empty() || is_named("default");
+
     let mut info = Info(String::new());
     for (sections, are_shown) in [(DEFAULT_SECTIONS, default), (EXTRA_SECTIONS, all)] {
         for (name, write) in sections
@@ -99,6 +102,7 @@ pub(crate) fn text(server: &Server, names: &[&[u8]], as_sentinel: bool) -> Strin
             write(server, &mut info);
         }
     }
+
     let text = server.shards.long_names().spell_out(info.0);
     if as_sentinel {
         text.replacen("redis_mode:standalone", "redis_mode:sentinel", 1)
@@ -137,7 +141,7 @@ impl Info {
     fn add_size(&mut self, name: &str, bytes: u64) {
         let units = [('T', 40), ('G', 30), ('M', 20), ('K', 10)];
         let amount = match units.into_iter().find(|(_, bits)| bytes >> bits > 0) {
-            Some((letter, bits)) => format!("{:.2}{letter}", bytes as f64 / (1_u64 << bits) as f64),
+            Some((suffix, bits)) => format!("{:.2}{suffix}", bytes as f64 / (1_u64 << bits) as f64),
             None => format!("{bytes}B"),
         };
         self.add(name, bytes);
@@ -165,11 +169,13 @@ fn server(server: &Server, info: &mut Info) {
         file.map(|file| file.path.display().to_string())
             .unwrap_or_default(),
     );
+
     info.add("process_id", std::process::id());
     info.add("tcp_port", server.startup.port);
     info.add("server_time_usec", 1000 * server.now());
     info.add("uptime_in_seconds", steady() / 1000);
     info.add("uptime_in_days", steady() / 86_400_000);
+
     // The periodic work of a shard runs ten times a second.
     info.add("hz", 10_u64);
     info.add("configured_hz", 10_u64);
@@ -191,6 +197,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
         "clients_waiting_at_home",
         shards.sum(|shard| shard.site.waiting_clients() as u64),
     );
+
     let buffers = || global.clients.iter().map(|client| &client.buffers);
     info.add(
         "client_recent_max_input_buffer",
@@ -204,6 +211,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
         buffers().map(Buffers::output).max().unwrap_or(0),
     );
     info.add_zeros(&["cluster_connections"]);
+
     info.add("tracking_clients", global.tracking.len());
     info.add(
         "pubsub_clients",
@@ -221,6 +229,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
             .filter(|client| client.is_watching())
             .count(),
     );
+
     info.add(
         "total_watched_keys",
         shards.sum(|shard| shard.site.count_watched_keys() as u64),
@@ -239,12 +248,14 @@ fn memory(server: &Server, info: &mut Info) {
     let memory = MemoryUsage::of(server);
     let shard = server.shards.first();
     let scripts = shard.site.script_stats();
+
     info.add_size("used_memory", memory.used);
     info.add_size("used_memory_rss", memory.resident);
     info.add_size("used_memory_peak", memory.peak);
     info.add_percentage("used_memory_peak_perc", memory.used, memory.peak);
     info.add_size("total_system_memory", system_memory());
     info.add_size("maxmemory", server.global.config.max_memory);
+
     info.add("used_memory_startup", memory.startup);
     info.add("used_memory_overhead", memory.overhead());
     info.add("used_memory_dataset", memory.dataset());
@@ -253,6 +264,7 @@ fn memory(server: &Server, info: &mut Info) {
         memory.dataset(),
         memory.used - memory.startup,
     );
+
     info.add("allocator_allocated", memory.allocated);
     info.add("allocator_resident", memory.resident);
     info.add("mem_allocator", "mimalloc");
@@ -268,11 +280,13 @@ fn memory(server: &Server, info: &mut Info) {
         memory.resident.saturating_sub(memory.allocated),
     );
     info.add_flag("lazyfree_pending_objects", shard.is_freeing());
+
     info.add("number_of_cached_scripts", scripts.cached_scripts);
     info.add_size("used_memory_scripts", scripts.cached_bytes as u64);
     info.add("used_memory_scripts_eval", scripts.cached_bytes);
     info.add("number_of_libraries", scripts.libraries);
     info.add("number_of_functions", scripts.functions);
+
     // Scripts leave no memory in the interpreter.
     info.add_size("used_memory_lua", 0);
     info.add_size("used_memory_vm_total", 0);
@@ -286,6 +300,7 @@ fn memory(server: &Server, info: &mut Info) {
         "mem_total_replication_buffers",
         "active_defrag_running",
     ]);
+
     info.add("maxmemory_policy", shard.site.eviction_settings().policy);
     info.add(
         "mem_fragmentation_ratio",
@@ -299,8 +314,9 @@ fn persistence(server: &Server, info: &mut Info) {
         site, wal, saves, ..
     } = server.shards.first();
     let snapshots = wal.disk().snapshots();
-    let problem = wal.disk().problem();
+    let error = wal.disk().error();
     let status = |has_failed| if has_failed { "err" } else { "ok" };
+
     info.add_flag("loading", server.shards.first().awaits_snapshot());
     info.add("log_bytes", wal.end().since(wal.begin()));
     info.add("log_bytes_not_written", wal.disk().sent() - wal.written().0);
@@ -308,23 +324,26 @@ fn persistence(server: &Server, info: &mut Info) {
         "log_fsyncs",
         server.shards.sum(|shard| shard.wal.disk().syncs()),
     );
-    info.add("disk_errors", wal.disk().errors());
+    info.add("disk_errors", wal.disk().error_count());
+
     info.add_flag("aof_enabled", true);
     info.add_flag("aof_rewrite_in_progress", site.is_snapshotting());
     info.add("aof_current_size", wal.end().since(wal.begin()));
     info.add("aof_base_size", snapshots.size);
     info.add("aof_buffer_length", wal.disk().sent() - wal.written().0);
+
     info.add("rdb_saves", saves.count());
     info.add("rdb_last_save_time", saves.last());
     // Everything that was acknowledged is in the WAL.
     info.add("rdb_changes_since_last_save", 0_u64);
     info.add_flag("rdb_bgsave_in_progress", saves.is_running());
-    info.add("aof_last_write_status", status(problem.is_some()));
+    info.add("aof_last_write_status", status(error.is_some()));
     info.add(
         "aof_last_bgrewrite_status",
         status(snapshots.completed < snapshots.ended),
     );
     info.add("rdb_last_bgsave_status", status(saves.error().is_some()));
+
     info.add_zeros(&[
         "async_loading",
         "aof_rewrite_scheduled",
@@ -338,6 +357,7 @@ fn persistence(server: &Server, info: &mut Info) {
         "current_fork_perc",
     ]);
     info.add_zeros(&["module_fork_in_progress", "module_fork_last_cow_size"]);
+
     // -1 stands for an unknown duration.
     for name in [
         "rdb_last_bgsave",
@@ -349,22 +369,21 @@ fn persistence(server: &Server, info: &mut Info) {
     }
     info.add(
         "log_problem",
-        problem.map(|error| error.to_string()).unwrap_or_default(),
+        error.map(|error| error.to_string()).unwrap_or_default(),
     );
 }
 
-fn stats(
-    Server {
+fn stats(server: &Server, info: &mut Info) {
+    let Server {
         shards,
         global,
         command_stats,
         acl,
         ..
-    }: &Server,
-    info: &mut Info,
-) {
+    } = server;
     let [commands, input, output] = global.counters.rates.latest();
     let clients = global.clients.counts();
+
     info.add("total_connections_received", clients.received);
     info.add("total_commands_processed", global.counters.commands);
     info.add("instantaneous_ops_per_sec", commands);
@@ -374,19 +393,34 @@ fn stats(
     info.add("instantaneous_input_kbps", input / 1024);
     info.add("instantaneous_output_kbps", output / 1024);
     info.add("rejected_connections", clients.rejected);
-    info.add("expired_keys", super::lookups(shards, |it| it.expired));
+
+    info.add(
+        "expired_keys",
+        super::lookups(shards, |counts| counts.expired),
+    );
     info.add(
         "expired_subkeys",
-        super::lookups(shards, |it| it.expired_fields),
+        super::lookups(shards, |counts| counts.expired_fields),
     );
-    info.add("evicted_keys", super::lookups(shards, |it| it.evicted));
+    info.add(
+        "evicted_keys",
+        super::lookups(shards, |counts| counts.evicted),
+    );
     info.add("evicted_clients", clients.evicted);
     info.add(
         "client_output_buffer_limit_disconnections",
         clients.over_output_limit,
     );
-    info.add("keyspace_hits", super::lookups(shards, |it| it.found));
-    info.add("keyspace_misses", super::lookups(shards, |it| it.missed));
+
+    info.add(
+        "keyspace_hits",
+        super::lookups(shards, |counts| counts.found),
+    );
+    info.add(
+        "keyspace_misses",
+        super::lookups(shards, |counts| counts.missed),
+    );
+
     info.add(
         "pubsub_channels",
         global.broker.channels().count(TopicKind::Channel),
@@ -400,14 +434,16 @@ fn stats(
         global.broker.channels().count(TopicKind::ShardChannel),
     );
     info.add("pubsub_weakened", global.broker.weakened());
+
     info.add(
         "tracking_total_keys",
         shards.first().site.keyspace_stats().tracked_keys,
     );
     info.add("tracking_total_prefixes", global.tracking.count_prefixes());
-    acl.log
-        .totals()
-        .for_each(|(name, denials)| info.add(name, denials));
+
+    for (name, denials) in acl.log.totals() {
+        info.add(name, denials);
+    }
     info.add(
         "total_races",
         RaceKind::ALL
@@ -417,6 +453,7 @@ fn stats(
     );
     info.add("races_unchecked_changes", races::unchecked(shards));
     info.add("total_error_replies", command_stats.errors());
+
     info.add_zeros(&[
         "sync_full",
         "sync_partial_ok",
@@ -444,16 +481,11 @@ fn stats(
 fn replication(server: &Server, info: &mut Info) {
     let Server { shards, global, .. } = server;
     let Shard { site, wal, .. } = shards.first();
-    let problem = super::shared_log_problem(server);
+    let error = super::shared_log_problem(server);
     let following = global.migration.following();
-    info.add(
-        "role",
-        if following.is_some() || site.only_reads() {
-            "slave"
-        } else {
-            "master"
-        },
-    );
+
+    let is_replica = following.is_some() || site.only_reads();
+    info.add("role", if is_replica { "slave" } else { "master" });
     if let Some(Following {
         source, progress, ..
     }) = following
@@ -465,9 +497,10 @@ fn replication(server: &Server, info: &mut Info) {
         let (host, port) = shards.first().upstream();
         info.add("master_host", host);
         info.add("master_port", port);
-        info.add("master_link_status", link_status(problem.is_none()));
+        info.add("master_link_status", link_status(error.is_none()));
         info.add_flag("slave_read_only", true);
     }
+
     let evicting_peers =
         shards.sum(|shard| shard.links.all().filter(|link| link.may_evict()).count() as u64);
     let _ = global.migration.write_info(evicting_peers, &mut info.0);
@@ -475,6 +508,7 @@ fn replication(server: &Server, info: &mut Info) {
     info.add("site", site.name());
     info.add("site_role", role_name(global.config.role()));
     info.add("format", site.format());
+
     // Offsets count the bytes of this site's WAL, so they are comparable only within one run.
     info.add("master_replid", run_id(server));
     info.add("master_replid2", "0".repeat(40));
@@ -487,6 +521,7 @@ fn replication(server: &Server, info: &mut Info) {
         "repl_backlog_first_byte_offset",
         "repl_backlog_histlen",
     ]);
+
     info.add(
         "format_kept_for",
         site.outdated()
@@ -495,6 +530,7 @@ fn replication(server: &Server, info: &mut Info) {
             .collect::<Vec<_>>()
             .join(","),
     );
+
     for (index, (site, status)) in super::home_statuses(shards).into_iter().enumerate() {
         info.add(
             &format!("home{index}"),
@@ -505,24 +541,24 @@ fn replication(server: &Server, info: &mut Info) {
     info.add("home_problem", super::home_problems(shards).join("; "));
     election(server, info);
     clocks(shards, info);
+
     if let Some((is_up, lag)) = super::shared_log_state(server) {
         info.add(
             "shared_log",
             format!("link={},lag_bytes={lag}", link_status(is_up)),
         );
     }
-    if let Some(problem) = problem {
-        info.add("shared_log_problem", problem.to_string());
+    if let Some(error) = error {
+        info.add("shared_log_problem", error.to_string());
     }
     peers(shards.first(), info);
 }
 
-fn peers(
-    Shard {
+/// Writes a line for each other site and each witness.
+fn peers(shard: &Shard, info: &mut Info) {
+    let Shard {
         site, wal, links, ..
-    }: &Shard,
-    info: &mut Info,
-) {
+    } = shard;
     let known = site.peers().map(|(name, peer)| {
         format!(
             "name={name},link={},lag_bytes={},last_heard_ms={},reads_format={},tls={}",
@@ -533,6 +569,7 @@ fn peers(
             u8::from(links.get(name).is_some_and(Link::is_encrypted))
         )
     });
+
     let absent = format!(
         "link=down,lag_bytes={},last_heard_ms=-1,reads_format=0,tls=0",
         wal.end().since(wal.begin())
@@ -540,10 +577,11 @@ fn peers(
     let absent = site
         .absent_since_start()
         .map(|name| format!("name={name},{absent}"));
-    known
-        .chain(absent)
-        .enumerate()
-        .for_each(|(index, peer)| info.add(&format!("peer{index}"), peer));
+
+    for (index, peer) in known.chain(absent).enumerate() {
+        info.add(&format!("peer{index}"), peer);
+    }
+
     for (index, (name, is_linked)) in site.witnesses().into_iter().enumerate() {
         info.add(
             &format!("witness{index}"),
@@ -563,6 +601,7 @@ fn election(server: &Server, info: &mut Info) {
         all.is_empty() && server.shards.iter().any(is_electable),
     );
     info.add_flag("home_awaits_voters", awaits_voters(server));
+
     let Some(first) = all.first() else { return };
     let (changes, recent_changes) = first.shard.election.leader_changes();
     info.add("home_leader", first.leader());
@@ -578,6 +617,7 @@ fn election(server: &Server, info: &mut Info) {
     info.add("home_open_bytes", first.status.open.1);
     info.add("home_draft_keys", first.status.draft.0);
     info.add("home_draft_bytes", first.status.draft.1);
+
     for election in &all {
         let Some(range) = election.range else { return };
         let line = format!(
@@ -602,6 +642,7 @@ fn clocks(shards: &Shards, info: &mut Info) {
     let wrong = super::peer_clocks(shards)
         .into_iter()
         .filter(|(_, is_wrong)| *is_wrong);
+
     info.add("clock_status", status);
     info.add("clock_skew_ms", error.unwrap_or(0));
     info.add(
@@ -622,9 +663,9 @@ fn queues(server: &Server, info: &mut Info) {
         .shards
         .iter()
         .flat_map(|shard| shard.requests.describe_queues(&shard.site));
-    queues
-        .enumerate()
-        .for_each(|(number, queue)| info.add(&format!("queue{number}"), queue));
+    for (number, queue) in queues.enumerate() {
+        info.add(&format!("queue{number}"), queue);
+    }
 }
 
 /// Writes the settings that protect the data, without any secret.
@@ -635,6 +676,7 @@ fn safety(server: &Server, info: &mut Info) {
         .announce
         .as_deref()
         .is_some_and(|address| !is_loopback(address));
+
     info.add_flag("public_address", !config.is_local() || is_forwarded);
     info.add_flag("public_http", !config.http.is_local());
     info.add("users_without_password", server.acl.users().count_open());

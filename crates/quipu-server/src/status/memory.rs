@@ -17,7 +17,7 @@ pub(crate) struct MemoryUsage {
     pub(crate) links: u64,
     /// Changes on their way to the WAL and to other sites.
     pub(crate) wal: u64,
-    /// Memory that the system has given to the process.
+    /// The resident set size.
     pub(crate) resident: u64,
 }
 
@@ -51,6 +51,7 @@ impl MemoryUsage {
         self.startup + self.clients
     }
 
+    /// Returns the memory of the data.
     pub(crate) const fn dataset(&self) -> u64 {
         self.used.saturating_sub(self.overhead())
     }

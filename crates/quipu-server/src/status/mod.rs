@@ -27,7 +27,7 @@ fn lookups(shards: &Shards, count: fn(Lookups) -> u64) -> u64 {
     shards.sum(|shard| count(shard.site.keyspace_stats().lookups))
 }
 
-/// Returns the status of each home. Of several ranges, a problem counts.
+/// Returns the status of each home. If its ranges differ, a status with a problem wins.
 fn home_statuses(shards: &Shards) -> BTreeMap<&str, &'static str> {
     let mut all = BTreeMap::new();
     for (site, status, is_problem) in shards.iter().flat_map(|shard| shard.home_health.statuses()) {
@@ -43,6 +43,7 @@ fn lacks_home(shards: &Shards) -> bool {
     shards.iter().any(|shard| shard.home_health.is_missing())
 }
 
+/// Returns the distinct problems of all homes, each with a hint at its fix.
 pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
     let mut all: Vec<String> = shards
         .iter()
@@ -54,7 +55,7 @@ pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
     all
 }
 
-/// Returns true if all shards follow their shared log, and the bytes that it lacks, or `None` without one.
+/// Returns whether all shards follow the shared log, and its lag in bytes. Returns `None` without a shared log.
 fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     server.global.config.shared_log.as_ref()?;
     Some((
@@ -78,6 +79,7 @@ pub(crate) fn shared_log_problem(server: &Server) -> Option<SharedLogDown> {
         .shards
         .iter()
         .find(|shard| !shard.follows_shared_log())?;
+
     let reason = shard
         .logger
         .latest(SHARED_LOG)

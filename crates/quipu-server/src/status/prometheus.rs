@@ -14,25 +14,29 @@ use super::{
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::HttpCounters;
 use crate::metrics::process::thread_cpu_time;
+use crate::pubsub::broker::Broker;
 use crate::registry::Client;
 use crate::server::{Server, Shards};
 use crate::shard::Shard;
 
-/// The answer to scrapers on other machines.
-const MOVED: &str = "This port does not serve metrics to other machines.\n\
+/// The response body for scrapers on other machines.
+const LOCAL_ONLY: &str = "This port does not serve metrics to other machines.\n\
     Start the server with --metrics ADDRESS:PORT, and scrape that address.\n";
 
+/// Returns the HTTP response to a scraper that has connected to the port for clients.
 pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
     let (status, text) = if server.startup.has_open_metrics || is_local(&client.address) {
         ("200 OK", text(server))
     } else {
-        ("401 Unauthorized", MOVED.to_owned())
+        ("401 Unauthorized", LOCAL_ONLY.to_owned())
     };
+
     let head =
         format!("HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4\r\nContent-Length: ");
     format!("{head}{}\r\nConnection: close\r\n\r\n{text}", text.len()).into_bytes()
 }
 
+/// Returns true for the address of a program on this machine.
 fn is_local(address: &str) -> bool {
     address
         .parse::<SocketAddr>()
@@ -42,10 +46,13 @@ fn is_local(address: &str) -> bool {
 /// The number of buckets in a histogram. They end after 1, 4, 16 and so on microseconds, up to a second.
 const BUCKETS: i32 = 11;
 
+/// Returns all metrics in the text format.
 pub(crate) fn text(server: &mut Server) -> String {
     server.command_stats.settle();
+
     let mut page = Page::default();
     totals(server, &mut page);
+    pubsub(&server.global.broker, &mut page);
     cpu_time(&mut page);
     calls(&server.command_stats, &mut page);
     http(&server.http, &mut page);
@@ -65,17 +72,14 @@ struct Page {
 }
 
 impl Page {
-    /// Begins a metric. It is a counter if its name says so.
+    /// Begins a metric. It is a counter if its name ends with `_total`, and otherwise a gauge.
     fn metric(&mut self, name: &'static str, help: &str) -> &mut Self {
-        self.begin(
-            name,
-            if name.ends_with("_total") {
-                "counter"
-            } else {
-                "gauge"
-            },
-            help,
-        )
+        let kind = if name.ends_with("_total") {
+            "counter"
+        } else {
+            "gauge"
+        };
+        self.begin(name, kind, help)
     }
 
     fn begin(&mut self, name: &'static str, kind: &str, help: &str) -> &mut Self {
@@ -94,34 +98,33 @@ impl Page {
         self.sample("", value);
     }
 
-    fn labelled(&mut self, label: &str, of: &str, value: impl Display) {
-        self.sample(&format!("{{{label}=\"{}\"}}", escaped(of)), value);
+    /// Adds a sample with one label.
+    fn labelled(&mut self, label: &str, label_value: &str, value: impl Display) {
+        self.sample(&format!("{{{label}=\"{}\"}}", escaped(label_value)), value);
     }
 }
 
-fn totals(
-    Server {
+fn totals(server: &Server, page: &mut Page) {
+    let Server {
         shards,
         global,
         command_stats,
         ..
-    }: &Server,
-    page: &mut Page,
-) {
+    } = server;
     let clients = global.clients.counts();
-    let (dropped, disconnected) = global.broker.channels().losses();
     let blocked = shards.sum(|shard| shard.requests.blocked_clients() as u64);
     let wal_size = shards.sum(|shard| shard.wal.end().since(shard.wal.begin()));
-    let disk_errors = shards.sum(|shard| shard.wal.disk().errors());
+    let disk_errors = shards.sum(|shard| shard.wal.disk().error_count());
     let starts = shards
         .iter()
         .map(|shard| shard.site.keyspace_stats().starts)
         .max();
     let is_writable = shards
         .iter()
-        .all(|shard| shard.wal.disk().problem().is_none());
+        .all(|shard| shard.wal.disk().error().is_none());
     let is_ready = !shards.iter().any(Shard::awaits_snapshot);
     let evicts = shards.first().site.has_eviction_policy();
+
     for (name, help, value) in [
         (
             "quipu_commands_total",
@@ -166,22 +169,22 @@ fn totals(
         (
             "quipu_keys_found_total",
             "Keyspace hits of read commands",
-            lookups(shards, |it| it.found),
+            lookups(shards, |counts| counts.found),
         ),
         (
             "quipu_keys_missed_total",
             "Keyspace misses of read commands",
-            lookups(shards, |it| it.missed),
+            lookups(shards, |counts| counts.missed),
         ),
         (
             "quipu_keys_expired_total",
             "Expired keys",
-            lookups(shards, |it| it.expired),
+            lookups(shards, |counts| counts.expired),
         ),
         (
             "quipu_keys_evicted_total",
             "Keys evicted at the memory limit",
-            lookups(shards, |it| it.evicted),
+            lookups(shards, |counts| counts.evicted),
         ),
         (
             "quipu_evicts",
@@ -239,6 +242,14 @@ fn totals(
             "Commands that panicked",
             global.counters.panics,
         ),
+    ] {
+        page.metric(name, help).value(value);
+    }
+}
+
+fn pubsub(broker: &Broker, page: &mut Page) {
+    let (dropped, disconnected) = broker.channels().losses();
+    for (name, help, value) in [
         (
             "quipu_pubsub_dropped_total",
             "Messages not delivered to a subscriber or a site",
@@ -252,7 +263,7 @@ fn totals(
         (
             "quipu_pubsub_weakened_total",
             "Uses of strong channels as ordinary ones",
-            global.broker.weakened(),
+            broker.weakened(),
         ),
     ] {
         page.metric(name, help).value(value);
@@ -286,9 +297,10 @@ fn http(counters: &HttpCounters, page: &mut Page) {
 /// Writes the number of calls of each command, their time, and how long the timed ones took.
 fn calls(stats: &CommandStats, page: &mut Page) {
     page.metric("quipu_calls_total", "Calls of a command");
-    stats
-        .commands()
-        .for_each(|calls| page.labelled("command", calls.name(), calls.count()));
+    for calls in stats.commands() {
+        page.labelled("command", calls.name(), calls.count());
+    }
+
     page.metric(
         "quipu_call_seconds_total",
         "Time spent in a command, estimated from a sample",
@@ -300,6 +312,7 @@ fn calls(stats: &CommandStats, page: &mut Page) {
             format!("{:.6}", calls.micros() / 1e6),
         );
     }
+
     let help = "Duration of timed calls: all slow calls, and a sample of the fast ones";
     page.begin("quipu_call_duration_seconds", "histogram", help);
     for calls in stats.commands() {
@@ -331,6 +344,7 @@ fn replication(server: &Server, page: &mut Page) {
     for (site, (_, lag)) in &members {
         page.labelled("site", site, *lag);
     }
+
     if let Some((is_up, lag)) = shared_log_state(server) {
         page.metric("quipu_shared_log_up", "1 if the shared log is reachable")
             .value(u8::from(is_up));
@@ -345,6 +359,7 @@ fn replication(server: &Server, page: &mut Page) {
         )
         .value(server.global.counters.shared_log_failures);
     }
+
     page.metric(
         "quipu_home_up",
         "0 if a home is unreachable, catching up, has no leader, or cannot write its log",
@@ -366,6 +381,7 @@ fn election(server: &Server, page: &mut Page) {
         "1 while a home is fixed for lack of a third voter",
     )
     .value(u8::from(awaits_voters(server)));
+
     let mut all = elections(server);
     all.retain(|election| !election.shard.site.only_reads());
     let mut add = |name, help, value: &dyn Fn(&ShardElection<'_>) -> f64| {
@@ -377,41 +393,42 @@ fn election(server: &Server, page: &mut Page) {
             }
         }
     };
+
     add(
         "quipu_election_has_leader",
         "1 if the site knows a leader",
-        &|it| it.status.leader.is_some().into(),
+        &|home| home.status.leader.is_some().into(),
     );
     add(
         "quipu_election_is_leader",
         "1 if the site is the leader",
-        &|it| (it.status.leader == Some(it.shard.site.name())).into(),
+        &|home| (home.status.leader == Some(home.shard.site.name())).into(),
     );
-    add("quipu_election_term", "The latest term", &|it| {
-        it.status.term.0 as f64
+    add("quipu_election_term", "The latest term", &|home| {
+        home.status.term.0 as f64
     });
     add(
         "quipu_election_leader_changes_total",
         "New leaders",
-        &|it| it.shard.election.leader_changes().0 as f64,
+        &|home| home.shard.election.leader_changes().0 as f64,
     );
-    add("quipu_election_voters", "Voters, with witnesses", &|it| {
-        it.status.voters.len() as f64
+    add("quipu_election_voters", "Voters, with witnesses", &|home| {
+        home.status.voters.len() as f64
     });
     add(
         "quipu_election_spare_voters",
         "Reachable voters beyond a majority",
-        &|it| it.spare_voters() as f64,
+        &|home| home.spare_voters() as f64,
     );
     add(
         "quipu_election_open_bytes",
         "Size of the uncommitted proposals",
-        &|it| it.status.open.1 as f64,
+        &|home| home.status.open.1 as f64,
     );
     add(
         "quipu_election_draft_bytes",
         "Size of the leader's copies of keys",
-        &|it| it.status.draft.1 as f64,
+        &|home| home.status.draft.1 as f64,
     );
 }
 
@@ -432,6 +449,7 @@ fn clocks(shards: &Shards, page: &mut Page) {
         "Times that the host's clock was found wrong",
     )
     .value(shards.sum(|shard| shard.site.clock().faults));
+
     page.metric(
         "quipu_peer_clock_ok",
         "0 if the clock of a linked site is wrong",
@@ -447,6 +465,7 @@ fn race_counts(shards: &Shards, page: &mut Page) {
         "quipu_races_total",
         "Received writes whose replies contradict those of concurrent local writes",
     );
+
     for kind in RaceKind::ALL {
         let (mut counts, others) = races::counters(shards, kind);
         *counts.entry("(other)").or_default() += others;
@@ -457,6 +476,7 @@ fn race_counts(shards: &Shards, page: &mut Page) {
             );
         }
     }
+
     page.metric(
         "quipu_races_unchecked_total",
         "Concurrent changes that were not checked for races",
@@ -481,15 +501,14 @@ fn members(shards: &Shards) -> BTreeMap<String, (bool, u64)> {
             let (is_up, lag) = all.entry(name).or_insert((true, 0));
             *is_up &= peer.is_some_and(Peer::is_linked);
             // A member that was not linked since the start may lack the whole WAL.
-            *lag = wal
-                .end()
-                .since(peer.map_or(WalOffset::ZERO, Peer::known).max(wal.begin()))
-                .max(*lag);
+            let known = peer.map_or(WalOffset::ZERO, Peer::known).max(wal.begin());
+            *lag = wal.end().since(known).max(*lag);
         }
     }
     all
 }
 
+/// Escapes the value of a label.
 fn escaped(value: &str) -> String {
     value
         .replace('\\', "\\\\")

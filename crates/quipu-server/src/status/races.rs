@@ -16,6 +16,7 @@ pub(crate) fn listed(shards: &Shards) -> Vec<Race> {
                 count: 0,
                 ..race.clone()
             });
+
         let count = entry.count + race.count;
         if race.time > entry.time {
             entry.clone_from(race);
@@ -33,6 +34,7 @@ pub(super) fn counters(shards: &Shards, kind: RaceKind) -> (BTreeMap<&str, u64>,
     for race in races(shards).filter(|race| race.kind == kind && race.is_permanent) {
         *counts.entry(race.prefix.as_str()).or_default() += race.count;
     }
+
     let others = total(shards, kind) - counts.values().sum::<u64>();
     (counts, others)
 }

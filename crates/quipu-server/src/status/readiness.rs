@@ -38,7 +38,7 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
     let first = shards.first();
 
     if first.site.is_witness() {
-        return match first.wal.disk().problem() {
+        return match first.wal.disk().error() {
             Some(error) => Err(NotReady::VotesUnwritable(error)),
             None => Ok(()),
         };
@@ -70,7 +70,7 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
     Ok(())
 }
 
-/// The home is never behind in this sense, because some site must keep its clients.
+/// Returns true if a site lags behind the shared log. The home never counts, because some site must keep its clients.
 fn is_behind_shared_log(shard: &Shard) -> bool {
     shard
         .nats()
@@ -78,6 +78,7 @@ fn is_behind_shared_log(shard: &Shard) -> bool {
         && shard.deciding_site() != Some(shard.site.name())
 }
 
+/// Returns true unless all keys are strong and their homes are unavailable.
 fn serves_some_key(shard: &Shard) -> bool {
     shard
         .site
@@ -91,10 +92,15 @@ fn has_home(Shard { site, election, .. }: &Shard, prefix: &[u8]) -> bool {
     let Some(home) = site.home_of(prefix) else {
         return true;
     };
+
     // Commands wait for a short election. Before the first leader, nothing shows that it will be short.
     let has_had_leader = || {
-        election.latest_leader().is_some() || site.election().is_some_and(|it| it.leader.is_some())
+        election.latest_leader().is_some()
+            || site
+                .election()
+                .is_some_and(|status| status.leader.is_some())
     };
+
     site.home_states()
         .get(home)
         .is_none_or(|state| *state == HomeState::Up)

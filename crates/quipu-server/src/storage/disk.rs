@@ -28,7 +28,7 @@ use crate::storage::files::Directory;
 use crate::storage::watermark::Watermark;
 use crate::tasks::{lock, spawn_thread};
 
-/// Time for which a server that stops waits for a disk that refuses writes.
+/// Time for which a stopping server waits for a disk that refuses writes.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Interval at which the thread checks whether a sync is due. With `--fsync always`, changes of other sites
@@ -107,8 +107,8 @@ struct DiskState {
     status: Mutex<DiskStatus>,
     /// True from [`Disk::sync_once`] until the thread begins that sync.
     has_sync_request: AtomicBool,
-    /// True while the status has a problem. Every write command checks this, so it takes no lock.
-    has_problem: AtomicBool,
+    /// True while the status has an error. Every write command checks this, so it takes no lock.
+    has_error: AtomicBool,
     /// Number of jobs that are not done, and of syncs that are running.
     busy: AtomicU64,
 }
@@ -121,7 +121,7 @@ struct DiskStatus {
     snapshots: SnapshotResults,
     /// Number of chunks of the snapshot that wait for the disk.
     queued_chunks: u64,
-    problem: Option<Arc<io::Error>>,
+    error: Option<Arc<io::Error>>,
     /// Errors that are not logged yet, and the number of all errors.
     warnings: Vec<String>,
     errors: u64,
@@ -135,6 +135,7 @@ impl DiskState {
         let mut writer = lock(&self.writer);
         let synced = writer.synced();
         let result = work(&mut writer);
+
         if writer.synced() != synced {
             self.watermark.set(writer.synced());
         }
@@ -158,19 +159,19 @@ impl DiskState {
         lock(&self.status).segments = segments;
     }
 
-    fn set_problem(&self, problem: Option<io::Error>) {
-        self.has_problem.store(problem.is_some(), Ordering::Relaxed);
-        lock(&self.status).problem = problem.map(Arc::new);
+    fn set_error(&self, error: Option<io::Error>) {
+        self.has_error.store(error.is_some(), Ordering::Relaxed);
+        lock(&self.status).error = error.map(Arc::new);
     }
 }
 
 impl Disk {
-    /// Starts the threads. The writer has begun its file, unless that was a `problem`.
+    /// Starts the threads. The writer has begun its file, unless that failed with `error`.
     pub(crate) fn start(
         writer: WalWriter<Directory>,
         snapshot: Option<u64>,
         fsync: Fsync,
-        problem: Option<io::Error>,
+        error: Option<io::Error>,
     ) -> Self {
         let (jobs, inbox) = channel();
         let (compactor_jobs, compactor_inbox) = channel();
@@ -188,15 +189,17 @@ impl Disk {
             memory: AtomicU64::default(),
             status: Mutex::default(),
             has_sync_request: AtomicBool::default(),
-            has_problem: AtomicBool::default(),
+            has_error: AtomicBool::default(),
             busy: AtomicU64::default(),
             writer: Mutex::new(writer),
         });
+
         state.publish_segments();
-        let has_failed = problem.is_some();
-        state.set_problem(problem);
+        let has_failed = error.is_some();
+        state.set_error(error);
         let worker = WalThread::new(Arc::clone(&state), fsync);
         spawn_thread(move || worker.run(&inbox));
+
         let disk = Self {
             jobs,
             compactor_jobs,
@@ -206,8 +209,9 @@ impl Disk {
         };
         let compactor = Compactor::new(directory, snapshot, &disk);
         spawn_thread(move || compactor.run(&compactor_inbox));
+
         if has_failed {
-            // The thread repeats what has failed.
+            // The WAL thread retries the failed write.
             disk.send(DiskJob::Append(Rope::default(), false));
         }
         disk
@@ -219,17 +223,18 @@ impl Disk {
         state
             .sent
             .fetch_add(records.len() as u64, Ordering::Relaxed);
-        // A write would wait for a sync that is running. The thread also repeats what fails.
+
+        // A write would wait for a running sync. The WAL thread also retries an inline write that fails.
         let is_idle = self.fsync != Fsync::Always && state.busy.load(Ordering::Acquire) == 0;
         let is_written = is_idle
             && records.len() <= MAX_INLINE_WRITE
             && state.write(|writer| {
-                let is_quick = writer.is_quick();
-                if is_quick {
-                    writer.add(records);
-                    records.clear();
+                if !writer.is_quick() {
+                    return false;
                 }
-                is_quick && writer.write().is_ok()
+                writer.add(records);
+                records.clear();
+                writer.write().is_ok()
             });
         if !is_written {
             self.send(DiskJob::Append(std::mem::take(records), is_urgent));
@@ -257,12 +262,13 @@ impl Disk {
         let _ = wait.recv_timeout(timeout);
     }
 
+    /// Takes the error messages that are not logged yet.
     pub(crate) fn take_warnings(&self) -> Vec<String> {
         std::mem::take(&mut lock(&self.state.status).warnings)
     }
 
     /// Returns the number of errors since the start.
-    pub(crate) fn errors(&self) -> u64 {
+    pub(crate) fn error_count(&self) -> u64 {
         lock(&self.state.status).errors
     }
 
@@ -277,6 +283,7 @@ impl Disk {
         let _ = self.jobs.send(job);
     }
 
+    /// Hands a step of a snapshot to the compactor.
     pub(crate) fn save_snapshot(&self, step: SnapshotStep) {
         if matches!(step, SnapshotStep::Part(_)) {
             lock(&self.state.status).queued_chunks += 1;
@@ -343,13 +350,14 @@ impl Disk {
     pub(crate) async fn finish(&self) -> bool {
         let (done, mut wait) = mpsc::unbounded_channel();
         let _ = self.compactor_jobs.send(CompactorJob::Finish(done));
-        let mut refused = Duration::ZERO;
-        while refused < STOP_TIMEOUT {
+
+        let mut failing_for = Duration::ZERO;
+        while failing_for < STOP_TIMEOUT {
             if timeout(POLL_INTERVAL, wait.recv()).await.is_ok() {
                 return true;
             }
-            refused = if self.has_problem() {
-                refused + POLL_INTERVAL
+            failing_for = if self.has_error() {
+                failing_for + POLL_INTERVAL
             } else {
                 Duration::ZERO
             };
@@ -357,19 +365,20 @@ impl Disk {
         false
     }
 
-    /// Notes whether the site takes part in elections, so that a rollback of its files must be noticed.
+    /// Sets whether the site takes part in elections. A rollback of a voter's files must be detected.
     pub(crate) fn set_voter(&self, is_voter: bool) {
         self.state.watermark.set_voter(is_voter);
     }
 
+    /// Returns true if an error currently prevents writes.
     #[inline]
-    pub(crate) fn has_problem(&self) -> bool {
-        self.state.has_problem.load(Ordering::Relaxed)
+    pub(crate) fn has_error(&self) -> bool {
+        self.state.has_error.load(Ordering::Relaxed)
     }
 
     /// Returns the error that keeps the WAL from being written, until a retry succeeds.
-    pub(crate) fn problem(&self) -> Option<Arc<io::Error>> {
-        lock(&self.state.status).problem.clone()
+    pub(crate) fn error(&self) -> Option<Arc<io::Error>> {
+        lock(&self.state.status).error.clone()
     }
 }
 
@@ -378,7 +387,7 @@ struct WalThread {
     state: Arc<DiskState>,
     fsync: Fsync,
     /// The time at which the latest sync began.
-    synced: Instant,
+    last_sync: Instant,
     /// True if a client waits for a sync.
     is_urgent: bool,
     /// True if the file was full before the latest write.
@@ -392,7 +401,7 @@ impl WalThread {
         Self {
             state,
             fsync,
-            synced: instant(),
+            last_sync: instant(),
             is_urgent: false,
             was_full: false,
             syncing: None,
@@ -406,6 +415,7 @@ impl WalThread {
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => break,
             };
+
             // All waiting records are written with one write and one sync.
             let mut waiting = Vec::new();
             let mut jobs = 0;
@@ -422,6 +432,7 @@ impl WalThread {
                     }
                 }
             }
+
             self.work(!waiting.is_empty());
             // The receiver is gone if the server was stopped a second time.
             for done in waiting {
@@ -437,12 +448,14 @@ impl WalThread {
         self.prepare_next_file();
         self.retry(|worker| worker.state.write(WalWriter::write));
         self.state.publish_segments();
+
         let unsynced = self.unsynced();
-        let since = self.synced.elapsed();
+        let since = self.last_sync.elapsed();
         if self.fsync == Fsync::Always && unsynced > 0 && !self.is_urgent {
             // Changes of other sites are confirmed to them before they are synced.
             self.state.progress.send_modify(|_| {});
         }
+
         match self.fsync {
             _ if is_requested => self.retry(Self::sync),
             Fsync::Always if unsynced > 0 && (self.is_urgent || since >= POLL_INTERVAL) => {
@@ -452,12 +465,13 @@ impl WalThread {
             _ if unsynced >= SYNC_AFTER => self.sync_in_background(),
             _ => {}
         }
+
         if self.fsync != Fsync::Always || self.unsynced() == 0 {
             self.confirm();
         }
     }
 
-    /// Syncs a full file beside further writes, once. Its final sync, which clients wait for, is then short.
+    /// Syncs a full file once, in the background. Its final sync, which clients wait for, is then short.
     fn prepare_next_file(&mut self) {
         let is_full = self.state.write(|writer| writer.is_file_full());
         if is_full && !self.was_full && self.fsync != Fsync::Always {
@@ -478,6 +492,7 @@ impl WalThread {
     /// Notifies waiting clients of how much is as durable as configured.
     fn confirm(&mut self) {
         self.is_urgent = false;
+
         let synced = self.state.synced.load(Ordering::Relaxed);
         let new = DiskProgress {
             done: self.written(),
@@ -492,7 +507,7 @@ impl WalThread {
     /// Syncs everything that was written. If that fails, it is written again to a new file.
     fn sync(&mut self) -> io::Result<()> {
         self.end_sync(true);
-        self.synced = instant();
+        self.last_sync = instant();
         if let Some(sync) = self.state.write(WalWriter::begin_sync) {
             // The main thread may write meanwhile.
             let synced = sync.run();
@@ -501,11 +516,13 @@ impl WalThread {
         self.state.write(WalWriter::write)
     }
 
+    /// Begins a sync in another thread, unless one is running.
     fn sync_in_background(&mut self) {
         let Some(sync) = self.state.write(WalWriter::begin_sync) else {
             return;
         };
-        self.synced = instant();
+
+        self.last_sync = instant();
         let state = Arc::clone(&self.state);
         state.busy.fetch_add(1, Ordering::Relaxed);
         self.syncing = Some(spawn(move || {
@@ -544,14 +561,15 @@ impl WalThread {
     fn retry(&mut self, mut work: impl FnMut(&mut Self) -> io::Result<()>) {
         while let Err(error) = work(self) {
             lock(&self.state.status).errors += 1;
-            self.state.set_problem(Some(error));
+            self.state.set_error(Some(error));
             self.state
                 .progress
                 .send_modify(|progress| progress.is_stuck = true);
             std::thread::sleep(RETRY_DELAY);
         }
-        if self.state.has_problem.load(Ordering::Relaxed) {
-            self.state.set_problem(None);
+
+        if self.state.has_error.load(Ordering::Relaxed) {
+            self.state.set_error(None);
             self.state
                 .progress
                 .send_modify(|progress| progress.is_stuck = false);

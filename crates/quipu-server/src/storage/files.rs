@@ -37,7 +37,7 @@ impl Files for Directory {
     }
 
     fn create(&self, name: &str) -> io::Result<OpenFile> {
-        // A new file has no errors from the past.
+        // A new file does not inherit the sync errors of the old one.
         self.remove(name)?;
         let file = OpenOptions::new()
             .read(true)
@@ -81,13 +81,13 @@ impl File for OpenFile {
     }
 
     fn mark(&self) -> io::Result<u128> {
-        let about = self.0.metadata()?;
-        // A file system can use the number of a deleted file again.
-        let born = about
+        let metadata = self.0.metadata()?;
+        // A file system can reuse the inode number of a deleted file.
+        let created = metadata
             .created()
             .ok()
             .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        Ok(u128::from(about.ino()) << 64
-            | born.map_or(0, |time| time.as_nanos() & u128::from(u64::MAX)))
+        Ok(u128::from(metadata.ino()) << 64
+            | created.map_or(0, |time| time.as_nanos() & u128::from(u64::MAX)))
     }
 }

@@ -19,8 +19,8 @@ use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
 use crate::storage::watermark::Watermark;
 
-/// The file that marks a directory which the release with format 4 has begun. The port of its server answers
-/// scrapers on other machines, so that an upgrade locks none out.
+/// The file that marks a directory created by the release with format 4. Its server keeps answering scrapers on
+/// other machines on the client port, so that an upgrade locks none out.
 const OPEN_METRICS: &str = "open-metrics";
 
 /// The warning of a server that shows its metrics to other machines, as the first release did.
@@ -36,7 +36,7 @@ pub(crate) struct Recovered {
     pub(crate) previous_name: Option<String>,
     /// The lock that keeps other servers out of the directory.
     pub(crate) lock: File,
-    /// True if the port for clients goes on answering scrapers on other machines.
+    /// True if the port for clients keeps answering scrapers on other machines.
     pub(crate) has_open_metrics: bool,
     /// True if other sites may have changes of this one that the directory lacks.
     pub(crate) is_behind: bool,
@@ -44,6 +44,7 @@ pub(crate) struct Recovered {
     pub(crate) notes: Vec<String>,
 }
 
+/// Locks and reads a data directory, or creates it, and starts its disk threads.
 pub(crate) fn recover(
     config: &Config,
     dir: &Path,
@@ -52,13 +53,16 @@ pub(crate) fn recover(
     fs::create_dir_all(dir).map_err(unusable(dir))?;
     let lock = lock(dir)?;
     let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
+
     let files = Directory(dir.to_path_buf());
     let (site, previous_name) = site_name(config, &files)?;
     let me = ReplicaId::new(NodeName::new(&site), incarnation);
     let unreadable = |error| StartError::Directory(dir.to_path_buf(), error);
+
     if has_lost_manifest(&files).map_err(unusable(dir))? {
         return Err(unreadable(OpenError::Missing("folder".to_owned())));
     }
+
     let Found {
         mut content,
         tail,
@@ -69,24 +73,28 @@ pub(crate) fn recover(
     if lacks_snapshot && config.peers.is_empty() {
         return Err(StartError::LacksSnapshot(dir.to_path_buf()));
     }
+
     if has_open_metrics && !config.is_local() {
         notes.push(OPEN_METRICS_WARNING.to_owned());
     }
     if is_torn {
-        // The writer removes the evidence.
-        let marked = data_dir::mark_behind(&files, true);
-        marked
-            .or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })
-            .map_err(unusable(dir))?;
+        // Opening the writer truncates the torn tail, so the mark must come first.
+        if let Err(error) = data_dir::mark_behind(&files, true)
+            && !is_full(&error)
+        {
+            return Err(unusable(dir)(error));
+        }
     }
+
     let snapshot = tail.snapshot;
     let mut writer = WalWriter::new(files.clone(), tail);
     // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the
     // disk's thread tries this again, and until then writes are refused.
-    let problem = match writer.write() {
+    let write_error = match writer.write() {
         Err(error) if !is_full(&error) => return Err(unusable(dir)(error)),
         written => written.err(),
     };
+
     let new = content.directory_number();
     match identify(&writer, snapshot, new, config) {
         Ok(numbers) => content.set_directory_numbers(numbers),
@@ -94,6 +102,7 @@ pub(crate) fn recover(
         Err(error) if is_full(&error) => content.set_directory_numbers(Vec::new()),
         Err(error) => return Err(unusable(dir)(error)),
     }
+
     if let lost @ 1.. = Watermark::read(dir).saturating_sub(writer.end()) {
         content.set_directory_numbers(data_dir::renumber(&files, new).map_err(unusable(dir))?);
         notes.push(format!(
@@ -101,11 +110,12 @@ pub(crate) fn recover(
              and votes only after a leader has added it again"
         ));
     }
+
     let is_behind = is_torn
         || content.directory_number() == 0
         || data_dir::is_behind(&files).map_err(unusable(dir))?;
     let end = writer.end();
-    let disk = Disk::start(writer, snapshot, config.fsync, problem);
+    let disk = Disk::start(writer, snapshot, config.fsync, write_error);
     let wal = FileWal::new(files, WalOffset(end), disk);
     Ok(Recovered {
         content,
@@ -139,7 +149,7 @@ fn identify(
     data_dir::identify(files, new, config.has_moved)
 }
 
-/// Returns true if the release with format 4 has begun the directory. It writes a name, and no manifest.
+/// Returns true if the release with format 4 created the directory. That release writes a name, and no manifest.
 fn has_open_metrics(dir: &Path) -> bool {
     let has = |name| dir.join(name).exists();
     let is_format_4 = has("site") && !has("folder") && !has("identity");
@@ -150,21 +160,22 @@ fn has_open_metrics(dir: &Path) -> bool {
     is_format_4 || has(OPEN_METRICS)
 }
 
-/// Returns true if an error can end when space is freed.
+/// Returns true for an error that freeing disk space can fix.
 fn is_full(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), FileTooLarge | QuotaExceeded | StorageFull)
 }
 
-/// Returns the conversion of an error that concerns a file or directory.
+/// Returns a function that wraps an I/O error about a path.
 fn unusable(path: &Path) -> impl FnOnce(io::Error) -> StartError {
     |error| StartError::Data(path.to_path_buf(), error)
 }
 
 fn check_empty(dir: &Path) -> io::Result<()> {
-    fs::read_dir(dir)?.next().map_or(Ok(()), |_| {
-        Err(io::Error::other("the directory is not empty"))
-    })
+    if fs::read_dir(dir)?.next().is_some() {
+        return Err(io::Error::other("the directory is not empty"));
+    }
+    Ok(())
 }
 
 /// Locks a directory, so that no other program uses it.
@@ -176,30 +187,32 @@ fn lock(dir: &Path) -> Result<File, StartError> {
     Ok(lock)
 }
 
-/// Writes what is valid in a damaged data directory into a new one, and calls `progress` with the name of
-/// each file. With `alone`, the site goes on without the others of its cluster.
+/// Writes what is valid in a corrupt data directory into a new one, and calls `progress` with the name of
+/// each file. With `alone`, the site continues without the others of its cluster.
 ///
 /// # Errors
-/// [`StartError`] if the damaged directory is in use, the new one is not empty, or a file access fails.
+/// [`StartError`] if the corrupt directory is in use, the new one is not empty, or a file access fails.
 pub fn repair(
-    damaged: &Path,
+    corrupt: &Path,
     new: &Path,
     site: Option<&str>,
     alone: bool,
     progress: impl FnMut(&str),
 ) -> Result<Repaired, StartError> {
-    fs::metadata(damaged.join("lock")).map_err(unusable(damaged))?;
-    let _lock = lock(damaged)?;
+    fs::metadata(corrupt.join("lock")).map_err(unusable(corrupt))?;
+    let _lock = lock(corrupt)?;
+
     fs::create_dir_all(new)
         .and_then(|()| check_empty(new))
         .map_err(unusable(new))?;
-    let from = Directory(damaged.to_path_buf());
+
+    let from = Directory(corrupt.to_path_buf());
     let name = site
         .map(str::to_owned)
         .or_else(|| read_name(&from).ok().flatten())
         .unwrap_or_default();
     let me = alone.then(|| ReplicaId::new(NodeName::new(&name), fastrand::u64(1..)));
-    let unreadable = |error| StartError::Directory(damaged.to_path_buf(), error);
+    let unreadable = |error| StartError::Directory(corrupt.to_path_buf(), error);
     data_dir::repair(&from, &Directory(new.to_path_buf()), site, me, progress).map_err(unreadable)
 }
 
@@ -211,21 +224,23 @@ pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u
     let names = Directory(data.to_path_buf())
         .list()
         .map_err(unusable(data))?;
-    let files = |begin| names.iter().filter(move |name| name.starts_with(begin));
+    let files = |prefix| names.iter().filter(move |name| name.starts_with(prefix));
     let is_sharded = files("range-").next().is_some();
     if !is_sharded && !data.join("site").exists() {
         return Err(unusable(data)(io::Error::other(
             "this is not a data directory of `quipu serve`",
         )));
     }
+
     let mut size = 0;
     let mut copy = || {
-        // The directory has all data, and the users.
+        // Only the owner may read the copy: it has all data, and the users.
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(to)?;
         check_empty(to)?;
+
         if !is_sharded {
             return data_dir::backup(
                 &Directory(data.into()),
@@ -233,6 +248,7 @@ pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u
                 &mut progress,
             );
         }
+
         for range in files("range-") {
             fs::create_dir(to.join(range))?;
             let progress = |bytes| progress(size + bytes);
@@ -242,6 +258,7 @@ pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u
                 progress,
             )?;
         }
+
         for held in files("held-") {
             fs::copy(data.join(held), to.join(held))?;
             File::open(to.join(held))?.sync_all()?;
@@ -265,13 +282,14 @@ fn site_name(
         (Err(_), Some(_)) => None,
         (known, _) => known.map_err(|error| StartError::Directory(directory.0.clone(), error))?,
     };
+
     let name = config.site.clone().or_else(|| known.clone());
     let name = name.unwrap_or_else(|| format!("site-{:04x}", fastrand::u16(..)));
     let previous_name = known.clone().filter(|known| *known != name);
-    // If the former site leaves, that must be durable before its name is gone.
-    if known.as_ref() != Some(&name)
-        && !(previous_name.is_some() && config.previous_site == PreviousSite::Leaves)
-    {
+
+    // If the previous site leaves the cluster, that must be durable before its name is overwritten.
+    let is_leaving = previous_name.is_some() && config.previous_site == PreviousSite::Leaves;
+    if known.as_ref() != Some(&name) && !is_leaving {
         save_name(&directory.0, &name)?;
     }
     Ok((name, previous_name))

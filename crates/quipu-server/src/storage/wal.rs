@@ -106,6 +106,7 @@ impl FileWal {
                 .map_or(0, |(_, length)| length);
             self.recent.pop_front();
         }
+
         self.read.take_if(|cached| cached.next <= needed);
         if self.recent.is_empty() {
             self.recent = VecDeque::new();
@@ -122,13 +123,14 @@ impl FileWal {
                 .read
                 .as_ref()
                 .map_or(0, |read| read.frame.bytes.memory());
+
         self.unwritten.memory()
             + self.recent.capacity() * size_of::<CachedFrame>()
             + frames
             + unsynced
     }
 
-    /// Returns the keys that frames change which the operating system does not have.
+    /// Returns the keys changed by the frames that have not reached the operating system.
     pub(crate) fn unwritten_keys(&self) -> BTreeSet<Vec<u8>> {
         let written = self.written();
         let frames = self.recent.iter().filter(|cached| cached.next > written);
@@ -137,6 +139,7 @@ impl FileWal {
             .collect()
     }
 
+    /// Deletes the segments that only hold frames before an offset.
     pub(crate) fn drop_before(&mut self, until: WalOffset) {
         self.refresh_segments();
         let count = self
@@ -174,12 +177,13 @@ impl FileWal {
         self.segments.retain(|base| *base >= begin.0);
     }
 
+    /// Returns the frame at an offset, from memory or else from its file.
     fn entry(&mut self, position: WalOffset, extent: Extent) -> Option<Entry<'_>> {
         let at = self
             .recent
             .binary_search_by_key(&position, |cached| cached.position);
         if at.is_err() {
-            // The previous frame can be large too, so it goes first.
+            // The previous frame can be large too, so it is freed before the read.
             self.read
                 .take_if(|cached| cached.position != position || cached.extent < extent);
             if self.read.is_none() {
@@ -199,18 +203,20 @@ impl FileWal {
         })
     }
 
+    /// Reads the frame at an offset from its file.
     fn read_file(&mut self, position: WalOffset, extent: Extent) -> io::Result<CachedFrame> {
-        self.read_from_known(position, extent).or_else(|_| {
-            // The position may be in a file that is newer than the known segments.
-            self.refresh_segments();
-            self.open = None;
-            self.read_from_known(position, extent)
-                .or_else(|error| match extent {
-                    // The beginning of a frame with very many changes is no valid frame.
-                    Extent::Header => self.read_from_known(position, Extent::Whole),
-                    Extent::Whole => Err(error),
-                })
-        })
+        if let Ok(frame) = self.read_from_known(position, extent) {
+            return Ok(frame);
+        }
+
+        // The position may be in a file that is newer than the known segments.
+        self.refresh_segments();
+        self.open = None;
+        match self.read_from_known(position, extent) {
+            // The beginning of a frame with very many changes is not a valid frame.
+            Err(_) if extent == Extent::Header => self.read_from_known(position, Extent::Whole),
+            result => result,
+        }
     }
 
     fn read_from_known(&mut self, position: WalOffset, extent: Extent) -> io::Result<CachedFrame> {
@@ -225,6 +231,7 @@ impl FileWal {
             Some(open) if open.0 == base => open,
             other => other.insert((base, self.directory.open(&file_name("log", base))?)),
         };
+
         let record = match extent {
             Extent::Header => skim_record(file, position.0 - base)?,
             Extent::Whole => SkimmedRecord::Whole(read_record(file, position.0 - base)?),
@@ -241,6 +248,7 @@ impl FileWal {
                 (Frame::from_bytes(record), bytes.len() as u64, Extent::Whole)
             }
         };
+
         let frame = frame.map_err(io::Error::other)?;
         Ok(CachedFrame {
             position,
@@ -290,6 +298,7 @@ impl Wal for FileWal {
             self.shared.push_back((next, length));
             self.shared_bytes += length;
         }
+
         self.recent.push_back(CachedFrame {
             position: self.end,
             next,
@@ -298,6 +307,7 @@ impl Wal for FileWal {
             extent: Extent::Whole,
         });
         self.end = next;
+
         if self.recent_bytes > MAX_CACHED || !self.shared.is_empty() {
             self.free_frames(WalOffset::ZERO);
         }

@@ -1,7 +1,7 @@
 //! The file `synced-N`, which has the position of the WAL's latest sync.
 //!
-//! A WAL that was truncated looks like one whose unsynced end a power cut has taken. Only the first has lost
-//! what the site acknowledged. This file tells them apart. It is written after each sync and never synced
+//! A truncated WAL looks like one that lost its unsynced end in a power cut. Only the first has lost writes that
+//! the site acknowledged. This file tells them apart. It is written after each sync and never synced
 //! itself, so it can be too low after a power cut, but never too high.
 //!
 //! A voter also keeps renaming the file. An older copy that is written over the directory then leaves it there.
@@ -17,13 +17,13 @@ use crate::tasks::lock;
 
 const PREFIX: &str = "synced-";
 
-/// The least time between two names of the file, in milliseconds.
+/// The minimum time between two renames of the file, in milliseconds.
 const RENAME_INTERVAL: u64 = 50;
 
 /// The open file. Without it, as on a full disk, only the manifest reveals a truncation.
 pub(super) struct Watermark {
     file: Option<File>,
-    /// The file's path, and the steady time since which it has it.
+    /// The file's path, and the monotonic time of its latest rename.
     path: Mutex<(PathBuf, u64)>,
     is_voter: AtomicBool,
 }
@@ -38,7 +38,9 @@ impl Watermark {
     /// Replaces the files of a directory.
     pub(super) fn create(dir: &Path, synced: u64) -> Self {
         // A file that stays costs the site its vote at the next start, which is safe.
-        files_in(dir).for_each(|path| _ = fs::remove_file(path));
+        for path in files_in(dir) {
+            _ = fs::remove_file(path);
+        }
 
         let path = dir.join(file_name(synced));
         let watermark = Self {
@@ -54,6 +56,7 @@ impl Watermark {
         self.is_voter.store(is_voter, Ordering::Relaxed);
     }
 
+    /// Writes the synced position. A voter also renames the file, at most once per interval.
     pub(super) fn set(&self, synced: u64) {
         let Some(file) = &self.file else { return };
         // After an error, the file has an earlier position, or an earlier name.
@@ -63,7 +66,8 @@ impl Watermark {
         if self.is_voter.load(Ordering::Relaxed) && steady() >= *since + RENAME_INTERVAL {
             let next = path.with_file_name(file_name(synced));
             if fs::rename(&*path, &next).is_ok() {
-                (*path, *since) = (next, steady());
+                *path = next;
+                *since = steady();
             }
         }
     }

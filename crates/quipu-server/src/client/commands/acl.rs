@@ -40,9 +40,11 @@ pub(super) fn genpass(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result
         [bits] => usize::try_from(integer(bits)?).unwrap_or(0),
         _ => return Err(wrong_subcommand("ACL", "GENPASS")),
     };
+
     if !(1..=MAX_BITS).contains(&bits) {
         return Err("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096".into());
     }
+
     let mut bytes = vec![0; bits.div_ceil(8)];
     crate::net::tls::fill_random(&mut bytes).map_err(|error| format!("ERR {error}"))?;
     Ok(hex(&bytes)[..bits.div_ceil(4)].into())
@@ -54,7 +56,7 @@ pub(super) fn users(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result
     ))
 }
 
-/// Lists the users as a file has them.
+/// Lists the users in the syntax of an ACL file.
 pub(super) fn list(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     Ok(Response::array(server.acl.users().text().lines()))
 }
@@ -63,13 +65,13 @@ pub(super) fn getuser(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> R
     let Some(user) = server.acl.users().get(&text(args[0])) else {
         return Ok(Response::Null);
     };
+
     let mut selectors = user.permissions();
     let passwords = Response::array(user.passwords().iter().cloned());
-    Ok(
-        map!("flags" => Response::set(user.flags()), "passwords" => passwords)
-            .and(selectors.next().into_iter().flatten())
-            .and([("selectors", Response::array(selectors.map(Response::map)))]),
-    )
+    let reply = map!("flags" => Response::set(user.flags()), "passwords" => passwords);
+    // The first selector holds the user's root permissions.
+    let reply = reply.and(selectors.next().into_iter().flatten());
+    Ok(reply.and([("selectors", Response::array(selectors.map(Response::map)))]))
 }
 
 pub(super) fn setuser(
@@ -88,6 +90,7 @@ pub(super) fn setuser(
     if name.contains([' ', '\0', '\n', '\r', '\t']) {
         return Err("ERR Usernames can't contain spaces or null characters".into());
     }
+
     let mut user = server
         .acl
         .users()
@@ -99,6 +102,7 @@ pub(super) fn setuser(
     if *name == DEFAULT {
         user = without_site_password(server.site(range)?, rules).unwrap_or(user);
     }
+
     server.store_users(range, &[(name, Some(&user))])?;
     let (shard, global) = server.shard_mut(range)?;
     session.note_write(shard, global);
@@ -113,6 +117,7 @@ fn without_site_password(site: &Site, rules: &[&str]) -> Option<User> {
     user.needs_no_password().then_some(user)
 }
 
+/// Removes users. Replies with the number of those that existed.
 pub(super) fn deluser(
     server: &mut Server,
     session: &mut Session,
@@ -123,22 +128,21 @@ pub(super) fn deluser(
     if names.iter().any(|name| name == DEFAULT) {
         return Err("ERR The 'default' user cannot be removed".into());
     }
+
     let before = Arc::clone(server.acl.users());
     // Another range can still have a user that is unknown here.
     server.store_users(
         range,
         &names.iter().map(|name| (&**name, None)).collect::<Vec<_>>(),
     )?;
+
     let (shard, global) = server.shard_mut(range)?;
     session.note_write(shard, global);
     if server.acl.users().get(&session.client().user()).is_none() {
         session.quit();
     }
-    Ok(names
-        .iter()
-        .filter(|name| before.get(name).is_some())
-        .count()
-        .into())
+    let removed = names.iter().filter(|name| before.get(name).is_some());
+    Ok(removed.count().into())
 }
 
 pub(super) fn log(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
@@ -151,6 +155,7 @@ pub(super) fn log(server: &mut Server, session: &mut Session, args: &[&[u8]]) ->
         [max] => usize::try_from(integer(max)?).unwrap_or(0),
         _ => return Err(wrong_subcommand("ACL", "LOG")),
     };
+
     server.acl.log.show(max, server.now(), session.out());
     Ok(Response::Written)
 }
@@ -158,15 +163,14 @@ pub(super) fn log(server: &mut Server, session: &mut Session, args: &[&[u8]]) ->
 pub(super) fn dryrun(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     let user = text(args[0]);
     let call = &args[1..];
-    server
-        .acl
-        .users()
-        .get(&user)
-        .ok_or_else(|| format!("ERR User '{user}' not found"))?;
+    if server.acl.users().get(&user).is_none() {
+        return Err(format!("ERR User '{user}' not found").into());
+    }
     let command = find(call).ok_or_else(|| format!("ERR Command '{}' not found", text(call[0])))?;
     if !command.takes(call.len()) {
         return Err(command.misuse(&call[1..]).into());
     }
+
     let action = match server.acl.users().denial(&user, command, call) {
         None => return OK,
         Some((Denial::Command, name)) => format!("run the '{name}' command"),
@@ -182,6 +186,7 @@ pub(super) fn load(server: &mut Server, session: &mut Session, range: u16, _: &[
     server.load_users(range, &path).map_err(|error| {
         format!("ERR {error}WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
     })?;
+
     let (shard, global) = server.shard_mut(range)?;
     session.note_write(shard, global);
     OK
@@ -196,6 +201,7 @@ pub(super) fn save(server: &mut Server, session: &mut Session, range: u16, _: &[
         );
         return Err("ERR There was an error trying to save the ACLs. Please check the server logs for more information".into());
     }
+
     let (shard, global) = server.shard_mut(range)?;
     session.note_write(shard, global);
     OK

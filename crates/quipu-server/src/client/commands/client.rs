@@ -33,11 +33,8 @@ pub(super) fn getname(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Res
 }
 
 pub(super) fn setname(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    session
-        .client()
-        .profile
-        .name
-        .replace(checked_name("Client names", args[0])?);
+    let name = checked_name("Client names", args[0])?;
+    session.client().profile.name.replace(name);
     OK
 }
 
@@ -52,17 +49,24 @@ pub(super) fn setinfo(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> 
 }
 
 pub(super) fn no_evict(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    session.client().buffers.set_protected(switch(args[0])?);
+    session
+        .client()
+        .buffers
+        .set_protected(parse_on_off(args[0])?);
     OK
 }
 
 pub(super) fn no_touch(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    session.client().profile.is_no_touch.set(switch(args[0])?);
+    session
+        .client()
+        .profile
+        .is_no_touch
+        .set(parse_on_off(args[0])?);
     OK
 }
 
 /// Parses `ON` or `OFF`.
-fn switch(arg: &[u8]) -> Result<bool> {
+fn parse_on_off(arg: &[u8]) -> Result<bool> {
     if is(arg, "on") || is(arg, "off") {
         Ok(is(arg, "on"))
     } else {
@@ -96,6 +100,7 @@ pub(super) fn unblock(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> R
         [_, _] => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into()),
         _ => return Err(wrong_subcommand("CLIENT", "UNBLOCK")),
     };
+
     let client = u64::try_from(integer(args[0])?)
         .ok()
         .and_then(|id| server.global.clients.get(id));
@@ -114,6 +119,7 @@ pub(super) fn reply(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Re
         arg if is(arg, "skip") => ReplyMode::SkipNext,
         _ => return Err(SYNTAX.into()),
     };
+
     session.set_reply_mode(mode);
     if mode == ReplyMode::On {
         OK
@@ -145,6 +151,7 @@ pub(super) fn list(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resu
         }
         _ => return Err(SYNTAX.into()),
     }
+
     let clients = server
         .global
         .clients
@@ -166,6 +173,7 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
         },
         _ => ClientFilter::parse(server, args, session.client().id)?,
     };
+
     let now = server.now();
     let clients = &mut server.global.clients;
     let ids: Vec<u64> = clients
@@ -180,6 +188,7 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
             _ = clients.kill(*id);
         }
     }
+
     match (args, ids.len()) {
         ([_], 0) => Err("ERR No such client".into()),
         ([_], _) => OK,
@@ -198,13 +207,13 @@ enum ClientKind {
 
 impl ClientKind {
     fn parse(name: &[u8]) -> Result<Self> {
-        match () {
-            () if is(name, "normal") => Ok(Self::Normal),
-            () if is(name, "pubsub") => Ok(Self::Subscriber),
-            () if is(name, "master") || is(name, "replica") || is(name, "slave") => {
+        match name {
+            name if is(name, "normal") => Ok(Self::Normal),
+            name if is(name, "pubsub") => Ok(Self::Subscriber),
+            name if is(name, "master") || is(name, "replica") || is(name, "slave") => {
                 Ok(Self::Replication)
             }
-            () => Err(format!("ERR Unknown client type '{}'", text(name)).into()),
+            name => Err(format!("ERR Unknown client type '{}'", text(name)).into()),
         }
     }
 }
@@ -220,44 +229,45 @@ struct ClientFilter {
     /// The minimum age of the connection, in seconds.
     age: Option<u64>,
     /// The client that the filter never matches.
-    spared: Option<u64>,
+    skipped: Option<u64>,
 }
 
 impl ClientFilter {
-    fn parse(server: &Server, args: &[&[u8]], me: u64) -> Result<Self> {
+    fn parse(server: &Server, args: &[&[u8]], own_id: u64) -> Result<Self> {
         let mut filter = Self {
-            spared: Some(me),
+            skipped: Some(own_id),
             ..Self::default()
         };
         let (options, []) = args.as_chunks::<2>() else {
             return Err(SYNTAX.into());
         };
+
         for [option, value] in options {
             let text = text(value);
-            match () {
-                () if is(option, "id") => {
+            match option {
+                option if is(option, "id") => {
                     let id = integer(value)
                         .ok()
                         .filter(|id| *id > 0)
                         .and_then(|id| id.try_into().ok());
                     filter.ids = Some(vec![id.ok_or("ERR client-id should be greater than 0")?]);
                 }
-                () if is(option, "maxage") => {
+                option if is(option, "maxage") => {
                     let age = integer(value)
                         .map_err(|_| "ERR maxage is not an integer or out of range")?;
                     let age = u64::try_from(age).ok().filter(|age| *age > 0);
                     filter.age = Some(age.ok_or("ERR maxage should be greater than 0")?);
                 }
-                () if is(option, "type") => filter.kind = Some(ClientKind::parse(value)?),
-                () if is(option, "addr") => filter.address = Some(text),
-                () if is(option, "laddr") => filter.local = Some(text),
-                () if is(option, "user") && server.acl.users().get(&text).is_none() => {
+                option if is(option, "type") => filter.kind = Some(ClientKind::parse(value)?),
+                option if is(option, "addr") => filter.address = Some(text),
+                option if is(option, "laddr") => filter.local = Some(text),
+                option if is(option, "user") && server.acl.users().get(&text).is_none() => {
                     return Err(format!("ERR No such user '{text}'").into());
                 }
-                () if is(option, "user") => filter.user = Some(text),
-                () if is(option, "skipme") && is(value, "yes") => filter.spared = Some(me),
-                () if is(option, "skipme") && is(value, "no") => filter.spared = None,
-                () => return Err(SYNTAX.into()),
+                option if is(option, "user") => filter.user = Some(text),
+                option if is(option, "skipme") && is(value, "yes") => filter.skipped = Some(own_id),
+                option if is(option, "skipme") && is(value, "no") => filter.skipped = None,
+                _ => return Err(SYNTAX.into()),
             }
         }
         Ok(filter)
@@ -284,6 +294,6 @@ impl ClientFilter {
                 .as_ref()
                 .is_none_or(|user| *user == *client.user())
             && self.age.is_none_or(|age| client.age(now) >= age)
-            && self.spared != Some(client.id)
+            && self.skipped != Some(client.id)
     }
 }

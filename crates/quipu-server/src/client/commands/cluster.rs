@@ -1,8 +1,6 @@
 //! `CLUSTER`: the servers over which the keys are spread.
 
-use quipu_store::parse_integer;
-
-use super::{OK, Response, Result, array, map, text};
+use super::{OK, Response, Result, array, integer, map, text};
 use crate::client::session::Session;
 use crate::cluster::route::Node;
 use crate::server::Server;
@@ -13,7 +11,10 @@ const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 
 /// Fails unless the keys are sharded.
 pub(super) fn require(server: &Server) -> Result<()> {
-    server.ranges.as_ref().map(drop).ok_or(NO_CLUSTER.into())
+    if server.ranges.is_none() {
+        return Err(NO_CLUSTER.into());
+    }
+    Ok(())
 }
 
 /// Refuses the commands that configure a Redis Cluster.
@@ -22,6 +23,7 @@ pub(super) fn refused(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resu
     Err("ERR the flags --ranges and --hold say which server holds which keys".into())
 }
 
+/// Returns each range with its servers.
 fn nodes(server: &Server, session: &Session) -> Result<Vec<(Range, Vec<Node>)>> {
     Ok(server
         .ranges
@@ -30,6 +32,7 @@ fn nodes(server: &Server, session: &Session) -> Result<Vec<(Range, Vec<Node>)>> 
         .nodes(session.client()))
 }
 
+/// Returns the first and the last slot of a range.
 fn bounds(range: Range) -> [u16; 2] {
     [*range.slots().start(), *range.slots().end()]
 }
@@ -46,11 +49,11 @@ pub(super) fn slots(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> 
     )))
 }
 
-/// A server, with the ranges that it serves. A reserve has the id of another server instead.
+/// A server, with the ranges that it serves. A standby serves none, and has the id of its primary.
 struct NodeEntry {
     node: Node,
     ranges: Vec<Range>,
-    instead_of: String,
+    primary: String,
 }
 
 /// Returns each server once.
@@ -62,17 +65,15 @@ fn by_server(ranges: Vec<(Range, Vec<Node>)>) -> Vec<NodeEntry> {
             .map(|node| node.id.clone())
             .unwrap_or_default();
         for node in nodes {
-            let at = entries
-                .iter()
-                .position(|entry| entry.node.id == node.id)
-                .unwrap_or_else(|| {
-                    entries.push(NodeEntry {
-                        node,
-                        ranges: Vec::new(),
-                        instead_of: first.clone(),
-                    });
-                    entries.len() - 1
+            let known = entries.iter().position(|entry| entry.node.id == node.id);
+            let at = known.unwrap_or(entries.len());
+            if known.is_none() {
+                entries.push(NodeEntry {
+                    node,
+                    ranges: Vec::new(),
+                    primary: first.clone(),
                 });
+            }
             if entries[at].node.id == first {
                 entries[at].ranges.push(range);
             }
@@ -81,16 +82,22 @@ fn by_server(ranges: Vec<(Range, Vec<Node>)>) -> Vec<NodeEntry> {
     entries
 }
 
-/// Lists each server that clients use, with its slots and its reserves.
+/// Lists each server that clients use, with its slots and its standbys.
 pub(super) fn shards(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let entries = by_server(nodes(server, session)?);
-    let (used, reserves): (Vec<_>, Vec<_>) =
+    let (used, standbys): (Vec<_>, Vec<_>) =
         entries.iter().partition(|entry| !entry.ranges.is_empty());
-    Ok(Response::array(used.into_iter().map(|NodeEntry { node, ranges, .. }| {
-        let others = reserves.iter().filter(|reserve| reserve.instead_of == node.id);
-        let nodes = [describe(node, "master")].into_iter().chain(others.map(|other| describe(&other.node, "replica")));
-        map!("slots" => Response::array(ranges.iter().copied().flat_map(bounds)), "nodes" => Response::array(nodes))
-    })))
+
+    let shards = used.into_iter().map(|NodeEntry { node, ranges, .. }| {
+        let replicas = standbys
+            .iter()
+            .filter(|standby| standby.primary == node.id)
+            .map(|standby| describe(&standby.node, "replica"));
+        let nodes = Response::array(std::iter::once(describe(node, "master")).chain(replicas));
+        let slots = Response::array(ranges.iter().copied().flat_map(bounds));
+        map!("slots" => slots, "nodes" => nodes)
+    });
+    Ok(Response::array(shards))
 }
 
 fn describe(Node { id, host, port, .. }: &Node, role: &str) -> Response {
@@ -112,11 +119,11 @@ impl NodeEntry {
                     is_me,
                 },
             ranges,
-            instead_of,
+            primary,
         } = self;
         let me = if *is_me { "myself," } else { "" };
         let role = if ranges.is_empty() {
-            format!("slave {instead_of}")
+            format!("slave {primary}")
         } else {
             "master -".to_owned()
         };
@@ -126,6 +133,7 @@ impl NodeEntry {
             .map(bounds)
             .map(|[first, last]| format!(" {first}-{last}"))
             .collect();
+
         format!(
             "{id} {host}:{port}@0 {me}{role} 0 0 1 connected{}",
             slots.concat()
@@ -143,17 +151,18 @@ pub(super) fn list(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
     ))
 }
 
-/// `CLUSTER REPLICAS`: the lines of a server's reserves.
+/// `CLUSTER REPLICAS`: the lines of a server's standbys.
 pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let entries = by_server(nodes(server, session)?);
     let master = entry_of(&entries, args[0])?;
     if master.ranges.is_empty() {
         return Err("ERR The specified node is not a master".into());
     }
-    let reserves = entries
+
+    let standbys = entries
         .iter()
-        .filter(|entry| entry.ranges.is_empty() && entry.instead_of == master.node.id);
-    Ok(Response::array(reserves.map(NodeEntry::line)))
+        .filter(|entry| entry.ranges.is_empty() && entry.primary == master.node.id);
+    Ok(Response::array(standbys.map(NodeEntry::line)))
 }
 
 pub(super) fn failure_reports(
@@ -183,11 +192,13 @@ pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
     } else {
         "fail"
     };
+
     let servers = by_server(ranges);
     let size = servers
         .iter()
         .filter(|entry| !entry.ranges.is_empty())
         .count();
+
     Ok(Response::Text(format!(
         "cluster_enabled:1\r\ncluster_state:{state}\r\ncluster_slots_assigned:{covered}\r\ncluster_slots_ok:{covered}\r\n\
          cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:{}\r\ncluster_size:{size}\r\n\
@@ -200,13 +211,13 @@ pub(super) fn myid(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result 
     Ok(server.ranges.as_ref().ok_or(NO_CLUSTER)?.node_id().into())
 }
 
-/// `CLUSTER MYSHARDID`: a shard has the id of the server that clients use, also at that server's reserves.
+/// `CLUSTER MYSHARDID`: a shard has the id of the server that clients use, also at that server's standbys.
 pub(super) fn myshardid(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let me = by_server(nodes(server, session)?)
         .into_iter()
         .find(|entry| entry.node.is_me);
     match me.filter(|me| me.ranges.is_empty()) {
-        Some(reserve) => Ok(reserve.instead_of.into()),
+        Some(standby) => Ok(standby.primary.into()),
         None => myid(server, session, &[]),
     }
 }
@@ -237,10 +248,6 @@ pub(super) fn getkeysinslot(server: &mut Server, _: &mut Session, args: &[&[u8]]
     ))
 }
 
-fn integer(text: &[u8]) -> Result<i64> {
-    Ok(parse_integer(text).ok_or("ERR value is not an integer or out of range")?)
-}
-
 fn valid_slot(number: i64) -> Option<u16> {
     u16::try_from(number).ok().filter(|slot| *slot < SLOTS)
 }
@@ -255,6 +262,7 @@ fn keys_in_slot(server: &Server, wanted: u16) -> Vec<&[u8]> {
     let Some(shard) = range.and_then(|range| server.shards.get(range)) else {
         return Vec::new();
     };
+
     let site = &shard.site;
     let mut keys = site
         .database(0)

@@ -1,4 +1,4 @@
-//! `COMMAND`: the specifications of the commands, in the forms of Redis 7.0.
+//! `COMMAND`: the specifications of the commands, in the format of Redis 7.0.
 
 mod docs;
 
@@ -12,7 +12,7 @@ use crate::client::session::Session;
 use crate::server::Server;
 
 /// Returns the commands with these names, or all without their subcommands if there are no names.
-fn chosen(names: &[&[u8]]) -> Vec<Option<&'static CommandSpec>> {
+fn select_specs(names: &[&[u8]]) -> Vec<Option<&'static CommandSpec>> {
     match names {
         [] => specs()
             .filter(|spec| !spec.has(flag::SUBCOMMAND))
@@ -27,24 +27,26 @@ fn subcommands(container: &CommandSpec) -> impl Iterator<Item = &'static Command
 }
 
 pub(super) fn count(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(chosen(&[]).len().into())
+    Ok(select_specs(&[]).len().into())
 }
 
 /// Writes one command after the other, so that the output limit applies if names are repeated.
 pub(super) fn info(_: &mut Server, session: &mut Session, names: &[&[u8]]) -> Result {
-    let specs = chosen(names);
+    let specs = select_specs(names);
     session.out().array(specs.len());
     for spec in specs {
-        spec.filter(|_| !session.out().is_full())
-            .map_or(Response::Null, describe)
-            .write(session.out());
+        let response = match spec {
+            Some(spec) if !session.out().is_full() => describe(spec),
+            _ => Response::Null,
+        };
+        response.write(session.out());
     }
     Ok(Response::Written)
 }
 
 /// Replies with a map that has each known command once.
 pub(super) fn docs(_: &mut Server, _: &mut Session, names: &[&[u8]]) -> Result {
-    let mut specs: Vec<_> = chosen(names).into_iter().flatten().collect();
+    let mut specs: Vec<_> = select_specs(names).into_iter().flatten().collect();
     specs.sort_by_key(|spec| spec.id);
     specs.dedup_by_key(|spec| spec.id);
     Ok(docs::document(specs))
@@ -74,15 +76,16 @@ pub(super) fn getkeys<const WITH_FLAGS: bool>(
 ) -> Result {
     let spec = find(call).filter(|spec| !spec.has(flag::CONTAINER) || call.len() == 1);
     let spec = spec.ok_or("ERR Invalid command specified")?;
-    spec.key_specs()
-        .next()
-        .ok_or("ERR The command has no key arguments")?;
+    if spec.key_specs().next().is_none() {
+        return Err("ERR The command has no key arguments".into());
+    }
     if !spec.takes(call.len()) {
         return Err("ERR Invalid number of arguments specified for command".into());
     }
     if spec.keys_in(&call[1..]).next().is_none() && !spec.has(flag::NO_MANDATORY_KEYS) {
         return Err("ERR Invalid arguments specified for command".into());
     }
+
     Ok(Response::array(spec.accesses(&call[1..]).map(
         |(at, access)| {
             if WITH_FLAGS {
@@ -130,19 +133,17 @@ fn describe_keys(keys: KeySpec) -> Response {
             map!("lastkey" => last, "keystep" => step, "limit" => limit),
         )
     };
+
     let (begin, find) = match keys.search {
-        KeySearch::Range(KeyRange { first, last, step }) => (
-            index(first),
-            range(
-                if last < 0 {
-                    last
-                } else {
-                    last - first.cast_signed()
-                },
-                step,
-                0,
-            ),
-        ),
+        KeySearch::Range(KeyRange { first, last, step }) => {
+            // Redis counts a non-negative last key from the first one.
+            let last = if last < 0 {
+                last
+            } else {
+                last - first.cast_signed()
+            };
+            (index(first), range(last, step, 0))
+        }
         KeySearch::Counted(at) => (
             index(at),
             kind(
@@ -154,6 +155,7 @@ fn describe_keys(keys: KeySpec) -> Response {
         KeySearch::Keyword(word, at) => (keyword(word, at), range(0, 1, 0)),
         KeySearch::Unknown => (kind("unknown", map!()), kind("unknown", map!())),
     };
+
     map!("flags" => bits(keys.access, &key_spec::NAMES), "begin_search" => begin, "find_keys" => find)
 }
 

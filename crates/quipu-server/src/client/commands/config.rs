@@ -26,9 +26,10 @@ pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> R
             .iter()
             .any(|pattern| quipu_store::fits(&pattern.to_ascii_lowercase(), name.as_bytes()))
     };
-    Ok(Response::map(setting_names().filter(is_wanted).map(
-        |name| (name, read(server, name).unwrap_or_default()),
-    )))
+    let names = setting_names().filter(is_wanted);
+    Ok(Response::map(names.map(|name| {
+        (name, read(server, name).unwrap_or_default())
+    })))
 }
 
 /// Changes all settings or none.
@@ -41,6 +42,7 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
         }
         return Err(error.to_string().into());
     }
+
     for (name, old) in before {
         if is_ignored_setting(&name) && read(server, &name) != Some(old) {
             server
@@ -146,10 +148,11 @@ pub(super) fn rewrite(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resu
                     move their lines to the main file"
             .into());
     }
+
     (file.write)(&file.path, &settings, users.as_deref())
         .map_err(|error| format!("ERR Rewriting config file: {error}"))?;
     if let Some(users) = users {
-        server.note_user_lines(users);
+        server.record_user_lines(users);
     }
     OK
 }

@@ -57,10 +57,9 @@ pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]
 
 /// Takes a snapshot of each shard, which compacts its WAL.
 pub(super) fn bgrewriteaof(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    server
-        .shards
-        .iter_mut()
-        .for_each(|shard| shard.site.request_snapshot());
+    for site in server.shards.sites_mut() {
+        site.request_snapshot();
+    }
     Ok(Response::status(
         "Background append only file rewriting started",
     ))
@@ -130,12 +129,13 @@ fn log_in(
         session.log_in(text(user));
         return OK;
     }
+
     let context = if session.transaction().is_open() {
         "multi"
     } else {
         "toplevel"
     };
-    server.acl_check().note_denial(
+    server.acl_check().record_denial(
         session.client(),
         &text(user),
         ["auth", context],
@@ -151,7 +151,9 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
         Some(Ok(_)) => return Err("NOPROTO unsupported protocol version".into()),
         Some(Err(_)) => return Err("ERR Protocol version is not an integer or out of range".into()),
     };
-    let (mut name, mut login) = (None, None);
+
+    let mut name = None;
+    let mut login = None;
     let mut options = args.get(1..).unwrap_or_default();
     while let [option, rest @ ..] = options {
         options = match rest {
@@ -166,6 +168,7 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
             _ => return Err(format!("ERR Syntax error in HELLO option '{}'", text(option)).into()),
         };
     }
+
     // A call with a wrong option changes nothing.
     if let Some((user, password)) = login {
         log_in(server, session, user, password, "HELLO")?;
@@ -173,6 +176,7 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
     if !session.is_authorized() {
         return Err("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time".into());
     }
+
     if let Some(name) = name {
         session.client().profile.name.replace(name);
     }

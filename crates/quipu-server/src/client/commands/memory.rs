@@ -9,11 +9,11 @@ use crate::server::Server;
 use crate::status::memory::MemoryUsage;
 
 /// Approximate size of a key in the table, and of an expiry.
-const KEY: usize = 46;
-const EXPIRY: usize = 20;
+const KEY_SIZE: usize = 46;
+const EXPIRY_SIZE: usize = 20;
 
-/// Minimum memory about which `DOCTOR` says something.
-const SMALL: u64 = 5 << 20;
+/// The memory use below which `DOCTOR` reports nothing, in bytes.
+const MIN_DOCTOR_MEMORY: u64 = 5 << 20;
 
 pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
@@ -21,14 +21,23 @@ pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]
     let keys = site.keyspace_stats().keys as u64;
     let net = memory.used.saturating_sub(memory.startup);
     let share = |part: u64, whole: u64| Response::Double(part as f64 * 100.0 / whole.max(1) as f64);
+
     let databases = (0..DATABASES).filter_map(|database| {
-        let DatabaseStats { keys: keys @ 1.., expiring_keys, .. } = site.database_stats(database) else {
+        let DatabaseStats {
+            keys,
+            expiring_keys,
+            ..
+        } = site.database_stats(database);
+        if keys == 0 {
             return None;
+        }
+        let sizes = map! {
+            "overhead.hashtable.main" => keys * KEY_SIZE,
+            "overhead.hashtable.expires" => expiring_keys * EXPIRY_SIZE,
         };
-        let sizes =
-            map!("overhead.hashtable.main" => keys * KEY, "overhead.hashtable.expires" => expiring_keys * EXPIRY);
         Some((format!("db.{database}"), sizes))
     });
+
     let stats = map! {
         "peak.allocated" => memory.peak,
         "total.allocated" => memory.used,
@@ -63,20 +72,50 @@ pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8
         keys, tombstones, ..
     } = site.keyspace_stats();
     let away = site.peers().filter(|(_, peer)| !peer.is_linked()).count();
+
     let findings = [
-        (limit > 0 && memory.used > limit / 10 * 9, "Memory is nearly full. Raise --maxmemory, or choose an eviction policy (maxmemory-policy).".to_owned()),
-        (memory.peak > memory.used / 2 * 3, format!("Peak memory use was {} MB. Memory returns to the system only after a restart, but is reused for new data.", memory.peak >> 20)),
-        (memory.fragmentation() > 1.5 && memory.resident > memory.allocated + (10 << 20), "Memory is fragmented: the process holds much more than it uses. This follows a peak, or many changes of size. A restart frees it.".to_owned()),
-        (memory.clients / clients > 200 << 10, "Clients have large buffers: they send long pipelines, or do not read what they have subscribed to. CLIENT LIST shows them.".to_owned()),
-        (tombstones > keys / 4 + 1000, format!("{tombstones} tombstones of deleted or expired keys are kept until all sites have seen them; {away} known sites are not linked.")),
+        (
+            limit > 0 && memory.used > limit / 10 * 9,
+            "Memory is nearly full. Raise --maxmemory, or choose an eviction policy \
+             (maxmemory-policy)."
+                .to_owned(),
+        ),
+        (
+            memory.peak > memory.used / 2 * 3,
+            format!(
+                "Peak memory use was {} MB. Memory returns to the system only after a restart, \
+                 but is reused for new data.",
+                memory.peak >> 20
+            ),
+        ),
+        (
+            memory.fragmentation() > 1.5 && memory.resident > memory.allocated + (10 << 20),
+            "Memory is fragmented: the process holds much more than it uses. This follows a peak, \
+             or many changes of size. A restart frees it."
+                .to_owned(),
+        ),
+        (
+            memory.clients / clients > 200 << 10,
+            "Clients have large buffers: they send long pipelines, or do not read what they have \
+             subscribed to. CLIENT LIST shows them."
+                .to_owned(),
+        ),
+        (
+            tombstones > keys / 4 + 1000,
+            format!(
+                "{tombstones} tombstones of deleted or expired keys are kept until all sites have \
+                 seen them; {away} known sites are not linked."
+            ),
+        ),
     ];
+
     let lines: Vec<_> = findings
         .iter()
         .filter(|(is_true, _)| *is_true)
         .map(|(_, text)| format!("- {text}\n"))
         .collect();
     Ok(Response::Text(match &lines[..] {
-        _ if memory.used < SMALL => "The server uses very little memory.\n".to_owned(),
+        _ if memory.used < MIN_DOCTOR_MEMORY => "The server uses very little memory.\n".to_owned(),
         [] => "No problem was found.\n".to_owned(),
         _ => lines.concat(),
     }))
@@ -84,10 +123,9 @@ pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8
 
 /// Frees the changes that are kept for other sites, which can read them from the disk.
 pub(super) fn purge(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    server
-        .shards
-        .iter_mut()
-        .for_each(|shard| shard.wal.free_frames(WalOffset::MAX));
+    for shard in server.shards.iter_mut() {
+        shard.wal.free_frames(WalOffset::MAX);
+    }
     OK
 }
 

@@ -37,6 +37,7 @@ pub(super) fn bgsave(
         [option] if is(option, "schedule") => "Background saving scheduled",
         _ => return Err(SYNTAX.into()),
     };
+
     let (shard, _) = server.shard_mut(range)?;
     shard.saves.request(&mut shard.site);
     Ok(Response::status(status))
@@ -54,6 +55,7 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
             "ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot".into(),
         );
     }
+
     let functions = match session.export_filter {
         ExportFilter::All => {
             session.save_all(&mut server.shards, true);
@@ -62,6 +64,7 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
         ExportFilter::Functions => Some(&server.shards.first().site),
         ExportFilter::Nothing => None,
     };
+
     let file =
         export::without_keys(functions).map_err(|error| format!("ERR cannot save: {error}"))?;
     session
@@ -83,6 +86,7 @@ pub(super) fn replconf(_: &mut Server, session: &mut Session, args: &[&[u8]]) ->
     let (options, []) = args.as_chunks::<2>() else {
         return Err(SYNTAX.into());
     };
+
     for [name, value] in options {
         let others = ["ack", "capa", "getack", "ip-address", "rdb-only"];
         if is(name, "listening-port") {
@@ -106,6 +110,7 @@ pub(super) fn replconf(_: &mut Server, session: &mut Session, args: &[&[u8]]) ->
     OK
 }
 
+/// Starts following a Redis, or stops with `NO ONE`.
 pub(super) fn replicaof(
     server: &mut Server,
     session: &mut Session,
@@ -133,6 +138,7 @@ pub(super) fn replicaof(
         }
         return Ok(Response::Written);
     }
+
     let host = text(args[0]);
     if host.contains(['/', '@']) {
         return Err(
@@ -144,6 +150,7 @@ pub(super) fn replicaof(
         .ok()
         .and_then(|port| u16::try_from(port).ok())
         .ok_or("ERR Invalid master port")?;
+
     if let Some(Following { source, .. }) =
         following.filter(|following| following.progress.stage() != SyncStage::Ended)
     {
@@ -153,6 +160,7 @@ pub(super) fn replicaof(
             Err("ERR this site follows another server: call REPLICAOF NO ONE first".into())
         };
     }
+
     shard.check_available(&server.global.config, true, true)?;
     if server
         .shards
@@ -163,11 +171,13 @@ pub(super) fn replicaof(
             "ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL".into(),
         );
     }
+
     let source = source(server, host, port)?;
     let held = server.shards.ranges();
     let loopback = Loopback::new(&server.global.config, server.startup.port, &held);
     let (target, socket) =
         loopback.map_err(|error| format!("ERR cannot open a connection: {error}"))?;
+
     // The data is written as the default user, unless ACLs have disabled it or changed its password.
     let password = server.global.config.password.as_deref().unwrap_or_default();
     let has_default = server
@@ -179,6 +189,7 @@ pub(super) fn replicaof(
     } else {
         session.client().user().clone()
     };
+
     server
         .own_connections
         .try_send((socket, user))
@@ -196,17 +207,18 @@ fn source(server: &Server, host: String, port: u16) -> Result<Source> {
     let setting = |name: &str| server.tunables.ignored.get(name).map_or("", String::as_str);
     let mut remote = Remote::new(Location::Tcp(format!("{host}:{port}")))
         .with_login(setting("masteruser"), setting("masterauth"));
+
     let tls = &server.global.config.tls;
     if tls.replication {
         remote = remote
             .with_tls(tls)
-            .map_err(|problem| format!("ERR {problem}"))?;
+            .map_err(|error| format!("ERR {error}"))?;
     }
     Ok(Source { host, port, remote })
 }
 
-/// Replies that this is a primary without replicas, as `INFO` does, or what it follows. On request, that is the
-/// master for Sentinel clients.
+/// Replies that this is a primary without replicas, as `INFO` does, or names the server that it follows. With
+/// `sentinel-replica-role`, that is the master for Sentinel clients.
 pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let shard = server.shard(range)?;
     let ((host, port), state, offset) = match server.global.migration.following() {
@@ -228,11 +240,11 @@ pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[
             };
             ((source.host.clone(), source.port), state, progress.offset())
         }
-        None => match sentinel::other_master(server, session.client())
-            .filter(|_| server.tunables.has_replica_role)
-        {
-            Some(master) => ((master.host, master.port), "connected", shard.wal.end().0),
-            None => return Ok(array!["master", shard.wal.end().0, array![]]),
+        None => match sentinel::other_master(server, session.client()) {
+            Some(master) if server.tunables.has_replica_role => {
+                ((master.host, master.port), "connected", shard.wal.end().0)
+            }
+            _ => return Ok(array!["master", shard.wal.end().0, array![]]),
         },
     };
     Ok(array!["slave", host, port, state, offset])

@@ -36,6 +36,7 @@ pub(crate) use table::{catalog, find, named, run, specs};
 
 const SYNTAX: &str = "ERR syntax error";
 
+/// Returns true if an argument is this keyword, in any case.
 fn is(arg: &[u8], keyword: &str) -> bool {
     arg.eq_ignore_ascii_case(keyword.as_bytes())
 }
@@ -54,6 +55,7 @@ fn timeout(arg: &[u8]) -> Result<u64> {
     Ok(u64::try_from(millis).map_err(|_| "ERR timeout is negative")?)
 }
 
+/// Returns the error for a subcommand with too many arguments.
 fn wrong_subcommand(command: &str, subcommand: &str) -> ErrorReply {
     format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try {command} HELP.")
         .into()

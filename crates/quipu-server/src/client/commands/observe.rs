@@ -52,12 +52,16 @@ pub(super) fn histogram(server: &mut Server, _: &mut Session, names: &[&[u8]]) -
                 .iter()
                 .any(|wanted| is(wanted, name) || is(wanted, container))
     };
+
     let commands = server
         .command_stats
         .commands()
         .filter(|calls| is_wanted(calls.name()));
     Ok(Response::map(commands.filter_map(|calls| {
-        let ranges = Some(calls.doublings()).filter(|ranges| !ranges.is_empty())?;
+        let ranges = calls.doublings();
+        if ranges.is_empty() {
+            return None;
+        }
         Some((
             calls.name(),
             map!("calls" => calls.count(), "histogram_usec" => Response::map(ranges)),
@@ -72,6 +76,7 @@ pub(super) fn slowlog_get(server: &mut Server, session: &mut Session, args: &[&[
     let Ok(wanted @ -1..) = args.first().map_or(Ok(10), |wanted| integer(wanted)) else {
         return Err("ERR count should be greater than or equal to -1".into());
     };
+
     server
         .slow
         .show(usize::try_from(wanted).unwrap_or(usize::MAX), session.out());

@@ -58,16 +58,12 @@ pub(super) fn publish<const IS_SHARDED: bool>(
     } else {
         TopicKind::Channel
     };
-    Ok(shard
-        .publish(
-            global,
-            Publication {
-                kind,
-                channel: args[0],
-                payload: args[1],
-            },
-        )
-        .into())
+    let message = Publication {
+        kind,
+        channel: args[0],
+        payload: args[1],
+    };
+    Ok(shard.publish(global, message).into())
 }
 
 /// `QUIPU.RELAY channel message`: delivers a message that another server has published.
@@ -95,6 +91,7 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
                 return Err(SYNTAX.into());
             };
             let version = wire::decode(version).map_err(|_| SYNTAX)?;
+
             // No client reads a range here that this server lacks, or is still loading.
             let shard = server
                 .shards
@@ -116,7 +113,7 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
 }
 
 /// Answers a subcommand of `PUBSUB`, whose name is given in capitals.
-pub(super) fn inquire(
+pub(super) fn introspect(
     server: &mut Server,
     session: &mut Session,
     name: &str,
@@ -125,6 +122,7 @@ pub(super) fn inquire(
     if name.ends_with("CHANNELS") && args.len() > 1 {
         return Err(wrong_subcommand("PUBSUB", name));
     }
+
     let call = [&[b"PUBSUB", name.as_bytes()], args].concat();
     server
         .shards

@@ -15,7 +15,9 @@ pub(super) fn races(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Res
         [option] if is(option, "reset") => reset(server),
         _ => return Err("ERR syntax error: the only option of QUIPU.RACES is RESET".into()),
     }
-    let (now, long_names) = (server.now(), server.shards.long_names());
+
+    let now = server.now();
+    let long_names = server.shards.long_names();
     Ok(Response::array(races.into_iter().map(|race| {
         map!(
             "prefix" => race.prefix,

@@ -38,12 +38,13 @@ pub(super) fn replay(
             ([arg], _) if is(arg, "end") => end(server, session).map(Response::from),
             ([_, call @ ..], Some(database)) if !call.is_empty() => {
                 add_replayer(server, session);
+                let calls = split_by_key(call);
                 first_error(
-                    split_by_key(call)
+                    calls
                         .iter()
                         .map(|call| route(server, session, database, call)),
-                )
-                .and(OK)
+                )?;
+                OK
             }
             _ => Err(SYNTAX.into()),
         }
@@ -63,6 +64,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     if migration.retain_replayers(&|id| id != session.client().id && clients.get(id).is_some()) {
         return Ok(false);
     }
+
     let mut has_more = false;
     for range in server.shards.ranges() {
         let (shard, global) = session.use_shard(server, range)?;
@@ -89,6 +91,7 @@ fn route(
             args,
         );
     };
+
     let command = find(args);
     // The commands of newer servers begin with their key.
     let keys = command.map_or_else(
@@ -101,6 +104,7 @@ fn route(
         .collect();
     let has_patterns = command.is_some_and(CommandSpec::reads_by_pattern)
         && args.iter().skip(2).any(|arg| arg.contains(&b'*'));
+
     let mut run_in = |server: &mut Server, range, args: &[&[u8]]| {
         if server.shards.holds(range) {
             run(server, session, range, database, args)
@@ -120,6 +124,8 @@ fn route(
     if !has_patterns && ranges.iter().all(|range| *range == first) {
         return run_in(server, first, args);
     }
+
+    // The keys are in several ranges, so the command cannot run. Its source is still removed.
     if let Some(removal) = command.and_then(|command| command.source_removal(&args[1..])) {
         run_in(server, first, &[removal.as_bytes(), args[1]])?;
     }
@@ -146,11 +152,13 @@ fn run(
             .iter()
             .map(|call| run_call(server, session, range, database, call)),
     );
+
     let (shard, global) = server.shard_mut(range)?;
     session.finish_write(shard, global);
     result.and(lacks.map_or(Ok(()), |reason| Err(reason.into())))
 }
 
+/// Checks and runs one of the calls that a replayed command was translated to.
 fn run_call(
     server: &mut Server,
     session: &Session,
@@ -165,6 +173,7 @@ fn run_call(
     else {
         return server.site_mut(range)?.run_replayed(database, call);
     };
+
     if command.is_script() || command.has_reserved_key(&args) {
         return Err("ERR a script or a reserved key cannot be replayed".into());
     }
@@ -172,6 +181,8 @@ fn run_call(
         return Err("ERR `rename-command` hides this command, so it cannot be replayed".into());
     }
     server.check_permission(session.client(), command, &args, Occasion::Sent)?;
+
+    // This evicts keys if memory is full. The check below reports the result.
     has_new_room(server, range);
     let (shard, global) = server.shard_mut(range)?;
     if shard
@@ -180,11 +191,13 @@ fn run_call(
     {
         shard.check_call(&global.config, command, &args)?;
     }
+
     let result = shard.site.run_replayed(database, call);
     shard.publish_events(global);
     result
 }
 
+/// Registers the client as a replayer. The first one makes all shards hold their TTLs.
 fn add_replayer(server: &mut Server, session: &Session) {
     if server.global.migration.add_replayer(session.client().id) {
         server.shards.sites_mut().for_each(Site::begin_replay);

@@ -56,6 +56,7 @@ impl Response {
         Self::Map(Vec::new()).and(pairs)
     }
 
+    /// Appends pairs to a map. Any other response stays unchanged.
     pub(super) fn and(
         mut self,
         more: impl IntoIterator<Item = (impl Into<Self>, impl Into<Self>)>,
@@ -100,6 +101,7 @@ impl Response {
     }
 }
 
+/// Writes the result of a handler.
 pub(crate) fn respond(result: Result, out: &mut Writer) {
     match result {
         Ok(response) => response.write(out),

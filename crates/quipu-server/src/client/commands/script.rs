@@ -55,17 +55,16 @@ pub(super) fn function(
         server
             .shard(range)?
             .check_available(&server.global.config, true, command.grows)?;
-        if session.forward_without_keys(
-            server,
-            Routed {
-                range,
-                command,
-                args: &call,
-            },
-        )? {
+        let routed = Routed {
+            range,
+            command,
+            args: &call,
+        };
+        if session.forward_without_keys(server, routed)? {
             return Ok(Response::Written);
         }
     }
+
     let (shard, global) = server.shard_mut(range)?;
     shard.site.run_function_command(&call[1..], session.out());
     if change.is_some() {
@@ -74,6 +73,7 @@ pub(super) fn function(
     Ok(Response::Written)
 }
 
+/// Shows the running function, and the numbers of libraries and functions.
 pub(super) fn function_stats(
     server: &mut Server,
     session: &mut Session,
@@ -86,6 +86,7 @@ pub(super) fn function_stats(
     if !server.global.script.show_function(session.out()) {
         session.out().null();
     }
+
     session.out().bulk(b"engines");
     Ok(
         map!("LUA" => map!("libraries_count" => stats.libraries, "functions_count" => stats.functions)),

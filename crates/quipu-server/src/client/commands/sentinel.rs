@@ -19,11 +19,12 @@ const NO_MASTER: &str =
 
 pub(super) fn address(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let is_known = args[0] == master_name(server)?.as_bytes();
-    let Some(master) = sentinel::master(server, session.client()).filter(|_| is_known) else {
-        session.out().null_array();
-        return Ok(Response::Written);
-    };
-    Ok(array![master.host, master.port.to_string()])
+    if is_known && let Some(master) = sentinel::master(server, session.client()) {
+        return Ok(array![master.host, master.port.to_string()]);
+    }
+
+    session.out().null_array();
+    Ok(Response::Written)
 }
 
 pub(super) fn master(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
@@ -48,15 +49,22 @@ pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]
     } else {
         other_sites(server)
     };
-    members.extend((!site.is_witness()).then(|| this_site(server)));
+    if !site.is_witness() {
+        members.push(this_site(server));
+    }
+
     let mut replicas = Vec::new();
     for member in members {
         let is_master = master
             .as_ref()
             .is_some_and(|master| master.name == member.name);
-        let Some(replica) = locate(server, session.client(), member).filter(|_| !is_master) else {
+        if is_master {
+            continue;
+        }
+        let Some(replica) = locate(server, session.client(), member) else {
             continue;
         };
+
         let is_up = is_up(server, &replica);
         let (host, port) = master
             .as_ref()
@@ -94,7 +102,7 @@ pub(super) fn sentinels(server: &mut Server, session: &mut Session, args: &[&[u8
     Ok(Response::Array(sentinels))
 }
 
-/// Tells monitors whether this site reaches a majority: of the voters, or of the sites of a fixed home.
+/// Replies whether this site reaches a majority: of the voters, or of the sites of a fixed home.
 pub(super) fn ckquorum(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     check_name(server, args[0])?;
     let site = &server.shards.first().site;
@@ -112,6 +120,7 @@ pub(super) fn ckquorum(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> 
             .count();
         (usable, members.len(), "The home moves only by command")
     };
+
     let count = format!("{usable} usable Sentinels of {all}");
     if usable < majority(all) {
         return Err(
@@ -160,7 +169,7 @@ fn check_name(server: &Server, name: &[u8]) -> Result<()> {
     )
 }
 
-/// Describes the master. An unreachable one is flagged as down, or node-redis would try to connect for ever.
+/// Describes the master. An unreachable one is flagged as down, or node-redis would try to connect forever.
 fn describe_master(server: &Server, session: &Session) -> Option<Response> {
     let master = sentinel::master(server, session.client())?;
     let is_up = is_up(server, &master) && !sentinel::is_master_down(server);

@@ -110,9 +110,9 @@ const fn fixed(name: &'static str, read: fn(&Server) -> String) -> Setting {
 
 /// Returns a setting for a numeric field of the server, with a minimum.
 macro_rules! number {
-    ($name:literal, $least:literal, $($field:ident).+) => {
+    ($name:literal, $min:literal, $($field:ident).+) => {
         setting($name, |server| server.$($field).+.to_string(), |server, value| {
-            number(value, $least).map(|number| server.$($field).+ = number)
+            number(value, $min).map(|number| server.$($field).+ = number)
         })
     };
 }
@@ -122,7 +122,7 @@ macro_rules! tls_file {
     ($name:literal, $field:ident) => {
         setting(
             $name,
-            |server| shown(server.global.config.tls.$field.as_ref()),
+            |server| display_path(server.global.config.tls.$field.as_ref()),
             |server, value| {
                 server.global.config.tls.$field = (!value.is_empty()).then(|| value.into());
                 Ok(())
@@ -134,11 +134,11 @@ macro_rules! tls_file {
 #[rustfmt::skip]
 const SETTINGS: &[Setting] = &[
     fixed("acl-pubsub-default", |_| "resetchannels".to_owned()),
-    fixed("aclfile", |server| shown(server.global.config.acl_file.as_ref())),
+    fixed("aclfile", |server| display_path(server.global.config.acl_file.as_ref())),
     number!("acllog-max-len", 0, acl.log.max_len),
     fixed("appendfsync", |server| server.global.config.fsync.name().to_owned()),
     fixed("appendonly", |_| "yes".to_owned()),
-    fixed("bind", |server| spaced(&server.global.config.bind)),
+    fixed("bind", |server| join_with_spaces(&server.global.config.bind)),
     number!("busy-reply-threshold", 0, tunables.script_timeout),
     setting("client-output-buffer-limit", |server| server.global.clients.budget().limits(), |server, value| {
         server.global.clients.budget().set_limits(value).map_err(SettingError::Limit)
@@ -152,9 +152,9 @@ const SETTINGS: &[Setting] = &[
         number(value, 0).map(|millis| server.global.latency.set_threshold(millis))
     }),
     setting("latency-tracking", |server| yes_or_no(server.command_stats.durations.are_kept), |server, value| {
-        switch(value).map(|is_on| server.command_stats.durations.are_kept = is_on).ok_or(SettingError::NotYesOrNo)
+        parse_yes_no(value).map(|is_on| server.command_stats.durations.are_kept = is_on).ok_or(SettingError::NotYesOrNo)
     }),
-    setting("latency-tracking-info-percentiles", |server| spaced(&server.command_stats.durations.shown), |server, value| {
+    setting("latency-tracking-info-percentiles", |server| join_with_spaces(&server.command_stats.durations.shown), |server, value| {
         let percent = |word: &str| word.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
         let percentiles: Option<Vec<f64>> = value.split_whitespace().map(percent).collect();
         server.command_stats.durations.shown = percentiles.ok_or(SettingError::InvalidPercentiles)?;
@@ -218,16 +218,20 @@ const SETTINGS: &[Setting] = &[
     }),
     setting("notify-keyspace-events", |server| server.global.broker.events().flags(), |server, value| {
         let is_valid = server.global.broker.events_mut().set(value);
-        is_valid.then(|| server.apply_event_filter()).ok_or(SettingError::InvalidEventClass)
+        if !is_valid {
+            return Err(SettingError::InvalidEventClass);
+        }
+        server.apply_event_filter();
+        Ok(())
     }),
     setting("notify-remote-writes", |server| yes_or_no(server.global.broker.events().has_remote_writes()), |server, value| {
-        server.global.broker.events_mut().set_remote_writes(switch(value).ok_or(SettingError::NotYesOrNo)?);
+        server.global.broker.events_mut().set_remote_writes(parse_yes_no(value).ok_or(SettingError::NotYesOrNo)?);
         server.apply_event_filter();
         Ok(())
     }),
     fixed("port", |server| if server.global.config.has_only_tls() { 0 } else { server.startup.port }.to_string()),
     setting("protected-mode", |_| "yes".to_owned(), |_, value| {
-        (switch(value) == Some(true)).then_some(()).ok_or(SettingError::AlwaysProtected)
+        if parse_yes_no(value) == Some(true) { Ok(()) } else { Err(SettingError::AlwaysProtected) }
     }),
     setting("proto-max-bulk-len", |server| server.tunables.max_bulk.to_string(), |server, value| {
         let bytes = size(value).filter(|bytes| *bytes >= 1 << 20).ok_or(SettingError::BulkTooSmall)?;
@@ -255,10 +259,14 @@ const SETTINGS: &[Setting] = &[
     setting("sentinel-master-name", |server| server.tunables.master_name.clone(), |server, value| {
         // Clients split the message about a new master at spaces.
         let is_word = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic());
-        is_word.then(|| value.clone_into(&mut server.tunables.master_name)).ok_or(SettingError::NotOneWord)
+        if !is_word {
+            return Err(SettingError::NotOneWord);
+        }
+        value.clone_into(&mut server.tunables.master_name);
+        Ok(())
     }),
     setting("sentinel-replica-role", |server| yes_or_no(server.tunables.has_replica_role), |server, value| {
-        switch(value).map(|is_on| server.tunables.has_replica_role = is_on).ok_or(SettingError::NotYesOrNo)
+        parse_yes_no(value).map(|is_on| server.tunables.has_replica_role = is_on).ok_or(SettingError::NotYesOrNo)
     }),
     number!("slowlog-log-slower-than", -1, slow.settings.slower_than),
     number!("slowlog-max-len", 0, slow.settings.max_len),
@@ -287,19 +295,19 @@ const SETTINGS: &[Setting] = &[
         Ok(())
     }),
     setting("tls-replication", |server| yes_or_no(server.global.config.tls.replication), |server, value| {
-        switch(value).map(|is_on| server.global.config.tls.replication = is_on).ok_or(SettingError::NotYesOrNo)
+        parse_yes_no(value).map(|is_on| server.global.config.tls.replication = is_on).ok_or(SettingError::NotYesOrNo)
     }),
     setting("tracking-table-max-keys", |server| server.global.tracking.max_keys().to_string(), |server, value| {
         number(value, 0).map(|keys| server.global.tracking.set_max_keys(keys))
     }),
-    fixed("unixsocket", |server| shown(server.global.config.unix_socket.as_ref().map(|socket| &socket.path))),
+    fixed("unixsocket", |server| display_path(server.global.config.unix_socket.as_ref().map(|socket| &socket.path))),
     fixed("unixsocketperm", |server| format!("{:o}", server.global.config.unix_socket.as_ref().and_then(|socket| socket.mode).unwrap_or(0))),
     fixed("vote", |server| yes_or_no(server.global.config.role() != Role::NonVoter)),
     fixed("witness", |server| yes_or_no(server.global.config.is_witness())),
 ];
 
 /// Redis's settings that have no effect here, with defaults. Changes are stored, as tools read them back.
-const TUNING: &[(&str, &str)] = &[
+const IGNORED: &[(&str, &str)] = &[
     ("active-expire-effort", "1"),
     ("activedefrag", "no"),
     ("activerehashing", "yes"),
@@ -348,30 +356,27 @@ pub fn setting_names() -> impl Iterator<Item = &'static str> {
     SETTINGS
         .iter()
         .map(|setting| setting.name)
-        .chain(TUNING.iter().map(|(name, _)| *name))
+        .chain(IGNORED.iter().map(|(name, _)| *name))
 }
 
 /// Returns true for a setting that is stored for `CONFIG GET`, and has no effect.
 pub fn is_ignored_setting(name: &str) -> bool {
     // `REPLICAOF` reads the login.
-    TUNING.iter().any(|(known, _)| *known == name) && !name.starts_with("master")
+    IGNORED.iter().any(|(known, _)| *known == name) && !name.starts_with("master")
 }
 
+/// Returns the current value of a setting, or `None` if the name is unknown.
 pub(super) fn read(server: &Server, name: &str) -> Option<String> {
     if let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) {
         return Some((setting.read)(server));
     }
-    let (name, default) = TUNING.iter().find(|(known, _)| *known == name)?;
-    Some(
-        server
-            .tunables
-            .ignored
-            .get(*name)
-            .cloned()
-            .unwrap_or_else(|| (*default).to_owned()),
-    )
+
+    let (name, default) = IGNORED.iter().find(|(known, _)| *known == name)?;
+    let stored = server.tunables.ignored.get(*name);
+    Some(stored.map_or(*default, String::as_str).to_owned())
 }
 
+/// Changes a setting. A fixed one accepts only its current value.
 pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
     match SETTINGS.iter().find(|setting| setting.name == name) {
         Some(Setting {
@@ -385,18 +390,20 @@ pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), 
 
 /// Checks and stores the value of a setting without an effect.
 fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
-    let (_, default) = TUNING
+    let (_, default) = IGNORED
         .iter()
         .find(|(known, _)| *known == name)
         .ok_or(SettingError::Unknown)?;
+
     let is_number = |text: &str| size(text.strip_prefix('-').unwrap_or(text)).is_some();
-    if switch(default).is_some() && switch(value).is_none() {
+    if parse_yes_no(default).is_some() && parse_yes_no(value).is_none() {
         return Err(SettingError::NotYesOrNo);
     } else if name == "save" && !is_save_points(value) {
         return Err(SettingError::InvalidSavePoints);
     } else if is_number(default) && !is_number(value) {
         return Err(SettingError::NotInteger);
     }
+
     server
         .tunables
         .ignored
@@ -406,8 +413,8 @@ fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), Set
 
 /// Returns true for pairs of seconds and changes.
 fn is_save_points(value: &str) -> bool {
-    let words = || value.split_whitespace();
-    words().count().is_multiple_of(2) && words().all(|word| word.parse::<u64>().is_ok())
+    let parts = || value.split_whitespace();
+    parts().count().is_multiple_of(2) && parts().all(|word| word.parse::<u64>().is_ok())
 }
 
 /// Returns the site of any shard. All have the same settings.
@@ -415,26 +422,28 @@ const fn site(server: &Server) -> &Site {
     &server.shards.first().site
 }
 
-/// Lets the tasks evict soon. A transaction that has changed the limit ends before.
+/// Wakes the eviction tasks. They run only after the current transaction has ended.
 fn wake_eviction(server: &Server) {
-    server
-        .shards
-        .iter()
-        .for_each(|shard| shard.eviction_waker().notify_one());
+    for shard in server.shards.iter() {
+        shard.eviction_waker().notify_one();
+    }
 }
 
-fn switch(value: &str) -> Option<bool> {
-    ["no", "yes"]
-        .iter()
-        .position(|word| value.eq_ignore_ascii_case(word))
-        .map(|at| at == 1)
+fn parse_yes_no(value: &str) -> Option<bool> {
+    if value.eq_ignore_ascii_case("yes") {
+        Some(true)
+    } else if value.eq_ignore_ascii_case("no") {
+        Some(false)
+    } else {
+        None
+    }
 }
 
 fn yes_or_no(is_on: bool) -> String {
     if is_on { "yes" } else { "no" }.to_owned()
 }
 
-fn spaced(values: &[impl ToString]) -> String {
+fn join_with_spaces(values: &[impl ToString]) -> String {
     values
         .iter()
         .map(ToString::to_string)
@@ -442,12 +451,12 @@ fn spaced(values: &[impl ToString]) -> String {
         .join(" ")
 }
 
-fn shown(file: Option<&PathBuf>) -> String {
+fn display_path(file: Option<&PathBuf>) -> String {
     file.map_or_else(String::new, |file| file.display().to_string())
 }
 
-fn number<T: TryFrom<i64>>(value: &str, least: i64) -> Result<T, SettingError> {
-    let number = parse_integer(value.as_bytes()).filter(|number| *number >= least);
+fn number<T: TryFrom<i64>>(value: &str, min: i64) -> Result<T, SettingError> {
+    let number = parse_integer(value.as_bytes()).filter(|number| *number >= min);
     number
         .and_then(|number| T::try_from(number).ok())
         .ok_or(SettingError::NotInteger)

@@ -69,6 +69,7 @@ pub(super) fn forget(
         if shard.site.election().is_some_and(is_voter) && !shard.site.is_reachable(ELECTED) {
             return Err(NO_MAJORITY.into());
         }
+
         let was_member = shard
             .site
             .forget(&text(args[0]))
@@ -92,6 +93,7 @@ pub(super) fn wait(
     }
     let wanted = integer(args[0])?;
     let millis = timeout(args[1])?;
+
     shard.commit(global);
     let position = session.written(shard);
     session.wait(shard, global, WaitFor::Sites { wanted, position }, millis);
@@ -118,6 +120,7 @@ pub(super) fn waitaof(
     if shard.site.only_reads() {
         return Err("ERR WAITAOF cannot be used with replica instances.".into());
     }
+
     shard.commit(global);
     let position = session.written(shard);
     if here {
@@ -131,6 +134,7 @@ pub(super) fn waitaof(
             .request_elsewhere(position.max(WalOffset(1)));
         shard.notify_progress();
     }
+
     session.wait(
         shard,
         global,
@@ -158,7 +162,7 @@ pub(super) fn read_after(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    let version = bytes_of(args[0]).and_then(|bytes| wire::decode(&bytes).ok());
+    let version = decode_hex(args[0]).and_then(|bytes| wire::decode(&bytes).ok());
     let version = version.ok_or("ERR invalid token: get one with QUIPU.TOKEN")?;
     session.wait(
         server.shard(range)?,
@@ -169,7 +173,7 @@ pub(super) fn read_after(
     Ok(Response::Written)
 }
 
-fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
+fn decode_hex(digits: &[u8]) -> Option<Vec<u8>> {
     let (pairs, []) = digits.as_chunks::<2>() else {
         return None;
     };
@@ -200,10 +204,12 @@ pub(crate) fn move_home_unlogged(
     if !is_move || is(args[2], "auto") || !is_due_to_wal {
         return false;
     }
+
     if let Err(error) = server.check_permission(session.client(), command, args, Occasion::Sent) {
         session.out().error(&error.to_string());
         return true;
     }
+
     let is_home = |site: &Site| site.home_of(args[1]) == Some(site.name().as_str());
     let mut result = None;
     for shard in server
@@ -216,7 +222,8 @@ pub(crate) fn move_home_unlogged(
         shard
             .home_health
             .keep_mark(&mut shard.site, &shard.wal, &directory, true);
-        let is_unsafe = shard.wal.disk().has_problem() && !shard.site.can_move_unlogged(&shard.wal);
+
+        let is_unsafe = shard.wal.disk().has_error() && !shard.site.can_move_unlogged(&shard.wal);
         let moved = if is_unsafe {
             Err(CANNOT_MOVE.into())
         } else {
@@ -225,6 +232,7 @@ pub(crate) fn move_home_unlogged(
         shard.commit(&mut server.global);
         result = Some(result.unwrap_or(Ok(())).and(moved));
     }
+
     match result {
         None => return false,
         Some(Ok(())) => session.out().status("OK"),
@@ -235,11 +243,11 @@ pub(crate) fn move_home_unlogged(
 
 #[cfg(test)]
 mod tests {
-    use super::bytes_of;
+    use super::decode_hex;
 
     #[test]
     fn digits_are_read_in_pairs() {
-        assert_eq!(bytes_of(b"00fF1a"), Some(vec![0, 255, 26]));
-        assert_eq!((bytes_of(b"0"), bytes_of(b"0g")), (None, None));
+        assert_eq!(decode_hex(b"00fF1a"), Some(vec![0, 255, 26]));
+        assert_eq!((decode_hex(b"0"), decode_hex(b"0g")), (None, None));
     }
 }

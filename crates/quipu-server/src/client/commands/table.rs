@@ -37,6 +37,7 @@ enum Run {
 static TABLE: CommandTable<Run, { count_commands(SECTIONS) }> =
     CommandTable::new(SECTIONS, COMMANDS.len());
 
+/// Returns the commands and subcommands of the store and of the server.
 pub(crate) fn specs() -> impl Iterator<Item = &'static Spec> {
     COMMANDS.iter().chain(TABLE.specs())
 }
@@ -53,10 +54,14 @@ pub(crate) fn find(call: &[&[u8]]) -> Option<&'static Spec> {
     let Some(spec) = Spec::find(call) else {
         return TABLE.find(call);
     };
+
     // The server adds subcommands to the store's `MEMORY`.
-    let name = call.get(1).filter(|_| spec.has(CONTAINER));
-    name.and_then(|name| TABLE.subcommand(spec, name))
-        .or(Some(spec))
+    if spec.has(CONTAINER)
+        && let Some(name) = call.get(1)
+    {
+        return TABLE.subcommand(spec, name).or(Some(spec));
+    }
+    Some(spec)
 }
 
 /// Returns the command with a full name such as `get` or `xgroup|create`.
@@ -158,15 +163,15 @@ const PUB_SUB: &[(Spec, Run)] = &[
     (SPUBLISH, InRange(pubsub::publish::<true>)),
     (Spec::container("pubsub").doc("", "The state of Pub/Sub"), OnServer(no_handler)),
     (Spec::new("pubsub|channels", -2, PUBSUB | ANY_STATE).doc("[pattern]", "Lists channels with subscribers"),
-        OnServer(|server, session, args| pubsub::inquire(server, session, "CHANNELS", args))),
+        OnServer(|server, session, args| pubsub::introspect(server, session, "CHANNELS", args))),
     (Spec::new("pubsub|numpat", 2, PUBSUB | ANY_STATE).doc("", "Counts the patterns"),
-        OnServer(|server, session, args| pubsub::inquire(server, session, "NUMPAT", args))),
+        OnServer(|server, session, args| pubsub::introspect(server, session, "NUMPAT", args))),
     (Spec::new("pubsub|numsub", -2, PUBSUB | ANY_STATE).doc("[channel]...", "Counts subscribers"),
-        OnServer(|server, session, args| pubsub::inquire(server, session, "NUMSUB", args))),
+        OnServer(|server, session, args| pubsub::introspect(server, session, "NUMSUB", args))),
     (Spec::new("pubsub|shardchannels", -2, PUBSUB | ANY_STATE).doc("[pattern]", "Lists shard channels with subscribers"),
-        OnServer(|server, session, args| pubsub::inquire(server, session, "SHARDCHANNELS", args))),
+        OnServer(|server, session, args| pubsub::introspect(server, session, "SHARDCHANNELS", args))),
     (Spec::new("pubsub|shardnumsub", -2, PUBSUB | ANY_STATE).doc("[channel]...", "Counts subscribers of shard channels"),
-        OnServer(|server, session, args| pubsub::inquire(server, session, "SHARDNUMSUB", args))),
+        OnServer(|server, session, args| pubsub::introspect(server, session, "SHARDNUMSUB", args))),
     (Spec::help("pubsub|help"), OnServer(|_, session, _| help("pubsub", session))),
 ];
 

@@ -61,12 +61,12 @@ impl TrackingOptions {
                     rest
                 }
                 _ => {
-                    let flag = match () {
-                        () if is(option, "bcast") => &mut options.broadcasts,
-                        () if is(option, "optin") => &mut options.opts_in,
-                        () if is(option, "optout") => &mut options.opts_out,
-                        () if is(option, "noloop") => &mut options.skips_own,
-                        () => return Err(SYNTAX.into()),
+                    let flag = match option {
+                        option if is(option, "bcast") => &mut options.broadcasts,
+                        option if is(option, "optin") => &mut options.opts_in,
+                        option if is(option, "optout") => &mut options.opts_out,
+                        option if is(option, "noloop") => &mut options.skips_own,
+                        _ => return Err(SYNTAX.into()),
                     };
                     *flag = true;
                     rest
@@ -76,7 +76,7 @@ impl TrackingOptions {
         Ok(options)
     }
 
-    /// Returns the new mode of a client. `old` is the one until now.
+    /// Returns the new mode of a client. `old` is its current one.
     fn mode(self, old: Option<&TrackingMode>) -> Result<TrackingMode> {
         let old = old.map(|old| &old.scope);
         if !self.broadcasts && !self.prefixes.is_empty() {
@@ -85,8 +85,9 @@ impl TrackingOptions {
         if old.is_some_and(|old| old.has_prefixes() != self.broadcasts) {
             return Err(format!("ERR You can't switch BCAST mode on/off {OTHER_SCOPE}").into());
         }
+
         let scope = match (self.broadcasts, self.opts_in, self.opts_out) {
-            (true, false, false) => Scope::Prefixes(joined(old, self.prefixes)?),
+            (true, false, false) => Scope::Prefixes(add_prefixes(old, self.prefixes)?),
             (true, ..) => return Err("ERR OPTIN and OPTOUT are not compatible with BCAST".into()),
             (_, true, true) => {
                 return Err("ERR You can't specify both OPTIN mode and OPTOUT mode".into());
@@ -101,6 +102,7 @@ impl TrackingOptions {
         ) {
             return Err(format!("ERR You can't switch OPTIN/OPTOUT mode {OTHER_SCOPE}").into());
         }
+
         Ok(TrackingMode {
             scope,
             redirect: self.redirect,
@@ -110,8 +112,8 @@ impl TrackingOptions {
     }
 }
 
-/// Adds prefixes to those that a client follows. None may be the beginning of another one.
-fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>> {
+/// Adds prefixes to those that a client tracks. Fails if one is a prefix of another.
+fn add_prefixes(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>> {
     let mut all = match old {
         Some(Scope::Prefixes(prefixes)) => prefixes.clone(),
         _ => BTreeSet::new(),
@@ -119,6 +121,7 @@ fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>> {
     if new.is_empty() {
         all.insert(Vec::new());
     }
+
     let overlap = |one: &[u8], other: &[u8]| one.starts_with(other) || other.starts_with(one);
     for (at, prefix) in new.iter().enumerate() {
         let known = all.iter().map(|other| (other, "an existing"));
@@ -133,11 +136,12 @@ fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>> {
             ).into());
         }
     }
+
     all.extend(new);
     Ok(all)
 }
 
-/// Says whether the client keeps what the next command reads.
+/// Sets whether the client caches the keys that its next command reads.
 pub(super) fn caching(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let mode = server.global.tracking.mode(session.client().id).ok_or(
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
@@ -153,6 +157,7 @@ pub(super) fn caching(server: &mut Server, session: &mut Session, args: &[&[u8]]
         )
         .into());
     }
+
     server.global.tracking.set_choice(session.client().id, true);
     OK
 }
@@ -176,6 +181,7 @@ pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8
                 prefixes.extend(all.iter().cloned());
             }
         }
+
         let choice = if mode.scope == Scope::OptIn {
             "caching-yes"
         } else {
@@ -185,6 +191,7 @@ pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8
         flags.extend(mode.skips_own.then_some("noloop"));
         flags.extend(mode.is_broken.then_some("broken_redirect"));
     }
+
     Ok(
         map!("flags" => Response::set(flags), "redirect" => redirect(mode), "prefixes" => Response::array(prefixes)),
     )

@@ -43,6 +43,7 @@ pub(super) fn watch(
     if session.transaction().watches_beside(range) {
         return Err(CROSS_SLOT.into());
     }
+
     let (shard, _) = server.shard_mut(range)?;
     keys.iter().try_for_each(|key| session.watch(shard, key))?;
     OK
@@ -57,6 +58,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
     if !session.transaction().is_open() {
         return Err("ERR EXEC without MULTI".into());
     }
+
     let result = check_and_run(server, session, range);
     let now = server.site(range)?.now();
     server.monitors.show(
@@ -66,6 +68,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
         &[b"exec"],
         1,
     );
+
     session.end_transaction(&mut server.shards);
     let (shard, global) = server.shard_mut(range)?;
     shard.serve_blocked(global);
@@ -76,18 +79,19 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
 fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Result {
     let queue = session.take_queue()?;
     let shard = server.shard(range)?;
-    let of_store = || {
+    let store_commands = || {
         queue
             .iter()
             .map(|(command, _)| command)
             .filter(|command| command.is_store())
     };
     // A read replica has refused all commands that write, except scripts, which may only read.
-    let writes = of_store().any(|command| command.writes) && !shard.site.only_reads();
-    let grows = of_store().any(|command| command.grows);
+    let writes = store_commands().any(|command| command.writes) && !shard.site.only_reads();
+    let grows = store_commands().any(|command| command.grows);
     if let Err(error) = shard.check_available(&server.global.config, writes, grows) {
         return Err(format!("EXECABORT Transaction discarded because of: {error}").into());
     }
+
     let keys = queue
         .iter()
         .flat_map(|(command, args)| command.keys_of(&borrowed(args)));
@@ -95,6 +99,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     if session.transaction().watches_beside(shard.range()) {
         return Err(CROSS_SLOT.into());
     }
+
     if session.transaction().has_changed_key(&shard.site) {
         session.out().null_array();
     } else if session.has_destination() {
@@ -109,7 +114,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         }
         run_queue(server, session, range, queue, grows)?;
         if writes {
-            // After a spill, the last changes are in a later frame than their commands have noted.
+            // After a spill, the last changes are in a later frame than their commands have recorded.
             let (shard, global) = server.shard_mut(range)?;
             session.note_write(shard, global);
         }
@@ -137,6 +142,7 @@ fn run_queue(
     grows: bool,
 ) -> Result<()> {
     session.start_transaction(&mut server.shards);
+
     // The remaining commands fail at this memory. Redis has no such limit, and is killed by the system.
     let used = |server: &Server| {
         server
@@ -148,17 +154,19 @@ fn run_queue(
         allocated,
         ..
     } = server.global.config;
-    let ceiling = (grows && max_memory > 0 && allocated.is_some())
+    let limit = (grows && max_memory > 0 && allocated.is_some())
         .then(|| used(server).max(max_memory).saturating_add(MAX_EXCESS));
+
     let start = session.out().bytes.len();
     session.out().array(queue.len());
     let mut batch = None;
-    for (following, (command, mut args)) in (0..queue.len()).rev().zip(queue) {
+    for (remaining, (command, mut args)) in (0..queue.len()).rev().zip(queue) {
         let large = share_large(&mut args);
         let mut args = borrowed(&args);
         for (index, arg) in &large {
             args[*index] = arg;
         }
+
         let begin = session.out().bytes.len();
         // A batch begins if its first command advances the position under its key.
         let begins_batch = command.begins_batch(&args[1..]);
@@ -166,22 +174,22 @@ fn run_queue(
             // If the database is missing, the command fails too.
             let _ = session.watch(server.shard_mut(range)?.0, args[1]);
         }
-        if command.may_grow() && ceiling.is_some_and(|ceiling| used(server) > ceiling) {
+
+        if command.may_grow() && limit.is_some_and(|limit| used(server) > limit) {
             session.out().error(&Unavailable::OutOfMemory.to_string());
         } else if let Err(error) =
             server.check_permission(session.client(), command, &args, Occasion::Exec)
         {
             session.out().error(&error.to_string());
         } else {
-            session.route(
-                server,
-                Routed {
-                    range,
-                    command,
-                    args: &args,
-                },
-            )?;
+            let call = Routed {
+                range,
+                command,
+                args: &args,
+            };
+            session.route(server, call)?;
         }
+
         let (shard, global) = server.shard_mut(range)?;
         shard.spill(&global.config);
         if begins_batch && !session.transaction().has_changed_key(&shard.site) {
@@ -194,15 +202,20 @@ fn run_queue(
             }
             break;
         }
+
         if begins_batch {
             batch = shard.site.begin_batch(&args);
         } else if let Some(batch) = &mut batch
             && let Some(error) = session.out().error_at(begin)
         {
-            batch.note(&args, following, &String::from_utf8_lossy(&error[1..]));
+            batch.note(&args, remaining, &String::from_utf8_lossy(&error[1..]));
         }
     }
-    batch.map_or(Ok(()), |batch| store_errors(server, session, range, &batch))
+
+    match batch {
+        Some(batch) => store_errors(server, session, range, &batch),
+        None => Ok(()),
+    }
 }
 
 /// Ends the transaction of an outbox with the command that stores its errors. The client gets no reply to it.
@@ -218,6 +231,7 @@ fn store_errors(
     let Some(command) = CommandSpec::find(&args) else {
         return Ok(());
     };
+
     if server
         .check_permission(session.client(), command, &args, Occasion::Exec)
         .is_err()
@@ -226,14 +240,12 @@ fn store_errors(
     }
 
     let end = session.out().bytes.len();
-    session.route(
-        server,
-        Routed {
-            range,
-            command,
-            args: &args,
-        },
-    )?;
+    let call = Routed {
+        range,
+        command,
+        args: &args,
+    };
+    session.route(server, call)?;
     session.out().bytes.truncate(end);
     Ok(())
 }

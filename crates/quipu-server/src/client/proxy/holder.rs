@@ -66,6 +66,7 @@ pub(in crate::client) async fn accept(
         () = proxy.report_changes(&mut session) => {}
         () = proxy.client.killed() => {}
     }
+
     session.close(&mut proxy.server.borrow_mut());
     Ok(())
 }
@@ -111,17 +112,18 @@ impl ServedProxy {
         }
     }
 
+    /// Runs a request in a session of its own.
     async fn answer(&self, request: ProxyRequest) -> ProxyOutcome {
         // Tokens act as the default user even if nobody can log in as that.
         let is_enabled = |user: &User| user.is_on() || request.user == DEFAULT;
-        if !self
+        let may_run = self
             .server
             .borrow()
             .acl
             .users()
             .get(&request.user)
-            .is_some_and(is_enabled)
-        {
+            .is_some_and(is_enabled);
+        if !may_run {
             let error =
                 b"-NOPERM the user is missing or disabled at the server that holds this key\r\n";
             return ProxyOutcome::Replied {
@@ -178,6 +180,7 @@ impl ServedProxy {
             let Some(shard) = range.and_then(|range| shards.get_mut(range)) else {
                 return false;
             };
+
             let max_memory = global.config.max_memory;
             global.tracking.note_reads(
                 &mut shard.site,

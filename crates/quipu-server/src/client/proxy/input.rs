@@ -21,15 +21,17 @@ pub(super) struct ParsedCall<'a> {
     pub(super) args: Vec<&'a [u8]>,
 }
 
-/// Divides an input. Returns `None` if it must stay at this server as a whole.
-pub(super) fn divide<'a>(
+/// Splits an input into units. Returns `None` if it must stay at this server as a whole.
+pub(super) fn split_input<'a>(
     mut input: &'a [u8],
     ranges: Range,
     renames: &Renames,
 ) -> Option<Vec<InputUnit<'a>>> {
     let mut units = Vec::new();
     while !input.is_empty() {
-        let (mut calls, mut length, mut is_open) = (Vec::new(), 0, false);
+        let mut calls = Vec::new();
+        let mut length = 0;
+        let mut is_open = false;
         while calls.is_empty() || is_open {
             let Request::Command(args, size) = parse(&input[length..], true) else {
                 return None;
@@ -49,12 +51,13 @@ pub(super) fn divide<'a>(
         // A request to a holder cannot be withdrawn, so a pop would outlast its client.
         let waits =
             matches!(&calls[..], [ParsedCall { spec: Some(spec), args }] if spec.waits(&args[1..]));
-        let key = calls
-            .iter()
-            .flat_map(ParsedCall::keys)
-            .next()
-            .filter(|_| !waits);
+        let key = if waits {
+            None
+        } else {
+            calls.iter().flat_map(ParsedCall::keys).next()
+        };
         let range = key.map(|key| ranges.of_slot(slot(key)).number);
+
         units.push(InputUnit {
             bytes: &input[..length],
             calls,
@@ -85,8 +88,10 @@ impl<'a> InputUnit<'a> {
         let mut taken = Vec::new();
         while taken.len() < self.calls.len() && !replies.is_empty() {
             let (reply, rest) = replies.split_at(reply_length(replies).unwrap_or(replies.len()));
-            // A push message is no reply.
-            taken.extend(Some(reply).filter(|reply| !reply.starts_with(b">")));
+            // A push message is not a reply.
+            if !reply.starts_with(b">") {
+                taken.push(reply);
+            }
             *replies = rest;
         }
         taken
@@ -122,18 +127,19 @@ impl<'a> ParsedCall<'a> {
 
 /// Returns the length of the first reply, if it is complete.
 fn reply_length(bytes: &[u8]) -> Option<usize> {
-    let (mut at, mut missing) = (0, 1_usize);
+    let mut at = 0;
+    let mut missing = 1_usize;
     while missing > 0 {
         let line = bytes.get(at..)?;
         let end = line.iter().position(|byte| *byte == b'\r')?;
-        let (mark, content) = line[..end].split_first()?;
+        let (type_byte, content) = line[..end].split_first()?;
         let count = str::from_utf8(content)
             .ok()
             .and_then(|digits| digits.parse::<u32>().ok());
 
         at += end + 2;
         missing -= 1;
-        match (mark, count.map(|count| count as usize)) {
+        match (type_byte, count.map(|count| count as usize)) {
             (b'$' | b'=', Some(length)) => at += length + 2,
             (b'*' | b'~' | b'>', Some(count)) => missing += count,
             (b'%', Some(pairs)) => missing += 2 * pairs,
@@ -154,7 +160,7 @@ mod tests {
             .split(", ")
             .flat_map(|line| encode(&line.split(' ').collect::<Vec<_>>()))
             .collect();
-        let units = divide(
+        let units = split_input(
             &input,
             Range {
                 number: 0,

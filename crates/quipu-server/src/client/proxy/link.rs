@@ -17,7 +17,7 @@ use crate::replication::handshake;
 use crate::server::{Server, ServerHandle};
 use crate::tasks::spawn;
 
-/// The time between two attempts to connect, and between two looks at an unavailable range.
+/// The time between two attempts to connect, and between two checks of an unavailable range.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The number of unsent bytes from which a link takes no more requests.
@@ -73,6 +73,7 @@ pub(super) async fn request(
     link.last_request.update(|number| number + 1);
     let number = link.last_request.get();
     request.number = number;
+
     if link.queue.size() >= MAX_UNSENT
         || request.commands.len() > MAX_MESSAGE / 2
         || link.queue.push(&request).is_err()
@@ -130,7 +131,7 @@ async fn wait_for_server(handle: ServerHandle, range: u16) {
 
 /// Keeps a link connected until its server has left the cluster.
 async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
-    let place = format!("{address} for HTTP clients");
+    let log_name = format!("{address} for HTTP clients");
     while server
         .borrow()
         .ranges
@@ -140,7 +141,7 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
         match connect(&server, &address).await {
             Ok((reader, writer)) => {
                 link.is_down.set(false);
-                server.borrow_mut().global.logger.forget(&place);
+                server.borrow_mut().global.logger.forget(&log_name);
                 // The next attempt to connect finds the reason, if it lasts.
                 tokio::select! {
                     _ = link.queue.write_all(writer, &|| {}) => {}
@@ -153,7 +154,7 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
                     .borrow_mut()
                     .global
                     .logger
-                    .link_state(&place, &error.to_string());
+                    .link_state(&log_name, &error.to_string());
                 abandon(&server, &link, || ProxyOutcome::NotRun);
             }
         }
@@ -163,7 +164,7 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
     abandon(&server, &link, || ProxyOutcome::NotRun);
     let mut server = server.borrow_mut();
     server.proxies.links.remove(&address);
-    server.global.logger.forget(&place);
+    server.global.logger.forget(&log_name);
 }
 
 async fn connect(server: &ServerHandle, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
@@ -179,14 +180,15 @@ async fn read_all(
 ) -> io::Result<Infallible> {
     loop {
         let message = receive_queued(&mut reader, MAX_MESSAGE).await?;
-        let (clients, mut readers) = (&server.borrow().global.clients, link.readers.borrow_mut());
+        let clients = &server.borrow().global.clients;
+        let mut readers = link.readers.borrow_mut();
+
         match message {
             HolderMessage::Outcome(number, outcome) => {
-                // The client may have left.
-                link.pending
-                    .borrow_mut()
-                    .remove(&number)
-                    .map(|sender| sender.send(outcome));
+                if let Some(sender) = link.pending.borrow_mut().remove(&number) {
+                    // The client may have left.
+                    let _ = sender.send(outcome);
+                }
             }
             HolderMessage::Stale(Some(keys)) => {
                 for key in &keys {

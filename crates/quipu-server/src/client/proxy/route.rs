@@ -8,7 +8,7 @@ use quipu_store::ErrorReply;
 use serde_bytes::ByteBuf;
 use tokio::time::sleep;
 
-use super::input::{InputUnit, ParsedCall, divide};
+use super::input::{InputUnit, ParsedCall, split_input};
 use super::link::{self, RangeServer, invalidate_later, server_of};
 use super::wire::ProxyRequest;
 use crate::acl::{Occasion, User};
@@ -55,7 +55,7 @@ pub(crate) struct AnyRange<'a> {
 /// A unit that has no replies yet, and its index in the input.
 type Unanswered<'a> = (usize, &'a InputUnit<'a>);
 
-/// The way of a unit. Consecutive units with the same one run as a pipeline.
+/// The route of a unit. Consecutive units with the same route run as a pipeline.
 enum UnitRoute {
     /// The unit stays here, and may change the session. It must not overtake a unit that is tried again.
     Session,
@@ -63,7 +63,7 @@ enum UnitRoute {
 }
 
 impl UnitRoute {
-    fn is(&self, other: &Self) -> bool {
+    fn is_same(&self, other: &Self) -> bool {
         use RangeServer::{Other, This, Unavailable};
         match (self, other) {
             (Self::Range(Other(one)), Self::Range(Other(other))) => Rc::ptr_eq(one, other),
@@ -78,7 +78,9 @@ impl UnitRoute {
 impl AnyRange<'_> {
     /// Executes commands, and returns their encoded replies.
     pub(crate) async fn execute(&mut self, input: Vec<u8>) -> Vec<u8> {
-        let units = {
+        let units = if self.session.transaction().is_open() {
+            None
+        } else {
             let server = self.server.borrow();
             // Without sharding, a failed read needs its invalidation too.
             let whole = || {
@@ -88,8 +90,7 @@ impl AnyRange<'_> {
                 })
             };
             let ranges = server.global.config.range(0).or_else(whole);
-            let ranges = ranges.filter(|_| !self.session.transaction().is_open());
-            ranges.and_then(|ranges| divide(&input, ranges, &server.acl.renames))
+            ranges.and_then(|ranges| split_input(&input, ranges, &server.acl.renames))
         };
         if let Some(units) = units {
             return Box::pin(self.execute_units(&units)).await;
@@ -104,7 +105,8 @@ impl AnyRange<'_> {
     async fn execute_units(&mut self, units: &[InputUnit<'_>]) -> Vec<u8> {
         let mut answers = vec![Vec::new(); units.len()];
         let mut rest: VecDeque<Unanswered<'_>> = units.iter().enumerate().collect();
-        let (mut size, mut retries) = (0, 0);
+        let mut size = 0;
+        let mut retries = 0;
 
         while let Some((route, pipeline)) = self.next_pipeline(&mut rest, &mut answers) {
             let room = self.max_replies().saturating_sub(size);
@@ -113,8 +115,8 @@ impl AnyRange<'_> {
                 && retries < MAX_RETRIES
                 // A stream has other keys to read meanwhile.
                 && !self.is_stream();
-            let (misplaced, is_last) =
-                self.note_outcome(&pipeline, &outcome, may_retry, &mut answers);
+            let (redirected, is_last) =
+                self.apply_outcome(&pipeline, &outcome, may_retry, &mut answers);
 
             size += pipeline
                 .iter()
@@ -124,11 +126,10 @@ impl AnyRange<'_> {
             if is_last {
                 break;
             }
-            if !misplaced.is_empty() {
-                misplaced
-                    .into_iter()
-                    .rev()
-                    .for_each(|unit| rest.push_front(unit));
+            if !redirected.is_empty() {
+                for unit in redirected.into_iter().rev() {
+                    rest.push_front(unit);
+                }
                 retries += 1;
                 sleep(RETRY_INTERVAL).await;
             }
@@ -145,12 +146,13 @@ impl AnyRange<'_> {
         let route = self.route_of(rest.front()?.1);
         let mut pipeline = Vec::new();
         while let Some((index, unit)) =
-            rest.pop_front_if(|(_, unit)| self.route_of(unit).is(&route))
+            rest.pop_front_if(|(_, unit)| self.route_of(unit).is_same(&route))
         {
             let leaves = matches!(route, UnitRoute::Range(RangeServer::Other(_)));
-            match leaves.then(|| self.refusal(unit)).flatten() {
-                Some(refusal) => answers[index] = refusal,
-                None => pipeline.push((index, unit)),
+            if leaves && let Some(replies) = self.rejection_replies(unit) {
+                answers[index] = replies;
+            } else {
+                pipeline.push((index, unit));
             }
         }
         Some((route, pipeline))
@@ -167,16 +169,18 @@ impl AnyRange<'_> {
                 .is_some_and(User::is_unlimited)
         };
         let may_leave = self.session.is_authorized() && (!unit.has_script() || is_unlimited());
-        let range = unit.range.filter(|_| may_leave);
-        range.map_or(UnitRoute::Session, |range| {
-            UnitRoute::Range(server_of(self.server, range))
-        })
+
+        match unit.range {
+            Some(range) if may_leave => UnitRoute::Range(server_of(self.server, range)),
+            _ => UnitRoute::Session,
+        }
     }
 
     /// Returns the replies to a unit if this server would refuse one of its commands. Users can differ between
     /// servers, and the client has logged in at this one.
-    fn refusal(&self, unit: &InputUnit<'_>) -> Option<Vec<u8>> {
-        let (server, client) = (&mut *self.server.borrow_mut(), self.session.client());
+    fn rejection_replies(&self, unit: &InputUnit<'_>) -> Option<Vec<u8>> {
+        let server = &mut *self.server.borrow_mut();
+        let client = self.session.client();
         let mut check = |ParsedCall { spec, args }: &ParsedCall<'_>| {
             let spec = spec.ok_or("ERR unknown command, or wrong number of arguments")?;
             let max = server.global.config.max_commands;
@@ -190,7 +194,9 @@ impl AnyRange<'_> {
                 .map_err(ErrorReply::from)
         };
         let errors: Vec<_> = unit.calls.iter().map(|call| check(call).err()).collect();
-        errors.iter().flatten().next()?;
+        if errors.iter().all(Option::is_none) {
+            return None;
+        }
 
         let reply =
             |(call, error): (&ParsedCall<'_>, Option<ErrorReply>)| match (call.name(), error) {
@@ -199,14 +205,8 @@ impl AnyRange<'_> {
                 ("exec", _) => format!("-{}\r\n", TransactionError::Aborted),
                 _ => "+QUEUED\r\n".to_owned(),
             };
-        Some(
-            unit.calls
-                .iter()
-                .zip(errors)
-                .map(reply)
-                .collect::<String>()
-                .into_bytes(),
-        )
+        let replies: String = unit.calls.iter().zip(errors).map(reply).collect();
+        Some(replies.into_bytes())
     }
 
     /// Runs a pipeline, whose replies may take `room` bytes.
@@ -221,6 +221,7 @@ impl AnyRange<'_> {
             .map(|(_, unit)| unit.bytes)
             .collect::<Vec<_>>()
             .concat();
+
         match route {
             _ if pipeline.is_empty() => ProxyOutcome::NotRun,
             UnitRoute::Range(RangeServer::Unavailable) => ProxyOutcome::NotRun,
@@ -246,17 +247,19 @@ impl AnyRange<'_> {
         commands: Vec<u8>,
         max_replies: usize,
     ) -> ProxyOutcome {
-        let is_tracking = self.is_tracking();
-        let tracked = pipeline
-            .iter()
-            .filter(|_| is_tracking)
-            .flat_map(|(_, unit)| unit.read_keys());
+        let tracked = if self.is_tracking() {
+            let keys = pipeline.iter().flat_map(|(_, unit)| unit.read_keys());
+            keys.map(ByteBuf::from).collect()
+        } else {
+            Vec::new()
+        };
+
         let request = ProxyRequest {
             number: 0,
             user: self.session.client().user().clone(),
             database: self.session.database(),
             reads_here: self.session.reads_here(),
-            tracked: tracked.map(ByteBuf::from).collect(),
+            tracked,
             max_replies,
             commands: commands.into(),
         };
@@ -264,7 +267,7 @@ impl AnyRange<'_> {
     }
 
     /// Gives the units of a pipeline their answers. Returns those to try again, and true if the input ends here.
-    fn note_outcome<'a>(
+    fn apply_outcome<'a>(
         &self,
         pipeline: &[Unanswered<'a>],
         outcome: &ProxyOutcome,
@@ -275,7 +278,7 @@ impl AnyRange<'_> {
             ProxyOutcome::Replied { replies, is_last } => (&replies[..], *is_last),
             ProxyOutcome::NotRun | ProxyOutcome::Unknown => (&[][..], false),
         };
-        let mut misplaced = Vec::new();
+        let mut redirected = Vec::new();
 
         for &(index, unit) in pipeline {
             let replies = unit.take_replies(&mut rest);
@@ -290,15 +293,19 @@ impl AnyRange<'_> {
                 ProxyOutcome::Unknown => Some(ProxyError::Indeterminate),
             };
             if failure == Some(ProxyError::NotRun) && may_retry && !is_last {
-                misplaced.push((index, unit));
+                redirected.push((index, unit));
                 continue;
             }
 
             let has_failed = failure.is_some() || errors().any(is_unavailable);
-            if let Some(range) = unit.range.filter(|_| has_failed && self.is_tracking()) {
+            if has_failed
+                && self.is_tracking()
+                && let Some(range) = unit.range
+            {
                 let keys: Vec<_> = unit.read_keys().collect();
                 invalidate_later(self.server, range, &keys, self.session.client().id);
             }
+
             let repeat = |error| {
                 format!("-{error}\r\n")
                     .repeat(unit.calls.len())
@@ -306,7 +313,7 @@ impl AnyRange<'_> {
             };
             answers[index] = failure.map_or_else(|| replies.concat(), repeat);
         }
-        (misplaced, is_last)
+        (redirected, is_last)
     }
 
     fn is_tracking(&self) -> bool {

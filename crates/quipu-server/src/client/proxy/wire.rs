@@ -59,6 +59,7 @@ pub(super) async fn greet(
 ) -> io::Result<()> {
     writer.write_all(GREETING).await?;
     writer.flush().await?;
+
     let theirs: u128 =
         receive(reader, MAX_HANDSHAKE)
             .await
@@ -97,7 +98,7 @@ pub(super) async fn welcome(
         (is_accepted, answer_to(theirs, "holder", config, reader))
     };
 
-    // A stranger gets no proof, which would let it test guesses of the secret.
+    // An unauthenticated peer gets no proof, which would let it test guesses of the secret.
     send(writer, &if is_accepted { answer } else { ByteBuf::new() }).await?;
     check(is_accepted)
 }
@@ -108,13 +109,14 @@ fn challenge() -> io::Result<u128> {
     Ok(u128::from_le_bytes(bytes))
 }
 
-/// Proves the secret. A server for one machine may have none, and then its password takes that place.
+/// Returns the proof of the secret. A server for one machine may have no secret, and then uses its password.
 fn answer_to(challenge: u128, role: &str, config: &Config, reader: &ReadEnd) -> ByteBuf {
     let secret = config
         .secret
         .as_deref()
         .or(config.password.as_deref())
         .unwrap_or_default();
+
     // A link between sites answers anybody's challenge. With the same key, that answer would be valid here.
     let key = format!("proxy {secret}");
     let binding = reader
@@ -125,10 +127,10 @@ fn answer_to(challenge: u128, role: &str, config: &Config, reader: &ReadEnd) -> 
 }
 
 fn check(is_accepted: bool) -> io::Result<()> {
-    let problem = "refused: compare --secret, --requirepass and tls-cluster at both servers";
+    let message = "refused: compare --secret, --requirepass and tls-cluster at both servers";
     if is_accepted {
         Ok(())
     } else {
-        Err(io::Error::new(ErrorKind::PermissionDenied, problem))
+        Err(io::Error::new(ErrorKind::PermissionDenied, message))
     }
 }

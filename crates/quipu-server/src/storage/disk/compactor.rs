@@ -60,6 +60,7 @@ impl Compactor {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
+
             let (segments, synced) = self
                 .state
                 .write(|writer| (writer.segments().to_vec(), writer.synced()));
@@ -88,6 +89,7 @@ impl Compactor {
                     lock(&self.state.status).snapshots.completed = Some(position);
                     self.update_manifest();
                 }
+
                 if let Some(error) = self.keeper.take_error() {
                     self.state.warn(format!(
                         "a snapshot cannot be written, so the write-ahead log keeps growing: {error}"
@@ -118,16 +120,16 @@ impl Compactor {
         }
     }
 
-    /// Lists the files that must exist. If that fails, the next check retries it.
+    /// Writes the list of files that must exist. If that fails, the next check retries it.
     fn update_manifest(&mut self) {
         let (segments, synced) = self
             .state
             .write(|writer| (writer.segments().to_vec(), writer.synced()));
         self.updated = instant();
         let result = self.while_busy(|keeper| keeper.note(&segments, synced));
-        if !std::mem::replace(&mut self.has_failed, result.is_err())
-            && let Err(error) = result
-        {
+
+        let had_failed = std::mem::replace(&mut self.has_failed, result.is_err());
+        if !had_failed && let Err(error) = result {
             self.state.warn(format!(
                 "the data directory's manifest cannot be updated: {error}"
             ));

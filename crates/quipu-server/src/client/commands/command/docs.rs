@@ -7,12 +7,14 @@ use crate::client::commands::{Response, map};
 /// The names by which a usage refers to keys.
 const KEYS: [&str; 3] = ["key", "source", "destination"];
 
+/// Returns a map from the names of commands to their documentation.
 pub(super) fn document(specs: Vec<&'static CommandSpec>) -> Response {
     Response::map(specs.into_iter().map(|spec| {
         let details = if spec.has(flag::CONTAINER) {
             Some(("subcommands", document(super::subcommands(spec).collect())))
         } else {
-            let all = forms(&mut { spec.usage });
+            let mut usage = spec.usage;
+            let all = parse_alternatives(&mut usage);
             let is_list = all.kind == "block" && !all.is_optional && !all.is_repeated;
             let arguments = if is_list { all.parts } else { vec![all] };
             (!arguments.is_empty()).then(|| ("arguments", describe(&arguments, spec, &mut 0)))
@@ -48,6 +50,7 @@ fn describe(arguments: &[Argument], spec: &CommandSpec, keys: &mut usize) -> Res
                 ("pure-token", _) => (kind, Some(("token", name.into()))),
                 _ => (kind, Some(("arguments", describe(parts, spec, keys)))),
             };
+
             let flags = [
                 is_optional.then_some("optional"),
                 is_repeated.then_some("multiple"),
@@ -97,40 +100,42 @@ impl Argument {
     }
 }
 
-/// Parses `one form | another form`, up to the end of the text or of a bracket.
-fn forms(text: &mut &'static str) -> Argument {
-    let mut forms = Vec::new();
-    while forms.is_empty() || skip(text, "| ") {
+/// Parses `one syntax | another syntax`, up to the end of the text or of a bracket.
+fn parse_alternatives(text: &mut &'static str) -> Argument {
+    let mut alternatives = Vec::new();
+    while alternatives.is_empty() || skip(text, "| ") {
         let mut items = Vec::new();
         while !text.is_empty() && !text.starts_with([']', ')', '|']) {
-            items.push(item(text));
+            items.push(parse_item(text));
             skip(text, " ");
         }
-        forms.push(Argument::joined("block", items));
+        alternatives.push(Argument::joined("block", items));
     }
-    Argument::joined("oneof", forms)
+    Argument::joined("oneof", alternatives)
 }
 
 /// Parses `[optional]`, `(group)` or `ONE|WORD`, each of which can be `repeated...`.
-fn item(text: &mut &'static str) -> Argument {
+fn parse_item(text: &mut &'static str) -> Argument {
     let is_optional = skip(text, "[");
     let mut item;
     if is_optional || skip(text, "(") {
-        item = forms(text);
+        item = parse_alternatives(text);
         skip(text, if is_optional { "]" } else { ")" });
     } else {
-        let words;
-        (words, *text) = text.split_at(text.find([' ', ']', ')']).unwrap_or(text.len()));
+        let end = text.find([' ', ']', ')']).unwrap_or(text.len());
+        let (tokens, rest) = text.split_at(end);
+        *text = rest;
         item = Argument::joined(
             "oneof",
-            words
+            tokens
                 .trim_end_matches('.')
                 .split('|')
                 .map(Argument::word)
                 .collect(),
         );
-        item.is_repeated = words.ends_with("...");
+        item.is_repeated = tokens.ends_with("...");
     }
+
     item.is_optional |= is_optional;
     item.is_repeated |= skip(text, "...");
     item
@@ -138,5 +143,9 @@ fn item(text: &mut &'static str) -> Argument {
 
 /// Removes a prefix from the text. Returns false if the text begins otherwise.
 fn skip(text: &mut &str, prefix: &str) -> bool {
-    text.strip_prefix(prefix).map(|rest| *text = rest).is_some()
+    let Some(rest) = text.strip_prefix(prefix) else {
+        return false;
+    };
+    *text = rest;
+    true
 }
