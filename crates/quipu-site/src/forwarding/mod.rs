@@ -46,8 +46,6 @@
 //! | `AfterBarrier` | the command is planned again | `Idle` |
 //!
 //! `route.rs` finds the destination of a command. `batch.rs` has the pending batches and their results.
-//!
-//! Imports: `home`, `protocol`, `site`.
 
 mod batch;
 mod error;

@@ -3,7 +3,7 @@
 //!
 //! `QUIPU_SEEDS=N` runs N seeds, and `QUIPU_SEED=N` only that one.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 #[expect(dead_code, reason = "the search for faults of sites needs the rest")]
 mod simulated;
@@ -14,7 +14,7 @@ use quipu_site::data_dir::{
     identify, open,
 };
 use quipu_store::{Cursor, Database, Replies, Reply, Rope, Store, execute};
-use simulated::{Disk, Open};
+use simulated::{Disk, OpenFile};
 
 /// Number of seeds in an ordinary run.
 const SEEDS: u64 = 1_000;
@@ -27,8 +27,8 @@ struct Process {
     /// True once its own file of the WAL was written.
     has_file: bool,
     /// A sync that is running.
-    sync: Option<PendingSync<Open>>,
-    /// The unfinished snapshot: the position before which it covers the WAL, and the place at which its next part begins.
+    sync: Option<PendingSync<OpenFile>>,
+    /// The unfinished snapshot: the position before which it covers the WAL, and the cursor at which its next part begins.
     snapshot: Option<(u64, Option<Cursor>)>,
 }
 
@@ -85,8 +85,10 @@ impl Process {
                 &mut Replies::default(),
             );
         }
+
         if rng.u8(..4) == 0 {
-            let (key, value) = ([rng.u8(b'a'..b'g')], vec![rng.u8(..2); rng.usize(..100)]);
+            let key = [rng.u8(b'a'..b'g')];
+            let value = vec![rng.u8(..2); rng.usize(..100)];
             execute(
                 &mut self.store,
                 Database::STORED,
@@ -94,6 +96,7 @@ impl Process {
                 &mut Replies::default(),
             );
         }
+
         for frame in self.store.take_frames() {
             let mut record = Rope::default();
             append_record(&mut record, &frame.bytes);
@@ -125,14 +128,19 @@ impl Process {
     }
 }
 
+/// Runs one seed, and returns the number of faults that have happened.
 fn run(seed: u64) -> Result<usize, String> {
     let mut rng = fastrand::Rng::with_seed(seed);
     let disk = Disk::new(rng.u64(..));
-    let (mut counts, mut incarnation) = (Counts::default(), 1);
+    let mut counts = Counts::default();
+    let mut incarnation = 1;
     let mut process = Process::start(&disk, incarnation)?;
     // The highest counts that were confirmed: a kill must keep the first, and a power cut the second.
-    let (mut written, mut synced, mut max) = (0, 0, 0);
+    let mut written = 0;
+    let mut synced = 0;
+    let mut max = 0;
     let mut position = 0;
+
     for _ in 0..rng.usize(20..200) {
         match rng.u8(..100) {
             0..40 => {
@@ -165,6 +173,7 @@ fn run(seed: u64) -> Result<usize, String> {
                 if !has_power {
                     disk.cut_power();
                 }
+
                 let made = count(&mut process.store);
                 // Until a process has begun its file, a power cut can bring back what the previous one wrote.
                 max = if process.has_file {
@@ -172,22 +181,24 @@ fn run(seed: u64) -> Result<usize, String> {
                 } else {
                     made.max(max)
                 };
+
                 incarnation += 1;
                 process = Process::start(&disk, incarnation)?;
-                let (found, least) = (
-                    count(&mut process.store),
-                    if has_power { written } else { synced },
-                );
-                if !(least..=max).contains(&found) {
+                let found = count(&mut process.store);
+                let min = if has_power { written } else { synced };
+                if !(min..=max).contains(&found) {
                     return Err(format!(
-                        "{found} are there, {least} were confirmed, and {max} made"
+                        "{found} are there, {min} were confirmed, and {max} made"
                     ));
                 }
+
                 counts.0.retain(|(_, count)| *count <= found);
-                (written, synced) = (found.min(written), found.min(synced));
+                written = found.min(written);
+                synced = found.min(synced);
                 position = process.writer.written();
             }
         }
+
         if process.writer.written() < position {
             // A sync has failed, and what the operating system had may be gone.
             written = synced;
@@ -212,12 +223,13 @@ fn a_directory_keeps_what_was_confirmed_whatever_the_disk_does() {
         Some(seed) => seed..seed + 1,
         None => 0..setting("QUIPU_SEEDS").unwrap_or(SEEDS),
     };
+
     let mut faults = 0;
     for seed in seeds {
         match run(seed) {
             Ok(count) => faults += count,
-            Err(problem) => {
-                panic!("{problem}\nrepeat: QUIPU_SEED={seed} cargo test -p quipu-site --test disk")
+            Err(error) => {
+                panic!("{error}\nrepeat: QUIPU_SEED={seed} cargo test -p quipu-site --test disk")
             }
         }
     }
@@ -226,7 +238,8 @@ fn a_directory_keeps_what_was_confirmed_whatever_the_disk_does() {
 
 #[test]
 fn a_missing_emptied_or_shortened_file_is_named() {
-    let (disk, mut rng) = (Disk::new(1), fastrand::Rng::with_seed(1));
+    let disk = Disk::new(1);
+    let mut rng = fastrand::Rng::with_seed(1);
     let mut process = Process::start(&disk, 1).unwrap();
     for step in 0..60 {
         process.commit(&mut rng);
@@ -240,6 +253,7 @@ fn a_missing_emptied_or_shortened_file_is_named() {
         .keeper
         .note(process.writer.segments(), process.writer.synced())
         .unwrap();
+
     let names = disk
         .list()
         .unwrap()
@@ -247,6 +261,7 @@ fn a_missing_emptied_or_shortened_file_is_named() {
         .filter(|name| name.contains("-0"));
     let names: Vec<String> = names.collect();
     assert!(names.len() > 5 && names[0].starts_with("copy"), "{names:?}");
+
     for name in names {
         let length = disk.open(&name).unwrap().bytes().len();
         for left in [None, Some(0), Some(length / 2), Some(length - 1)] {
@@ -255,10 +270,10 @@ fn a_missing_emptied_or_shortened_file_is_named() {
                 None => disk.remove(&name).unwrap(),
                 Some(left) => disk.open(&name).unwrap().cut(left as u64).unwrap(),
             }
-            let problem = Process::start(&disk, 2).err().unwrap_or_default();
+            let error = Process::start(&disk, 2).err().unwrap_or_default();
             assert!(
-                problem.contains(&name),
-                "{name} with {left:?} of {length} bytes: {problem}"
+                error.contains(&name),
+                "{name} with {left:?} of {length} bytes: {error}"
             );
         }
     }
@@ -266,7 +281,8 @@ fn a_missing_emptied_or_shortened_file_is_named() {
 
 #[test]
 fn a_file_counts_only_up_to_the_beginning_of_the_next() {
-    let (disk, mut rng) = (Disk::new(1), fastrand::Rng::with_seed(1));
+    let disk = Disk::new(1);
+    let mut rng = fastrand::Rng::with_seed(1);
     let mut process = Process::start(&disk, 1).unwrap();
     let mut commit = |process: &mut Process| {
         process.commit(&mut rng);
@@ -277,6 +293,7 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
             .unwrap();
         process.writer.synced()
     };
+
     let middle = commit(&mut process);
     process
         .keeper
@@ -284,6 +301,7 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
         .unwrap();
     let other = disk.copy();
     commit(&mut process);
+
     // Another process has continued from the middle.
     let mut process = Process::start(&other, 2).unwrap();
     commit(&mut process);
@@ -292,28 +310,30 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
         .unwrap()
         .append(&other.open(&name).unwrap().bytes())
         .unwrap();
+
     let mut found = Process::start(&disk, 3).unwrap();
     assert_eq!(count(&mut found.store), count(&mut process.store));
 }
 
 #[test]
 fn a_copied_directory_has_another_number() {
-    let (disk, number) = (Disk::new(1), |disk: &Disk, new, has_moved| {
-        identify(disk, new, has_moved).unwrap()
-    });
+    let disk = Disk::new(1);
+    let number = |disk: &Disk, new, has_moved| identify(disk, new, has_moved).unwrap();
     assert_eq!([1, 2].map(|new| number(&disk, new, false)), [[1], [1]]);
+
     let snapshot = disk.copy();
     disk.cut_power();
     assert_eq!(number(&disk, 3, false), [1]);
     assert_eq!([4, 5].map(|new| number(&snapshot, new, false)), [[4], [4]]);
-    // The snapshot takes the place of the original.
+    // The snapshot replaces the original.
     assert_eq!(number(&snapshot, 6, true), [4, 1]);
     assert_eq!(number(&snapshot, 7, false), [4, 1]);
 }
 
 #[test]
 fn a_full_disk_does_not_look_like_a_deleted_manifest() {
-    let (disk, mut rng) = (Disk::new(1), fastrand::Rng::with_seed(1));
+    let disk = Disk::new(1);
+    let mut rng = fastrand::Rng::with_seed(1);
     let mut process = Process::start(&disk, 1).unwrap();
     while process.writer.segments().len() < 3 {
         process.commit(&mut rng);
@@ -323,11 +343,15 @@ fn a_full_disk_does_not_look_like_a_deleted_manifest() {
             .and_then(|()| process.writer.sync())
             .unwrap();
     }
-    let (logs, synced) = (process.writer.segments(), process.writer.synced());
+
+    let logs = process.writer.segments();
+    let synced = process.writer.synced();
     process.keeper.note(logs, synced).unwrap();
+
     disk.set_room(0);
     assert!(process.keeper.note(&logs[1..], synced).is_err());
     assert!(disk.open("folder").is_err() && has_manifest(&disk).unwrap());
+
     disk.set_room(usize::MAX);
     process.keeper.note(&logs[1..], synced).unwrap();
     disk.remove("folder").unwrap();

@@ -13,7 +13,7 @@ pub(crate) struct Disk(Rc<RefCell<State>>);
 
 /// An open file. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Open {
+pub(crate) struct OpenFile {
     disk: Disk,
     node: usize,
 }
@@ -33,7 +33,7 @@ struct State {
     faults: usize,
     /// The number of this disk, and of its copies and all theirs.
     number: u128,
-    snapshots: Rc<Cell<u128>>,
+    copies: Rc<Cell<u128>>,
 }
 
 /// The content of a file, as processes see it, and as it is on disk.
@@ -58,7 +58,7 @@ impl Disk {
             failing: 0,
             faults: 0,
             number: 0,
-            snapshots: Rc::default(),
+            copies: Rc::default(),
         })))
     }
 
@@ -81,11 +81,12 @@ impl Disk {
     pub(crate) fn copy(&self) -> Self {
         let mut state = self.0.borrow().clone();
         for node in &mut state.nodes {
-            (node.saved, node.dirty) = (node.bytes.clone(), BTreeSet::new());
+            node.saved = node.bytes.clone();
+            node.dirty = BTreeSet::new();
         }
         state.saved_names = state.names.clone();
-        state.snapshots.set(state.snapshots.get() + 1);
-        state.number = state.snapshots.get();
+        state.copies.set(state.copies.get() + 1);
+        state.number = state.copies.get();
         Self(Rc::new(RefCell::new(state)))
     }
 
@@ -123,6 +124,7 @@ impl Disk {
             *faults += node.save(dirty.into_iter().filter(|_| rng.bool()));
             node.bytes = node.saved.clone();
         }
+
         let all: BTreeSet<String> = names.keys().chain(saved_names.keys()).cloned().collect();
         for name in all {
             if names.get(&name) != saved_names.get(&name) && rng.bool() {
@@ -137,7 +139,7 @@ impl Disk {
     }
 }
 
-impl Open {
+impl OpenFile {
     /// Returns the whole content.
     pub(crate) fn bytes(&self) -> Vec<u8> {
         self.disk.0.borrow().nodes[self.node].bytes.clone()
@@ -150,7 +152,8 @@ impl Node {
         let mut count = 0;
         for sector in sectors {
             count += 1;
-            let (from, until) = (sector * SECTOR, self.bytes.len().min((sector + 1) * SECTOR));
+            let from = sector * SECTOR;
+            let until = self.bytes.len().min((sector + 1) * SECTOR);
             if from < until {
                 self.saved.resize(self.saved.len().max(until), 0);
                 self.saved[from..until].copy_from_slice(&self.bytes[from..until]);
@@ -161,7 +164,7 @@ impl Node {
 }
 
 impl Files for Disk {
-    type File = Open;
+    type File = OpenFile;
 
     const SECTOR: usize = SECTOR;
     const SEGMENT_SIZE: u64 = 150;
@@ -170,15 +173,15 @@ impl Files for Disk {
         Ok(self.0.borrow().names.keys().cloned().collect())
     }
 
-    fn open(&self, name: &str) -> io::Result<Open> {
+    fn open(&self, name: &str) -> io::Result<OpenFile> {
         let node = *self.0.borrow().names.get(name).ok_or(ErrorKind::NotFound)?;
-        Ok(Open {
+        Ok(OpenFile {
             disk: self.clone(),
             node,
         })
     }
 
-    fn create(&self, name: &str) -> io::Result<Open> {
+    fn create(&self, name: &str) -> io::Result<OpenFile> {
         let mut state = self.0.borrow_mut();
         if state.room == 0 {
             state.faults += 1;
@@ -187,7 +190,7 @@ impl Files for Disk {
         state.nodes.push(Node::default());
         let node = state.nodes.len() - 1;
         state.names.insert(name.to_owned(), node);
-        Ok(Open {
+        Ok(OpenFile {
             disk: self.clone(),
             node,
         })
@@ -212,7 +215,7 @@ impl Files for Disk {
     fn sync(&self) -> io::Result<()> {
         let mut state = self.0.borrow_mut();
         if state.fails() {
-            // A file system that cannot write its shared log accepts no further change, so names are not lost silently.
+            // A file system that cannot write its journal accepts no further change, so names are not lost silently.
             return Err(io::Error::other("the names cannot be synced"));
         }
         state.saved_names = state.names.clone();
@@ -228,7 +231,7 @@ impl State {
     }
 }
 
-impl File for Open {
+impl File for OpenFile {
     fn read(&self, at: u64, into: &mut [u8]) -> io::Result<usize> {
         let bytes = &self.disk.0.borrow().nodes[self.node].bytes;
         let from = bytes
@@ -243,6 +246,7 @@ impl File for Open {
         let state = &mut *self.disk.0.borrow_mut();
         let length = bytes.len().min(state.room);
         state.room -= length;
+
         let node = &mut state.nodes[self.node];
         let begin = node.bytes.len();
         node.bytes.extend_from_slice(&bytes[..length]);
@@ -272,6 +276,7 @@ impl File for Open {
             node.saved.truncate(node.bytes.len());
             return Ok(());
         }
+
         // The operating system drops what it could not write. It may still show it, but will not write it again.
         let rng = &mut state.rng;
         node.save(dirty.into_iter().filter(|_| rng.bool()));

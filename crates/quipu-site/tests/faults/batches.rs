@@ -1,14 +1,15 @@
 //! Consumers of a log of events, which move between sites. Each event counts once.
 
-use quipu_site::{Place, Task};
-use quipu_store::{Mode, Reply};
-use serde_bytes::ByteBuf;
+use quipu_site::Site;
+use quipu_store::Reply;
 
 use crate::clients::text;
+use crate::connection::{Connection, Submitted};
+use crate::homes::Call;
 use crate::world::World;
 
 impl World {
-    /// A consumer counts the next events, unless another one has done that. What it knows of the others can be old.
+    /// Lets a consumer count the next events, unless another one has done so. Its position can be stale.
     pub(crate) fn count_batch(&mut self, at: usize) {
         let known = self.number(at, "xp");
         let next = known + self.rng.u64(1..9);
@@ -19,33 +20,30 @@ impl World {
         let now = self.clocks(at);
         let site = self.site(at);
         site.set_trusted_time(now.wall);
-        let place = site.place_of(b"xp", Mode::Decisions);
-        if site.is_here(&place) {
-            let reply = self.call(at, &lines[0]);
-            self.trace(|| format!("s{at}: {} -> {reply:?}", lines[0]));
-            if matches!(reply, Reply::Status(_)) {
-                self.call(at, &lines[1]);
+
+        let mut connection = Connection::default();
+        let lines = lines.each_ref().map(String::as_str);
+        match connection.send_transaction(site, now, &lines, &[], Site::watch_digest) {
+            Submitted::Local => {
+                let reply = self.call(at, lines[0]);
+                self.trace(|| format!("s{at}: {} -> {reply:?}", lines[0]));
+                if matches!(reply, Reply::Status(_)) {
+                    self.call(at, lines[1]);
+                }
             }
-            return;
+            Submitted::Forwarded(number) => {
+                let call = Call::new(lines[0], self.now);
+                self.await_home(at, number, call, connection);
+            }
+            Submitted::MustWait | Submitted::Rejected => {}
         }
-        let Place::Home { key, .. } = place else {
-            unreachable!("there is one home")
-        };
-        let args = |line: &String| line.split(' ').map(ByteBuf::from).collect();
-        let commands = lines.iter().map(args).collect();
-        let task = Task {
-            key: ByteBuf::from(key),
-            commands,
-            watched: Some(Vec::new()),
-            ..Task::default()
-        };
-        self.send_task(at, &lines[0], task);
     }
 
     /// Checks that each site shows as many events as the consumers have passed.
     pub(crate) fn check_batches(&mut self) -> Result<(), String> {
         for at in self.running() {
-            let (passed, counted) = (self.number(at, "xp"), self.number(at, "xv"));
+            let passed = self.number(at, "xp");
+            let counted = self.number(at, "xv");
             if passed != counted {
                 return Err(format!("s{at} has counted {counted} of {passed} events"));
             }

@@ -14,13 +14,13 @@ pub(crate) struct Class {
     pub(crate) name: &'static str,
     pub(crate) sites: usize,
     /// Messages are lost, repeated and reordered.
-    pub(crate) loses: bool,
+    pub(crate) loses_messages: bool,
     /// Processes are killed.
     pub(crate) kills: bool,
-    /// A stop is a power cut, which takes what was not synced.
-    pub(crate) power: bool,
+    /// A stop is a power cut, which loses what was not synced.
+    pub(crate) cuts_power: bool,
     /// Length of the WAL after which a snapshot is saved and the WAL is shortened.
-    pub(crate) keeps: usize,
+    pub(crate) snapshot_after: usize,
     pub(crate) clients: Clients,
     pub(crate) event: Event,
     /// The sites exchange frames through a shared log.
@@ -30,13 +30,14 @@ pub(crate) struct Class {
 impl Class {
     /// Returns true if a site can lose frames that it has confirmed, and that the others have dropped from their WALs.
     pub(crate) const fn loses_directories(self) -> bool {
-        matches!(self.event, Event::Backup | Event::Damage)
+        matches!(self.event, Event::Backup | Event::Corruption)
     }
 }
 
 /// The commands that clients use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clients {
+    /// Random commands of all types.
     Counters,
     /// Mostly `APPEND`, `SETRANGE` and `BITFIELD` on long strings. A third of the runs upgrade from patches to edits.
     Strings,
@@ -48,6 +49,8 @@ pub(crate) enum Clients {
     Strong,
     /// Connections with several open requests.
     Pipelines,
+    /// The same, with local commands between the others. Commands that cannot run yet wait in the input.
+    MixedPipelines,
 }
 
 /// The special event of a class.
@@ -57,7 +60,7 @@ pub(crate) enum Event {
     /// Connections are cut in one or both directions.
     Cut,
     /// A bit of a stopped site's WAL changes.
-    Damage,
+    Corruption,
     /// A directory is replaced with an earlier copy.
     Backup,
     /// A copy of a directory runs as another site, at first alone.
@@ -79,20 +82,20 @@ pub(crate) enum Event {
     /// A site is stopped by its operator.
     Stop,
     /// The engine of the shared log loses its latest messages.
-    Fallback,
+    EngineRollback,
     /// A site changes between links and the shared log.
     Switch,
-    /// Sites have no disks: whoever is killed begins with an empty directory.
+    /// Sites have no disks: a killed site restarts with an empty directory.
     Diskless,
 }
 
-const CALM: Class = Class {
+const NO_FAULTS: Class = Class {
     name: "",
     sites: 3,
-    loses: false,
+    loses_messages: false,
     kills: false,
-    power: false,
-    keeps: 40,
+    cuts_power: false,
+    snapshot_after: 40,
     clients: Clients::Counters,
     event: Event::None,
     shared_log: false,
@@ -101,98 +104,98 @@ const CALM: Class = Class {
 const STOCKS: Class = Class {
     kills: true,
     clients: Clients::Stocks,
-    ..CALM
+    ..NO_FAULTS
 };
 
 const STRONG: Class = Class {
-    loses: true,
+    loses_messages: true,
     clients: Clients::Strong,
-    ..CALM
+    ..NO_FAULTS
 };
 
 const SHARED_LOG: Class = Class {
     shared_log: true,
-    ..CALM
+    ..NO_FAULTS
 };
 
-pub(crate) const CLASSES: [Class; 40] = [
+pub(crate) const CLASSES: [Class; 41] = [
     Class {
         name: "partitions",
         event: Event::Cut,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "lost, repeated and reordered messages",
-        loses: true,
-        ..CALM
+        loses_messages: true,
+        ..NO_FAULTS
     },
     Class {
         name: "killed processes and partitions",
         kills: true,
         event: Event::Cut,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "power cuts: lost tail, torn record",
-        power: true,
+        cuts_power: true,
         kills: true,
         event: Event::Cut,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
-        name: "damaged records",
+        name: "corrupt records",
         kills: true,
-        event: Event::Damage,
-        ..CALM
+        event: Event::Corruption,
+        ..NO_FAULTS
     },
     Class {
         name: "restored old directories",
         kills: true,
         event: Event::Backup,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "copied directories that run twice",
         kills: true,
         event: Event::Twin,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "long absence of a forgotten site",
-        keeps: 10,
+        snapshot_after: 10,
         event: Event::Forget,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "halves that forget each other",
         sites: 4,
         kills: true,
-        keeps: 5,
+        snapshot_after: 5,
         event: Event::Split,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "sites that join while others write",
         kills: true,
         event: Event::Join,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "clocks that jump, and partitions",
         kills: true,
         event: Event::Clock,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "a wrong clock at one of three sites",
         event: Event::WrongClock,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "a wrong clock at one of two sites",
         sites: 2,
         event: Event::WrongClock,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "a wrong clock and a shared log",
@@ -202,62 +205,62 @@ pub(crate) const CLASSES: [Class; 40] = [
     Class {
         name: "releases that change one site at a time",
         event: Event::Upgrade,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "keys that expire while sites are apart",
         kills: true,
         event: Event::Expiry,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "patches and killed processes",
         clients: Clients::Strings,
         kills: true,
         event: Event::Cut,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "patches and long absence",
         clients: Clients::Strings,
-        keeps: 10,
+        snapshot_after: 10,
         event: Event::Forget,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "patches and sites that join",
         clients: Clients::Strings,
         kills: true,
         event: Event::Join,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "elements and locks that a home hands out",
         clients: Clients::Homes,
-        loses: true,
+        loses_messages: true,
         kills: true,
         event: Event::Cut,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "homes that move while clocks differ",
         clients: Clients::Homes,
         event: Event::Stop,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "clean stops and lost messages",
         clients: Clients::Homes,
-        loses: true,
+        loses_messages: true,
         event: Event::Stop,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "homes and restored old directories",
         clients: Clients::Homes,
         kills: true,
         event: Event::Backup,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "strong mode, killed processes and partitions",
@@ -274,23 +277,29 @@ pub(crate) const CLASSES: [Class; 40] = [
         name: "pipelines and killed processes",
         clients: Clients::Pipelines,
         kills: true,
-        ..CALM
+        ..NO_FAULTS
     },
     Class {
         name: "pipelines and clean stops",
         clients: Clients::Pipelines,
         event: Event::Stop,
-        ..CALM
+        ..NO_FAULTS
+    },
+    Class {
+        name: "pipelines with local commands",
+        clients: Clients::MixedPipelines,
+        kills: true,
+        ..NO_FAULTS
     },
     Class {
         name: "stocks, partitions and killed processes",
-        loses: true,
+        loses_messages: true,
         event: Event::Cut,
         ..STOCKS
     },
     Class {
         name: "stocks and power cuts",
-        power: true,
+        cuts_power: true,
         event: Event::Cut,
         ..STOCKS
     },
@@ -307,16 +316,16 @@ pub(crate) const CLASSES: [Class; 40] = [
     Class {
         name: "stocks and long absence of a forgotten site",
         kills: false,
-        keeps: 10,
+        snapshot_after: 10,
         event: Event::Forget,
         ..STOCKS
     },
     Class {
-        name: "everything but damage",
-        loses: true,
+        name: "everything but corruption",
+        loses_messages: true,
         kills: true,
-        power: true,
-        keeps: 20,
+        cuts_power: true,
+        snapshot_after: 20,
         clients: Clients::Counters,
         sites: 3,
         event: Event::Cut,
@@ -324,7 +333,7 @@ pub(crate) const CLASSES: [Class; 40] = [
     },
     Class {
         name: "a shared log, lost answers and killed processes",
-        loses: true,
+        loses_messages: true,
         kills: true,
         event: Event::Cut,
         ..SHARED_LOG
@@ -344,7 +353,7 @@ pub(crate) const CLASSES: [Class; 40] = [
     Class {
         name: "a shared log that loses its end",
         kills: true,
-        event: Event::Fallback,
+        event: Event::EngineRollback,
         ..SHARED_LOG
     },
     Class {
@@ -364,7 +373,7 @@ pub(crate) const CLASSES: [Class; 40] = [
         name: "sites that change from links to a shared log and back",
         kills: true,
         event: Event::Switch,
-        ..CALM
+        ..NO_FAULTS
     },
 ];
 
@@ -376,37 +385,41 @@ pub(crate) fn run(class: Class, seed: u64, sabotage: Option<Sabotage>) -> Result
     } else {
         play(&mut world)
     };
-    result.map_err(|problem| {
+    result.map_err(|violation| {
         format!(
-            "{}, seed {seed}: {problem}\n{}",
+            "{}, seed {seed}: {violation}\n{}",
             class.name,
             world.events.unwrap_or_default().join("\n")
         )
     })
 }
 
+/// Runs random steps, ends the faults, and checks the result.
 fn play(world: &mut World) -> Result<(), String> {
     if world.class.event == Event::Split {
         world.split_or_heal();
     }
+
     for step in 0..world.rng.usize(50..250) {
         world.now += world.rng.u64(..60);
         if world.class.event == Event::Expiry {
             world.now += world.rng.u64(..1000);
             if step % 8 == 0 {
-                world.watch();
+                world.record_expired();
             }
         }
+        // One site after the other is upgraded, one in each step.
         if let Some(site) = world.edits_from.and_then(|first| step.checked_sub(first)) {
             world.install_edits(site);
         }
+
         let running = world.running();
         let Some(site) = world.rng.choice(running) else {
-            (0..world.places.len()).for_each(|site| world.start(site));
+            (0..world.machines.len()).for_each(|site| world.start(site));
             continue;
         };
         match world.rng.u8(..100) {
-            0..33 if world.places[site].only_reads => {}
+            0..33 if world.machines[site].only_reads => {}
             0..33 => world.use_site(site),
             33..62 => (0..3).for_each(|_| _ = world.deliver()),
             62..82 => world.round(site),
@@ -418,37 +431,44 @@ fn play(world: &mut World) -> Result<(), String> {
             }
             89..93 if world.class.kills => world.crash(site),
             93..97 => world.restart(),
-            97.. => world.strike(site),
+            97.. => world.inject(site),
             _ => {}
         }
     }
+
     if world.class.event == Event::Upgrade {
         // Sites of both releases understand each other.
-        world.calm()?;
+        world.converge()?;
         world.upgrade_all()?;
     }
-    world.calm()?;
+    world.converge()?;
     if world.class.event == Event::Expiry {
         world.align_clocks()?;
     }
+
     match world.class.clients {
         Clients::Homes => world.check_homes()?,
         Clients::Stocks => world.check_stocks()?,
         Clients::Strong => world.check_logs()?,
-        Clients::Pipelines => world.check_pipelines()?,
+        Clients::Pipelines | Clients::MixedPipelines => world.check_pipelines()?,
         _ => {}
     }
     world.check()?;
     world.check_readers()?;
+
     if world.class.event == Event::Switch {
-        for site in 0..world.places.len() {
-            world.places[site].is_on_shared_log = true;
+        for site in 0..world.machines.len() {
+            world.machines[site].is_on_shared_log = true;
             world.crash(site);
             world.start(site);
         }
-        world.calm()?;
+        world.converge()?;
     }
-    if world.places.iter().all(|place| place.is_on_shared_log) {
+    if world
+        .machines
+        .iter()
+        .all(|machine| machine.is_on_shared_log)
+    {
         world.join_alone()
     } else {
         Ok(())
@@ -462,7 +482,7 @@ impl World {
             Clients::Homes => self.use_home(site),
             Clients::Stocks => self.use_stock(site),
             Clients::Strong => self.use_strong(site),
-            Clients::Pipelines => self.use_pipelines(site),
+            Clients::Pipelines | Clients::MixedPipelines => self.use_pipelines(site),
             _ => self.operate(site),
         }
     }
@@ -470,42 +490,45 @@ impl World {
     fn crash(&mut self, site: usize) {
         self.commit(site);
         self.stop(site);
-        if self.class.power {
-            self.places[site].directory.cut_power(&mut self.rng);
-            self.places[site]
+        if self.class.cuts_power {
+            self.machines[site].directory.cut_power(&mut self.rng);
+            self.machines[site]
                 .directory
                 .set_failing(self.rng.usize(2..8));
         }
         if self.class.event == Event::Diskless {
-            self.places[site].directory = Directory::default();
+            self.machines[site].directory = Directory::default();
         }
         self.trace(|| format!("s{site} crashes"));
     }
 
+    /// Starts the first site that is down.
     fn restart(&mut self) {
-        if let Some(site) = (0..self.places.len()).find(|site| self.places[*site].site.is_none()) {
+        if let Some(site) =
+            (0..self.machines.len()).find(|site| self.machines[*site].site.is_none())
+        {
             self.start(site);
         }
     }
 
-    /// Makes the special event of the class happen.
-    fn strike(&mut self, site: usize) {
+    /// Injects the special event of the class.
+    fn inject(&mut self, site: usize) {
         match self.class.event {
             Event::Cut | Event::Expiry if self.rng.bool() => self.cuts.clear(),
             Event::Cut | Event::Expiry => self.cut(site),
-            Event::Damage => {
+            Event::Corruption => {
                 // The content must exist somewhere else.
                 if self.open_sites().len() == self.class.sites {
                     self.crash(site);
-                    let mut directory = std::mem::take(&mut self.places[site].directory);
-                    directory.damage(&mut self.rng);
-                    // Damage to the last record looks like an incomplete write.
+                    let mut directory = std::mem::take(&mut self.machines[site].directory);
+                    directory.corrupt(&mut self.rng);
+                    // Corruption of the last record looks like an incomplete write.
                     self.lose_directory(site, directory);
                 }
             }
             Event::Backup if self.class.clients == Clients::Homes => self.restore_home(site),
             Event::Backup => self.restore(site),
-            Event::Twin if self.places.len() < 5 => self.copy_directory(site),
+            Event::Twin if self.machines.len() < 5 => self.copy_directory(site),
             Event::Forget => self.leave_or_return(),
             Event::Split => self.split_or_heal(),
             Event::Join if self.class.shared_log && self.rng.bool() => {
@@ -513,12 +536,12 @@ impl World {
                 self.now += 300_000;
                 self.trace(|| "some minutes pass".to_owned());
             }
-            Event::Join if self.places.len() < 5 + usize::from(self.class.shared_log) => {
-                let site = self.add_place(Directory::default());
+            Event::Join if self.machines.len() < 5 + usize::from(self.class.shared_log) => {
+                let site = self.add_machine(Directory::default());
                 self.start(site);
             }
             Event::Clock => {
-                self.places[site].lead = self.rng.i64(-8..8) * 3_000;
+                self.machines[site].clock_offset = self.rng.i64(-8..8) * 3_000;
                 if self.rng.bool() {
                     self.cuts.clear();
                 } else {
@@ -527,10 +550,10 @@ impl World {
             }
             Event::Upgrade => self.install(site),
             Event::Stop => self.stop_home(site),
-            Event::Fallback => self.strike_engine(),
+            Event::EngineRollback => self.roll_back_engine(),
             Event::Switch => {
                 self.crash(site);
-                self.places[site].is_on_shared_log ^= true;
+                self.machines[site].is_on_shared_log ^= true;
                 self.start(site);
             }
             Event::None | Event::Twin | Event::Join | Event::Diskless | Event::WrongClock => {}
@@ -539,29 +562,28 @@ impl World {
 
     /// Installs another release at a site: the newer one, or again the older one while that can read everything.
     fn install(&mut self, site: usize) {
-        let is_new = self.places[site].format == FORMAT;
+        let is_new = self.machines[site].format == FORMAT;
         // No site can return once all run the newer release.
-        if is_new && self.places.iter().all(|place| place.format == FORMAT) {
+        if is_new && self.machines.iter().all(|machine| machine.format == FORMAT) {
             return;
         }
         self.crash(site);
-        self.places[site].format = if is_new { OLDEST } else { FORMAT };
+        self.machines[site].format = if is_new { OLDEST } else { FORMAT };
         self.start(site);
     }
 
-    /// Gives a site that writes patches the current release, if the site exists. Clients go on during the switch.
+    /// Gives a site that writes patches the current release, if the site exists. Clients continue during the switch.
     fn install_edits(&mut self, site: usize) {
         self.writes_patches = false;
-        let Some(place) = self
-            .places
-            .get_mut(site)
-            .filter(|place| place.format != FORMAT)
-        else {
+        let Some(machine) = self.machines.get_mut(site) else {
             return;
         };
+        if machine.format == FORMAT {
+            return;
+        }
 
-        place.format = FORMAT;
-        if place.site.is_some() {
+        machine.format = FORMAT;
+        if machine.site.is_some() {
             self.crash(site);
             self.start(site);
         }
@@ -569,21 +591,20 @@ impl World {
 
     /// Installs the newer release everywhere. Then all sites write the newer format.
     fn upgrade_all(&mut self) -> Result<(), String> {
-        for site in 0..self.places.len() {
-            if self.places[site].format != FORMAT {
+        for site in 0..self.machines.len() {
+            if self.machines[site].format != FORMAT {
                 self.install(site);
             }
         }
         // Sites need some time to link.
         for _ in 0..2 {
             self.now += 2000;
-            self.calm()?;
+            self.converge()?;
         }
-        (0..20).for_each(|_| {
-            self.now += 200;
-            self.running().into_iter().for_each(|site| self.round(site));
-            while self.deliver() {}
-        });
+        for _ in 0..20 {
+            self.pass(200);
+        }
+
         match self
             .running()
             .into_iter()
@@ -596,17 +617,19 @@ impl World {
 
     /// Corrects all clocks, and waits until they agree.
     fn align_clocks(&mut self) -> Result<(), String> {
-        self.places.iter_mut().for_each(|place| place.lead = 0);
+        self.machines
+            .iter_mut()
+            .for_each(|machine| machine.clock_offset = 0);
         self.now += SKEW;
-        self.calm()?;
-        self.watch();
+        self.converge()?;
+        self.record_expired();
         Ok(())
     }
 
     /// Cuts a site off, in one or both directions.
     fn cut(&mut self, site: usize) {
         let kind = self.rng.u8(..3);
-        for other in (0..self.places.len()).filter(|other| *other != site) {
+        for other in (0..self.machines.len()).filter(|other| *other != site) {
             if kind != 0 {
                 self.cuts.insert((site, other));
             }
@@ -616,7 +639,7 @@ impl World {
         }
         if self.rng.bool() {
             // Both ends notice it at once.
-            (0..self.places.len()).for_each(|other| self.unlink(site, other));
+            (0..self.machines.len()).for_each(|other| self.unlink(site, other));
         }
         self.trace(|| format!("s{site} is cut off ({kind})"));
     }
@@ -624,10 +647,11 @@ impl World {
     /// Makes a backup of a directory, or replaces the directory with its backup.
     pub(crate) fn restore(&mut self, site: usize) {
         self.commit(site);
-        let Some(backup) = self.places[site].backup.take() else {
-            self.places[site].backup = Some(self.places[site].directory.copy());
+        let Some(backup) = self.machines[site].backup.take() else {
+            self.machines[site].backup = Some(self.machines[site].directory.copy());
             return;
         };
+
         self.trace(|| format!("s{site} is restored from a backup"));
         self.stop(site);
         self.lose_directory(site, backup);
@@ -640,17 +664,19 @@ impl World {
         if self.site(site).is_loading() {
             return;
         }
-        let directory = self.places[site].directory.copy();
-        let twin = self.add_place(directory);
+
+        let directory = self.machines[site].directory.copy();
+        let twin = self.add_machine(directory);
         // The copy first runs under the name of the original.
-        let name = self.places[site].name.clone();
-        self.places[twin].name = name;
+        let name = self.machines[site].name.clone();
+        self.machines[twin].name = name;
         self.start(twin);
         let incarnation = self.site(twin).id();
         self.twins.insert(incarnation);
         (0..3).for_each(|_| self.use_site(twin));
+
         self.crash(twin);
-        self.places[twin].name = format!("s{twin}");
+        self.machines[twin].name = format!("s{twin}");
         self.start(twin);
         self.cut(twin);
         self.trace(|| format!("s{twin} is a copy of s{site}"));
@@ -661,8 +687,9 @@ impl World {
         if self.cuts.is_empty() {
             return self.cut(0);
         }
+
         // A site can only be forgotten once its links have ended.
-        (1..self.places.len()).for_each(|other| self.unlink(0, other));
+        (1..self.machines.len()).for_each(|other| self.unlink(0, other));
         if !self.site(1).is_loading() && self.site(1).forget("s0") == Ok(true) {
             self.commit(1);
             self.trace(|| "s0 is forgotten".to_owned());

@@ -18,7 +18,7 @@ fn is_stream(key: &str) -> bool {
     ["q2", "q3"].contains(&key)
 }
 
-/// Returns the parts of a list.
+/// Returns the elements of an array. Other replies have none.
 pub(crate) fn parts(reply: Reply) -> Vec<Reply> {
     if let Reply::Array(parts) = reply {
         parts
@@ -27,6 +27,7 @@ pub(crate) fn parts(reply: Reply) -> Vec<Reply> {
     }
 }
 
+/// Returns the text of a bulk string.
 pub(crate) fn text(reply: Reply) -> Option<String> {
     if let Reply::Bulk(text) = reply {
         String::from_utf8(text).ok()
@@ -54,10 +55,12 @@ impl World {
         }
     }
 
+    /// Executes one random command, and records it.
     fn execute(&mut self, site: usize) {
         if self.rng.u8(..50) == 0 {
             return self.flush(site);
         }
+
         let is_expiring = match self.class.event {
             // This class runs the release whose rules of expiry its checks know.
             Event::Clock => false,
@@ -67,7 +70,10 @@ impl World {
         if is_expiring {
             return self.execute_expiring(site);
         }
-        let (key, part, by) = (self.rng.u8(..2), self.rng.u8(..3), self.rng.i64(1..10));
+
+        let key = self.rng.u8(..2);
+        let part = self.rng.u8(..3);
+        let by = self.rng.i64(1..10);
         // Clocks matter for expiries, so that class mostly uses keys with one.
         let kinds = match self.class.event {
             Event::Clock if self.rng.bool() => 17..20,
@@ -165,48 +171,52 @@ impl World {
                 )
             }
         };
+
         self.refresh(site, &name, &change);
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
+
         // A removal or expiry that finds nothing changes nothing.
-        let finds = reply != Reply::Integer(0);
-        if finds && matches!(change, Change::Expire(_)) && self.class.event == Event::Clock {
+        let has_found = reply != Reply::Integer(0);
+        if has_found && matches!(change, Change::Expire(_)) && self.class.event == Event::Clock {
             let incarnation = self.site(site).id();
             if let Some(removal) = self.history.early_removal(&name, &seen, incarnation) {
-                let problem = format!("s{site} extends {name} in spite of {removal:?}");
-                self.problem.get_or_insert(problem);
+                let violation = format!("s{site} extends {name} in spite of {removal:?}");
+                self.violation.get_or_insert(violation);
             }
         }
-        if finds
+        if has_found
             || matches!(
                 change,
                 Change::Step(..) | Change::Write(..) | Change::Add(_)
             )
         {
             let ends_expiry = matches!(change, Change::Write(None, _));
-            self.note(site, name.clone(), change, seen.clone());
+            self.record(site, name.clone(), change, seen.clone());
             if ends_expiry {
-                self.note(site, name, Change::Expire(u64::MAX), seen);
+                self.record(site, name, Change::Expire(u64::MAX), seen);
             }
         }
     }
 
     /// Changes a bit of a string. A 1 is an addition and a 0 a removal, as for the members of a set.
     fn set_bit(&mut self, site: usize) {
-        let (key, bit) = (format!("b{}", self.rng.u8(..2)), self.rng.u8(..9));
+        let key = format!("b{}", self.rng.u8(..2));
+        let bit = self.rng.u8(..9);
         let (command, change) = match self.rng.u8(..8) {
             0..5 => (format!("SETBIT {key} {bit} 1"), Change::Add(bit)),
             5 | 6 => (format!("SETBIT {key} {bit} 0"), Change::Remove(bit)),
             _ => (format!("DEL {key}"), Change::Clear(None)),
         };
+
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         let is_done = matches!(change, Change::Add(_)) || reply != Reply::Integer(0);
-        // Sites of an earlier release cannot change single bits.
+        // Sites of a legacy release cannot change single bits.
         if is_done && !matches!(reply, Reply::Error(_)) {
-            self.note(site, key, change, seen);
+            self.record(site, key, change, seen);
         }
     }
 
@@ -217,11 +227,10 @@ impl World {
         if self.rng.u8(..3) == 0 && !matches!(self.class.event, Event::Twin | Event::Backup) {
             return self.set_bit(site);
         }
-        let (key, part, by) = (
-            format!("z{}", self.rng.u8(..2)),
-            self.rng.u8(..3),
-            self.rng.i64(1..10),
-        );
+
+        let key = format!("z{}", self.rng.u8(..2));
+        let part = self.rng.u8(..3);
+        let by = self.rng.i64(1..10);
         let (command, change) = match self.rng.u8(..12) {
             0..5 => (
                 format!("ZINCRBY {key} {by} {part}"),
@@ -238,13 +247,14 @@ impl World {
             9 | 10 => (format!("ZREM {key} {part}"), Change::Clear(Some(part))),
             _ => (format!("DEL {key}"), Change::Clear(None)),
         };
+
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
-        // Sites of an earlier release have no sorted sets. A plain write of the same score replies with 0, and is one.
+        // Sites of a legacy release have no sorted sets. A plain write of the same score replies with 0, and is one.
         let is_write = matches!(change, Change::Write(..));
         if !matches!(reply, Reply::Error(_)) && (is_write || reply != Reply::Integer(0)) {
-            self.note(site, key, change, seen);
+            self.record(site, key, change, seen);
         }
     }
 
@@ -253,15 +263,18 @@ impl World {
         if self.rng.u8(..3) == 0 {
             return self.change_stream(site);
         }
-        let (key, value) = (format!("q{}", self.rng.u8(..2)), self.history.0.len());
+
+        let key = format!("q{}", self.rng.u8(..2));
+        let value = self.history.0.len();
         let before = self.list(site, &key);
         let index = self.rng.usize(..before.len().max(1));
         let chosen = before.get(index).copied().unwrap_or_default();
         let push = |end| Change::Element {
-            place: value,
+            position: value,
             value,
             end,
         };
+
         let (command, change) = match self.rng.u8(..14) {
             0..4 => (format!("RPUSH {key} {value}"), Some(push(Some(End::Tail)))),
             4..6 => (format!("LPUSH {key} {value}"), Some(push(Some(End::Head)))),
@@ -274,11 +287,11 @@ impl World {
                 Some(push(None)),
             ),
             8 => {
-                let place = self.history.place_of(&key, chosen).unwrap_or(value);
+                let position = self.history.position_of(&key, chosen).unwrap_or(value);
                 (
                     format!("LSET {key} {index} {value}"),
                     Some(Change::Element {
-                        place,
+                        position,
                         value,
                         end: None,
                     }),
@@ -295,14 +308,16 @@ impl World {
 
     /// Changes a stream. Its entries are those of a list to which all push at the tail.
     fn change_stream(&mut self, site: usize) {
-        let (key, value) = (format!("q{}", self.rng.u8(2..4)), self.history.0.len());
+        let key = format!("q{}", self.rng.u8(2..4));
+        let value = self.history.0.len();
         let before = self.list(site, &key);
         let left = self.rng.usize(..=before.len());
         let add = Change::Element {
-            place: value,
+            position: value,
             value,
             end: Some(End::Tail),
         };
+
         let (command, change) = match self.rng.u8(..10) {
             0..6 => (format!("XADD {key} * v {value}"), Some(add)),
             6 => (format!("XTRIM {key} MAXLEN {left}"), None),
@@ -327,14 +342,15 @@ impl World {
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
+
         let after = self.list(site, &key);
         let taken = before.iter().filter(|value| !after.contains(value));
         let taken = taken
-            .filter_map(|value| self.history.place_of(&key, *value))
+            .filter_map(|value| self.history.position_of(&key, *value))
             .collect();
-        // Nothing happens to a missing element, or at a site of an earlier release.
+        // Nothing happens to a missing element, or at a site of a legacy release.
         if before != after {
-            self.note(site, key, change.unwrap_or(Change::Take(taken)), seen);
+            self.record(site, key, change.unwrap_or(Change::Take(taken)), seen);
         }
     }
 
@@ -370,12 +386,16 @@ impl World {
 
     /// Changes a long string.
     fn patch(&mut self, site: usize) {
-        let (key, number) = (format!("l{}", self.rng.u8(..2)), self.history.0.len());
+        let key = format!("l{}", self.rng.u8(..2));
+        let number = self.history.0.len();
         let shown = text(self.call(site, &format!("GET {key}"))).unwrap_or_default();
         let store = self.site(site).inspect();
-        let (seen, merges) = (store.version(), quipu_store::merges_edits(store));
-        let (author, now) = (store.id(), store.now());
+        let seen = store.version();
+        let merges = quipu_store::merges_edits(store);
+        let author = store.id();
+        let now = store.now();
         let time = self.history.time_of_edit(&key, &seen, author, now);
+
         let edit = |edit: TextEdit| {
             let command = edit.command(&key);
             (
@@ -383,7 +403,7 @@ impl World {
                 if merges {
                     Change::Edit { time, edit }
                 } else {
-                    Change::Text(edit.on(shown))
+                    Change::Text(edit.apply_to(shown))
                 },
             )
         };
@@ -403,48 +423,52 @@ impl World {
             }),
             _ => edit(TextEdit::Append(format!("+{number}"))),
         };
+
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command:.40} -> {reply:?}"));
         if reply != Reply::Integer(0) {
-            self.note(site, key, change, seen);
+            self.record(site, key, change, seen);
         }
     }
 
     /// Removes all keys.
     fn flush(&mut self, site: usize) {
-        let (seen, flushes) = (
-            self.site(site).inspect().version(),
-            self.site(site).inspect().flushes(),
-        );
+        let seen = self.site(site).inspect().version();
+        let flushes = self.site(site).inspect().flushes();
         let reply = self.call(site, "FLUSHALL");
         let is_one_change = self.site(site).inspect().flushes() > flushes;
         self.trace(|| format!("s{site}: FLUSHALL -> {reply:?}"));
-        let keys: BTreeSet<String> = self.history.0.iter().map(|one| one.key.clone()).collect();
+
+        let keys: BTreeSet<String> = self.history.0.iter().map(|op| op.key.clone()).collect();
         for key in keys {
             let change = if is_one_change {
                 Change::Flush
             } else {
                 Change::Clear(None)
             };
-            self.note(site, key, change, seen.clone());
+            self.record(site, key, change, seen.clone());
         }
     }
 
     /// Records that a write to a key with an old expiry first removes what is there.
     fn refresh(&mut self, site: usize, key: &str, change: &Change) {
         let store = self.site(site).inspect();
-        let (version, incarnation, now) = (store.version(), store.id(), store.now());
+        let version = store.version();
+        let incarnation = store.id();
+        let now = store.now();
         if key.starts_with('e')
             && matches!(change, Change::Step(..) | Change::Write(..))
             && self.history.is_stale(key, &version, incarnation, now)
         {
-            self.note(site, key.to_owned(), Change::Clear(None), version);
+            self.record(site, key.to_owned(), Change::Clear(None), version);
         }
     }
 
-    pub(crate) fn note(&mut self, site: usize, key: String, change: Change, seen: VersionVector) {
+    /// Adds an operation to the history. `seen` is the version of the site before it.
+    pub(crate) fn record(&mut self, site: usize, key: String, change: Change, seen: VersionVector) {
         let store = self.site(site).inspect();
-        let (incarnation, time) = (store.id(), store.now());
+        let incarnation = store.id();
+        let time = store.now();
         self.history.0.push(Operation {
             key,
             change,
@@ -457,31 +481,35 @@ impl World {
     }
 
     /// Records that an incarnation removes its expiries of keys whose content others have removed.
-    pub(crate) fn note_left_expiries(&mut self, site: usize, version: &VersionVector) {
+    pub(crate) fn record_orphaned_expiries(&mut self, site: usize, version: &VersionVector) {
         let incarnation = self.site(site).id();
         for key in ["e0", "e1"] {
             if self.history.is_given_up(key, version, incarnation) {
-                self.note(site, key.to_owned(), Change::Clear(None), version.clone());
+                self.record(site, key.to_owned(), Change::Clear(None), version.clone());
             }
         }
     }
 
     /// Records that the latest operations of a site are in this frame.
-    pub(crate) fn note_frame(&mut self, frame: &Frame) {
-        let keeps_all = !self.class.power && self.class.event != Event::Diskless;
+    pub(crate) fn record_frame(&mut self, frame: &Frame) {
+        let keeps_all = !self.class.cuts_power && self.class.event != Event::Diskless;
         let is_safe = keeps_all || self.sabotage == Some(Sabotage::AcknowledgesEarly);
         let open = self
             .history
             .0
             .iter_mut()
-            .filter(|one| one.incarnation == frame.incarnation && one.frame.is_none());
-        open.for_each(|one| (one.frame, one.is_safe) = (Some(frame.last), is_safe));
+            .filter(|op| op.incarnation == frame.incarnation && op.frame.is_none());
+        for op in open {
+            op.frame = Some(frame.last);
+            op.is_safe = is_safe;
+        }
     }
 
     /// Commits what a site has changed without its clients, and records the removal of expired keys. A client of another
     /// member must not have prolonged one of them.
     pub(crate) fn commit_expired(&mut self, site: usize) {
-        let (version, incarnation) = (self.site(site).inspect().version(), self.site(site).id());
+        let version = self.site(site).inspect().version();
+        let incarnation = self.site(site).id();
         for frame in self.commit_frames(site) {
             for key in frame
                 .removed_keys()
@@ -495,29 +523,31 @@ impl World {
                     .into_iter()
                     .map(|other| self.site(other).now());
                 let hidden = clocks.min().unwrap_or(0);
-                let is_member = |one: &&Operation| {
-                    !self.twins.contains(&one.incarnation)
-                        && members.contains_key(one.incarnation.node.as_str())
+                let is_member = |op: &&Operation| {
+                    !self.twins.contains(&op.incarnation)
+                        && members.contains_key(op.incarnation.node.as_str())
                 };
+
                 let longer = self
                     .history
                     .longer_expiry(&key, &version, incarnation, hidden)
                     .filter(is_member);
                 if let Some(longer) = longer {
-                    let problem = format!("s{site} removes {key} in spite of {longer:?}");
-                    self.problem.get_or_insert(problem);
+                    let violation = format!("s{site} removes {key} in spite of {longer:?}");
+                    self.violation.get_or_insert(violation);
                 }
-                self.note(site, key.into_owned(), Change::Expired, version.clone());
+                self.record(site, key.into_owned(), Change::Expired, version.clone());
             }
-            self.note_frame(&frame);
+            self.record_frame(&frame);
         }
     }
 
     /// Checks that nothing is lost, and that each site shows what follows from the operations that it knows.
     pub(crate) fn check(&mut self) -> Result<(), String> {
-        if let Some(problem) = self.problem.take() {
-            return Err(problem);
+        if let Some(violation) = self.violation.take() {
+            return Err(violation);
         }
+
         for site in self.running() {
             let version = self.site(site).inspect().version();
             let is_known = |incarnation, number: Option<u64>| {
@@ -527,12 +557,13 @@ impl World {
                 .history
                 .0
                 .iter()
-                .find(|one| one.is_safe && !is_known(one.incarnation, one.frame))
+                .find(|op| op.is_safe && !is_known(op.incarnation, op.frame))
             {
                 return Err(format!("s{site} lacks {lost:?}"));
             }
             self.check_content(site)?;
         }
+
         self.check_lists()?;
         self.check_expiry()
     }
@@ -545,8 +576,13 @@ impl World {
             if lists.len() > 1 {
                 return Err(format!("the order of {key} differs: {lists:?}"));
             }
-            for site in self.running().into_iter().filter(|_| is_stream(key)) {
-                let (ids, entries) = (self.ids(site, key), self.list(site, key));
+            if !is_stream(key) {
+                continue;
+            }
+
+            for site in self.running() {
+                let ids = self.ids(site, key);
+                let entries = self.list(site, key);
                 if ids.iter().collect::<BTreeSet<_>>().len() != entries.len()
                     || ids.len() != entries.len()
                 {
@@ -561,13 +597,14 @@ impl World {
 
     /// Checks that a site shows what follows from the operations that it knows.
     pub(crate) fn check_content(&mut self, site: usize) -> Result<(), String> {
-        let (version, incarnation) = (self.site(site).inspect().version(), self.site(site).id());
+        let version = self.site(site).inspect().version();
+        let incarnation = self.site(site).id();
         // The other checks know the keys with expiries.
         let keys = self
             .history
             .0
             .iter()
-            .map(|one| &one.key)
+            .map(|op| &op.key)
             .filter(|key| !key.starts_with('x'));
         let keys: BTreeSet<String> = keys.cloned().collect();
         keys.iter()
@@ -581,21 +618,22 @@ impl World {
         version: &VersionVector,
         incarnation: ReplicaId,
     ) -> Result<(), String> {
-        if self
+        let is_missing = self
             .site(site)
             .keys_with_missing_values()
             .iter()
-            .any(|(missing, _)| missing == key.as_bytes())
-        {
+            .any(|(missing, _)| missing == key.as_bytes());
+        if is_missing {
             // The site does not show the value that it has asked for.
             return Ok(());
         }
+
         let all = || {
             self.history
                 .0
                 .iter()
-                .filter(|one| one.key == key)
-                .map(|one| &one.change)
+                .filter(|op| op.key == key)
+                .map(|op| &op.change)
         };
         let is_step = |change: &Change| matches!(change, Change::Step(..) | Change::Once(..));
         if self.has_merged
@@ -619,28 +657,32 @@ impl World {
                 Ok(())
             };
         }
+
         let (content, expiry) = self.history.content(key, version, incarnation);
         let is_hidden = expiry <= self.site(site).now();
-        let wanted = if is_hidden { "-".to_owned() } else { content };
+        let expected = if is_hidden { "-".to_owned() } else { content };
         let shown = self.shown(site, key);
         // A removal that has not seen all of a site's part of a sketch removes nothing of it.
         let is_right = if key.starts_with('p') {
-            wanted.parse::<u32>().unwrap_or(0) <= shown.parse().unwrap_or(0) + 1
+            expected.parse::<u32>().unwrap_or(0) <= shown.parse().unwrap_or(0) + 1
         } else {
-            wanted == shown
+            expected == shown
         };
-        if is_right && key.starts_with('q') {
-            let shown = self.list(site, key);
-            self.history.check_order(key, version, incarnation, &shown)
-        } else if is_right {
-            Ok(())
-        } else {
-            Err(format!(
-                "s{site} shows {key} = {shown}, its history says {wanted}"
-            ))
+        if !is_right {
+            return Err(format!(
+                "s{site} shows {key} = {shown}, its history says {expected}"
+            ));
         }
+
+        if key.starts_with('q') {
+            let shown = self.list(site, key);
+            self.history
+                .check_order(key, version, incarnation, &shown)?;
+        }
+        Ok(())
     }
 
+    /// Returns the content of a key at a site, in the notation of the history.
     fn shown(&mut self, site: usize, key: &str) -> String {
         let text = |reply: &Reply| match reply {
             Reply::Bulk(value) => String::from_utf8_lossy(value).into_owned(),

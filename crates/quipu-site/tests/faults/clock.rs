@@ -6,21 +6,23 @@ use quipu_store::Reply;
 use crate::classes::Event;
 use crate::world::World;
 
-/// Largest error of a right clock, and of a site's time, in milliseconds.
-const RIGHT: i64 = 500;
+/// Largest error of a correct clock, in milliseconds.
+const MAX_SKEW: i64 = 500;
+
+/// Largest error of a site's time, in milliseconds.
 const MAX_ERROR: u64 = 3000;
 
 /// Time between two rounds, in milliseconds.
 const ROUND: u64 = 250;
 
 /// Errors of a wrong clock, in milliseconds.
-const WRONG: [i64; 4] = [20_000, 50_000, 3_600_000, 86_400_000];
+const CLOCK_ERRORS: [i64; 4] = [20_000, 50_000, 3_600_000, 86_400_000];
 
 /// The time before which no clock can be, in milliseconds.
 const BEGIN: u64 = 100_000_000;
 
 /// A key, and the true time at which it expires.
-type Written = (String, u64);
+type ExpiringKey = (String, u64);
 
 impl World {
     /// Sets the time of a site, as its server does before commands.
@@ -44,8 +46,10 @@ impl World {
 
     /// Runs one seed.
     pub(crate) fn play_clocks(&mut self) -> Result<(), String> {
-        let (mut written, mut wrong) = (Vec::new(), 0);
+        let mut written = Vec::new();
+        let mut wrong = 0;
         self.settle_clocks(&mut written)?;
+
         for _ in 0..self.rng.usize(10..30) {
             let at = self.rng.usize(..self.class.sites);
             match self.rng.u8(..8) {
@@ -58,12 +62,12 @@ impl World {
                     self.set_clock(wrong, true);
                 }
                 3 => self.set_clock(wrong, false),
-                4 => (0..self.class.sites)
-                    .filter(|other| *other != at)
-                    .for_each(|other| {
+                4 => {
+                    for other in (0..self.class.sites).filter(|other| *other != at) {
                         self.cuts.extend([(at, other), (other, at)]);
                         self.unlink(at, other);
-                    }),
+                    }
+                }
                 5 => self.restart_with_clock(at, wrong, &mut written)?,
                 _ => {}
             }
@@ -71,7 +75,8 @@ impl World {
         }
         self.set_clock(wrong, false);
         self.settle_clocks(&mut written)?;
-        self.calm()?;
+        self.converge()?;
+
         for at in 0..self.class.sites {
             if let Some(error) = self.site(at).clock().error {
                 return Err(format!("s{at} still ignores a right clock, by {error} ms"));
@@ -83,13 +88,13 @@ impl World {
 
     fn set_clock(&mut self, at: usize, is_wrong: bool) {
         let error = if is_wrong {
-            WRONG[self.rng.usize(..WRONG.len())]
+            CLOCK_ERRORS[self.rng.usize(..CLOCK_ERRORS.len())]
         } else {
-            self.rng.i64(0..RIGHT)
+            self.rng.i64(0..MAX_SKEW)
         };
-        let lead = if self.rng.bool() { error } else { -error };
-        self.places[at].lead = lead;
-        self.trace(|| format!("the clock of s{at} is ahead by {lead}"));
+        let clock_offset = if self.rng.bool() { error } else { -error };
+        self.machines[at].clock_offset = clock_offset;
+        self.trace(|| format!("the clock of s{at} is ahead by {clock_offset}"));
     }
 
     /// Stops or kills a site, and starts it again. Without a link it could not know whether its clock is right.
@@ -97,19 +102,18 @@ impl World {
         &mut self,
         at: usize,
         wrong: usize,
-        written: &mut Vec<Written>,
+        written: &mut Vec<ExpiringKey>,
     ) -> Result<(), String> {
         self.settle_clocks(written)?;
         if self.rng.bool() {
-            let (now, is_wrong) = (self.clocks(at), self.places[wrong].lead.abs() > RIGHT);
-            if self
-                .site(at)
-                .hand_over(now)
-                .is_some_and(|heir| is_wrong && self.is_named(wrong, heir))
-            {
+            let now = self.clocks(at);
+            let is_wrong = self.machines[wrong].clock_offset.abs() > MAX_SKEW;
+            let successor = self.site(at).hand_over(now);
+            if is_wrong && successor.is_some_and(|successor| self.is_named(wrong, successor)) {
                 return Err(format!("s{wrong} becomes the home with a wrong clock"));
             }
         }
+
         self.sync(at);
         self.stop(at);
         if at == wrong {
@@ -121,40 +125,39 @@ impl World {
     }
 
     /// Links all sites, and lets them compare their clocks.
-    fn settle_clocks(&mut self, written: &mut Vec<Written>) -> Result<(), String> {
+    fn settle_clocks(&mut self, written: &mut Vec<ExpiringKey>) -> Result<(), String> {
         self.cuts.clear();
         (0..8).try_for_each(|_| self.use_clocks(written))
     }
 
     /// Lets a client write and read keys with a TTL, and then some time pass.
-    fn use_clocks(&mut self, written: &mut Vec<Written>) -> Result<(), String> {
+    fn use_clocks(&mut self, written: &mut Vec<ExpiringKey>) -> Result<(), String> {
         for at in 0..self.class.sites {
             self.set_time(at);
             if self.site(at).is_clock_unverified() || self.site(at).is_loading() {
                 continue;
             }
+
             let time = self.site(at).now();
             if time.abs_diff(self.now) > MAX_ERROR {
                 return Err(format!("s{at} uses the time {time} at {}", self.now));
             }
+
             if self.rng.u8(..8) == 0 {
-                let (key, ttl) = (
-                    format!("xc{}", written.len()),
-                    [5_000, 15_000, 600_000][self.rng.usize(..3)],
-                );
+                let key = format!("xc{}", written.len());
+                let ttl = [5_000, 15_000, 600_000][self.rng.usize(..3)];
                 self.call(at, &format!("SET {key} v PX {ttl}"));
                 self.sync(at);
                 written.push((key, self.now + ttl));
             }
         }
-        self.now += ROUND;
-        self.running().into_iter().for_each(|at| self.round(at));
-        while self.deliver() {}
+
+        self.pass(ROUND);
         Ok(())
     }
 
     /// Checks that a key expires at the right time.
-    fn check_ttl(&mut self, at: usize, (key, expiry): &Written) -> Result<(), String> {
+    fn check_ttl(&mut self, at: usize, (key, expiry): &ExpiringKey) -> Result<(), String> {
         self.set_time(at);
         match self.call(at, &format!("PEXPIRETIME {key}")) {
             Reply::Integer(-2) if *expiry <= self.now + 2 * MAX_ERROR => Ok(()),

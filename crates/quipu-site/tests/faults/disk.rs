@@ -10,9 +10,10 @@ use quipu_site::data_dir::{
 use quipu_site::{Entry, Opened, SnapshotStep, SteadyTime, Wal, WalOffset};
 use quipu_store::{Frame, Rope};
 
-use crate::simulated::{Disk, Open};
+use crate::sabotage::Sabotage;
+use crate::simulated::{Disk, OpenFile};
 
-/// A data directory, and its WAL as the machine sees it. The WAL's segments have about `SEGMENT` bytes.
+/// A data directory, and its WAL as the state machine sees it. The WAL's segments have about `SEGMENT` bytes.
 pub(crate) struct Directory<const SEGMENT: u64 = { Disk::SEGMENT_SIZE }> {
     disk: Disk,
     pub(crate) wal: DirectoryWal<SEGMENT>,
@@ -27,9 +28,9 @@ pub(crate) struct Directory<const SEGMENT: u64 = { Disk::SEGMENT_SIZE }> {
 /// A WAL whose frames are also kept in memory.
 pub(crate) struct DirectoryWal<const SEGMENT: u64> {
     writer: WalWriter<Segmented<SEGMENT>>,
-    pub(crate) frames: Vec<Kept>,
+    pub(crate) frames: Vec<StoredFrame>,
     /// The sync that is running. It covers nothing that was appended after its beginning.
-    running_sync: Option<PendingSync<Open>>,
+    running_sync: Option<PendingSync<OpenFile>>,
     /// True if clients expect their writes on disk, as with `--fsync always`.
     pub(crate) syncs_always: bool,
 }
@@ -39,7 +40,7 @@ pub(crate) struct DirectoryWal<const SEGMENT: u64> {
 struct Segmented<const SEGMENT: u64>(Disk);
 
 /// A frame, its position and the one after it, and the time at which it was added.
-pub(crate) struct Kept {
+pub(crate) struct StoredFrame {
     frame: Frame,
     at: u64,
     next: u64,
@@ -80,26 +81,32 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         }
     }
 
-    /// Reads the directory. `reuses` makes the site write under the same incarnation as before, and `ignores_checksums` accepts records with a
-    /// wrong checksum.
+    /// Reads the directory. A sabotage can make the site reuse its incarnation, or accept wrong checksums.
     pub(crate) fn open(
         &mut self,
         name: &str,
         incarnation: u64,
-        (reuses, ignores_checksums): (bool, bool),
+        sabotage: Option<Sabotage>,
     ) -> Result<Opened, OpenError> {
-        if ignores_checksums {
-            self.disk.change_wals(|bytes| *bytes = unchecked(bytes));
+        if sabotage == Some(Sabotage::IgnoresChecksums) {
+            self.disk
+                .change_wals(|bytes| *bytes = with_valid_checksums(bytes));
         }
         let new = ReplicaId::new(NodeName::new(name), incarnation);
-        let me = self.incarnation.filter(|_| reuses).unwrap_or(new);
+        let me = if sabotage == Some(Sabotage::ReusesIncarnation) {
+            self.incarnation.unwrap_or(new)
+        } else {
+            new
+        };
         self.incarnation = Some(me);
+
         let mut found = open(&self.disk, me, incarnation)?;
         let numbers = std::iter::repeat_with(|| identify(&self.disk, incarnation, false))
             .find_map(Result::ok);
         found
             .content
             .set_directory_numbers(numbers.expect("some attempt succeeds"));
+
         self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
         self.last_snapshot = found.content.last_snapshot.0;
         self.is_torn = found.is_torn;
@@ -120,7 +127,8 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         }
     }
 
-    pub(crate) fn note_caught_up(&self) {
+    /// Removes the mark of a directory that is behind.
+    pub(crate) fn mark_caught_up(&self) {
         mark_behind(&self.disk, false).expect("a file can be removed");
     }
 
@@ -141,8 +149,10 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
 
     /// Begins a sync that takes time. Returns false if one is running, or if everything is on disk.
     pub(crate) fn begin_sync(&mut self) -> bool {
-        let sync = self.wal.writer.begin_sync();
-        sync.is_some_and(|sync| self.wal.running_sync.replace(sync).is_none())
+        let Some(sync) = self.wal.writer.begin_sync() else {
+            return false;
+        };
+        self.wal.running_sync.replace(sync).is_none()
     }
 
     /// Completes the running sync, if there is one. Returns false if it fails.
@@ -183,22 +193,21 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         self.last_snapshot
     }
 
-    /// Returns the frames of the WAL from a number on.
-    pub(crate) fn since(&self, number: usize) -> Vec<Frame> {
-        self.wal.frames[number..]
+    /// Returns the frames of the WAL from an index on.
+    pub(crate) fn frames_from(&self, index: usize) -> Vec<Frame> {
+        self.wal.frames[index..]
             .iter()
-            .map(|kept| kept.frame.clone())
+            .map(|stored| stored.frame.clone())
             .collect()
     }
 
     /// Returns the number of an incarnation's last change before a position of the WAL.
     pub(crate) fn last_before(&self, position: u64, incarnation: ReplicaId) -> u64 {
-        let frames = self
-            .wal
-            .frames
-            .iter()
-            .filter(|kept| kept.next <= position && kept.frame.incarnation == incarnation);
-        frames.map(|kept| kept.frame.last).max().unwrap_or(0)
+        let frames =
+            self.wal.frames.iter().filter(|stored| {
+                stored.next <= position && stored.frame.incarnation == incarnation
+            });
+        frames.map(|stored| stored.frame.last).max().unwrap_or(0)
     }
 
     pub(crate) fn drop_wal_before(&mut self, position: u64) {
@@ -207,7 +216,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
             .keeper
             .note(self.wal.writer.segments(), self.wal.writer.synced());
         let WalOffset(begin) = self.wal.begin();
-        self.wal.frames.retain(|kept| kept.at >= begin);
+        self.wal.frames.retain(|stored| stored.at >= begin);
     }
 
     /// Cuts the power: each part that was not synced is lost or not.
@@ -222,7 +231,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
     }
 
     /// Changes one bit of the WAL.
-    pub(crate) fn damage(&mut self, rng: &mut fastrand::Rng) {
+    pub(crate) fn corrupt(&mut self, rng: &mut fastrand::Rng) {
         self.disk.change_wals(|bytes| {
             if !bytes.is_empty() {
                 let at = rng.usize(..bytes.len());
@@ -250,11 +259,12 @@ impl<const SEGMENT: u64> DirectoryWal<SEGMENT> {
             if let Some(next) = wals.get(index + 1) {
                 bytes.truncate(usize::try_from(next - base).expect("a file is small"));
             }
+
             let mut at = *base;
             for record in records(&bytes).0 {
                 let next = at + (HEAD + record.len()) as u64;
                 let frame = Frame::from_bytes(record.to_vec()).expect("a frame of its own");
-                self.frames.push(Kept {
+                self.frames.push(StoredFrame {
                     frame,
                     at,
                     next,
@@ -290,9 +300,9 @@ impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
         let at = self
             .frames
-            .binary_search_by_key(&position.0, |kept| kept.at)
+            .binary_search_by_key(&position.0, |stored| stored.at)
             .ok()?;
-        let Kept {
+        let StoredFrame {
             frame, next, since, ..
         } = self.frames.get(at)?;
         Some(Entry {
@@ -304,13 +314,14 @@ impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
 
     /// Appends a frame, which a killed process does not lose.
     fn append(&mut self, frame: Frame, now: SteadyTime) {
-        let (mut record, at) = (Rope::default(), self.writer.end());
+        let mut record = Rope::default();
+        let at = self.writer.end();
         append_record(&mut record, &frame.bytes);
         self.writer.add(&record);
         if self.running_sync.is_none() {
             self.write();
         }
-        self.frames.push(Kept {
+        self.frames.push(StoredFrame {
             frame,
             at,
             next: self.writer.end(),
@@ -320,7 +331,7 @@ impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
 }
 
 impl<const SEGMENT: u64> Files for Segmented<SEGMENT> {
-    type File = Open;
+    type File = OpenFile;
 
     const SECTOR: usize = Disk::SECTOR;
     const SEGMENT_SIZE: u64 = SEGMENT;
@@ -329,11 +340,11 @@ impl<const SEGMENT: u64> Files for Segmented<SEGMENT> {
         self.0.list()
     }
 
-    fn open(&self, name: &str) -> io::Result<Open> {
+    fn open(&self, name: &str) -> io::Result<OpenFile> {
         self.0.open(name)
     }
 
-    fn create(&self, name: &str) -> io::Result<Open> {
+    fn create(&self, name: &str) -> io::Result<OpenFile> {
         self.0.create(name)
     }
 
@@ -351,13 +362,17 @@ impl<const SEGMENT: u64> Files for Segmented<SEGMENT> {
 }
 
 /// Gives all records the right checksum.
-fn unchecked(mut bytes: &[u8]) -> Vec<u8> {
+fn with_valid_checksums(mut bytes: &[u8]) -> Vec<u8> {
     let mut resealed = Vec::new();
     while let Some((head, rest)) = bytes.split_at_checked(HEAD) {
         let length = u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize;
-        let Some((content, rest)) = rest.split_at_checked(length).filter(|_| length > 0) else {
+        let Some((content, rest)) = rest.split_at_checked(length) else {
             break;
         };
+        if content.is_empty() {
+            break;
+        }
+
         resealed.extend(record(content));
         bytes = rest;
     }

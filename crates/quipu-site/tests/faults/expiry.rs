@@ -1,4 +1,4 @@
-//! The promises about expiry: what has expired everywhere stays away, what is written after an expiry is kept, and so is what
+//! The guarantees about expiry: what has expired everywhere stays away, what is written after an expiry is kept, and so is what
 //! a client has prolonged in time. A value that survives a removal keeps the expiry that its writer saw.
 //!
 //! The keys `x0` to `x3` hold values that are never used twice: members of a set, fields of a hash, or bits of a counter.
@@ -21,16 +21,16 @@ const INTERVAL: u64 = 200;
 impl World {
     /// Sets clocks that differ, and lets each directory have changes of the newest format. Its rules then hold after any restart.
     pub(crate) fn begin_expiry(&mut self) {
-        for at in 0..self.places.len() {
+        for at in 0..self.machines.len() {
             let half = SKEW.cast_signed() / 2;
-            self.places[at].lead = self.rng.i64(-half..half);
+            self.machines[at].clock_offset = self.rng.i64(-half..half);
             assert_eq!(self.site(at).format(), FORMAT);
-            if !self.places[at].only_reads {
+            if !self.machines[at].only_reads {
                 self.call(at, "INCR begin");
             }
             self.sync(at);
         }
-        self.calm().expect("no fault has happened");
+        self.converge().expect("no fault has happened");
     }
 
     /// Executes a command of a client on a key with expiries.
@@ -38,19 +38,23 @@ impl World {
         if self.class.event == Event::Expiry && self.rng.u8(..4) == 0 {
             return self.execute_on_field(site);
         }
-        let (key, kind) = (self.rng.usize(..4), self.rng.u8(..20));
+        let key = self.rng.usize(..4);
+        let kind = self.rng.u8(..20);
         let by = [3_000, 9_000, 30_000][self.rng.usize(..3)];
         let name = format!("x{key}");
         let used = self
             .history
             .0
             .iter()
-            .filter(|one| one.key == name)
+            .filter(|op| op.key == name)
             .filter_map(Operation::value);
         let value = used.max().map_or(0, |last| last + 1);
-        let (now, shown) = (self.site(site).now(), self.shown_values(site, key));
+
+        let now = self.site(site).now();
+        let shown = self.shown_values(site, key);
         let until = self.shown_expiry(site, key);
         let has_expiry = until.is_some();
+
         let (command, change) = match kind {
             0..9 if key >= 2 && value >= BITS => return,
             0..9 => match key {
@@ -73,13 +77,14 @@ impl World {
             19 => (format!("DEL {name}"), Change::Clear(None)),
             _ => return,
         };
+
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site} at {now}: {command} -> {reply:?}, after {shown:?}"));
-        let retained = until.filter(|_| change == Change::Value(value));
-        self.note(site, name.clone(), change, seen.clone());
-        if let Some(until) = retained {
-            self.note(site, name, Change::Retain { value, until }, seen);
+        let adds_value = change == Change::Value(value);
+        self.record(site, name.clone(), change, seen.clone());
+        if adds_value && let Some(until) = until {
+            self.record(site, name, Change::Retain { value, until }, seen);
             if self.rng.u8(..4) == 0 {
                 self.remove_elsewhere(site, key);
             }
@@ -89,14 +94,14 @@ impl World {
     /// Removes a key at another site, which has not seen the latest write of `site`.
     fn remove_elsewhere(&mut self, site: usize, key: usize) {
         let mut others = self.open_sites();
-        others.retain(|other| *other != site && !self.places[*other].only_reads);
+        others.retain(|other| *other != site && !self.machines[*other].only_reads);
         let Some(other) = self.rng.choice(others) else {
             return;
         };
         let seen = self.site(other).inspect().version();
         if self.call(other, &format!("DEL x{key}")) == Reply::Integer(1) {
             self.trace(|| format!("s{other}: DEL x{key}"));
-            self.note(other, format!("x{key}"), Change::Clear(None), seen);
+            self.record(other, format!("x{key}"), Change::Clear(None), seen);
         }
         self.commit(other);
     }
@@ -114,12 +119,15 @@ impl World {
         if self.shown_expiry(site, key).is_some() {
             return Ok(());
         }
+
         let shown = self.shown_values(site, key);
         let store = self.site(site).inspect();
-        let (version, incarnation) = (store.version(), store.id());
+        let version = store.version();
+        let incarnation = store.id();
         let known = self
             .history
             .known(&format!("x{key}"), &version, incarnation);
+
         for write in &known {
             let Change::Retain { value, .. } = write.1.change else {
                 continue;
@@ -164,35 +172,41 @@ impl World {
         }
     }
 
-    /// Remembers values that no site shows any more, although no client has removed them. No expiry may be ahead by any clock,
+    /// Records values that no site shows any more, although no client has removed them. No expiry may be ahead by any clock,
     /// not even one that was replaced, if a site does not know it.
-    pub(crate) fn watch(&mut self) {
+    pub(crate) fn record_expired(&mut self) {
         let all = self.running();
         if self.class.event != Event::Expiry
-            || all.len() < self.places.len()
+            || all.len() < self.machines.len()
             || self.open_sites().len() < all.len()
         {
             return;
         }
+
         let slowest = all.iter().map(|at| self.site(*at).now()).min().unwrap_or(0);
         let versions: Vec<_> = all
             .iter()
             .map(|at| (self.site(*at).inspect().version(), self.site(*at).id()))
             .collect();
+
         for key in 0..4 {
             let name = format!("x{key}");
-            if let Some(problem) = all
+            if let Some(violation) = all
                 .iter()
                 .find_map(|at| self.check_retained(*at, key).err())
             {
-                self.problem.get_or_insert(problem);
+                self.violation.get_or_insert(violation);
             }
-            let is_ahead = |one: &Operation| matches!(one.change, Change::Prolong(until, _) | Change::Retain { until, .. } if until > slowest);
-            let is_everywhere = |one: &Operation| {
-                one.frame.is_some_and(|last| {
+
+            let is_ahead = |op: &Operation| match op.change {
+                Change::Prolong(until, _) | Change::Retain { until, .. } => until > slowest,
+                _ => false,
+            };
+            let is_everywhere = |op: &Operation| {
+                op.frame.is_some_and(|last| {
                     versions
                         .iter()
-                        .all(|(version, _)| version.of(one.incarnation) >= last)
+                        .all(|(version, _)| version.of(op.incarnation) >= last)
                 })
             };
             let alive = versions.iter().flat_map(|(version, incarnation)| {
@@ -203,25 +217,27 @@ impl World {
                 .history
                 .0
                 .iter()
-                .filter(|one| one.key == name && !is_everywhere(one));
-            if alive.map(|(_, one)| one).chain(on_the_way).any(is_ahead) {
+                .filter(|op| op.key == name && !is_everywhere(op));
+            if alive.map(|(_, op)| op).chain(on_the_way).any(is_ahead) {
                 continue;
             }
+
             let all_values = self
                 .history
                 .0
                 .iter()
-                .filter(|one| one.key == name && one.value().is_some());
+                .filter(|op| op.key == name && op.value().is_some());
             // A counter has one sum for each incarnation: a step that is on its way can prolong the earlier ones.
-            let is_continued = |one: &Operation| {
+            let is_continued = |op: &Operation| {
                 let later =
-                    |by: &Operation| by.incarnation == one.incarnation && by.value() > one.value();
+                    |by: &Operation| by.incarnation == op.incarnation && by.value() > op.value();
                 key >= 2 && all_values.clone().any(|by| later(by) && !is_everywhere(by))
             };
             let known = all_values
                 .clone()
-                .filter(|one| is_everywhere(one) && !is_continued(one));
+                .filter(|op| is_everywhere(op) && !is_continued(op));
             let known: BTreeSet<usize> = known.filter_map(Operation::value).collect();
+
             let shown: BTreeSet<usize> = all
                 .iter()
                 .flat_map(|at| self.shown_values(*at, key))
@@ -231,11 +247,12 @@ impl World {
         }
     }
 
-    /// Checks the promises once all sites know the same.
+    /// Checks the guarantees once all sites know the same.
     pub(crate) fn check_expiry(&mut self) -> Result<(), String> {
         self.running()
             .into_iter()
             .try_for_each(|site| self.check_fields(site))?;
+
         for key in 0..4 {
             let all: Vec<_> = self
                 .running()
@@ -246,6 +263,7 @@ impl World {
             if let Some(other) = all.iter().find(|other| *other != shown) {
                 return Err(format!("the sites show x{key} = {shown:?} and {other:?}"));
             }
+
             if self.class.event != Event::Expiry {
                 continue;
             }
@@ -260,13 +278,14 @@ impl World {
             self.running()
                 .into_iter()
                 .try_for_each(|at| self.check_retained(at, key))?;
+
             let name = format!("x{key}");
             let all = self
                 .history
                 .0
                 .iter()
                 .enumerate()
-                .filter(|(_, one)| one.key == name)
+                .filter(|(_, op)| op.key == name)
                 .collect::<Vec<_>>();
             check_lost(&all, shown)?;
             check_prolonged(&all, shown, self.now)?;
@@ -277,19 +296,19 @@ impl World {
 
 /// Checks that each missing value was removed, or written before an expiry.
 fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<(), String> {
-    for last in all.iter().filter(|(_, one)| one.is_safe) {
+    for last in all.iter().filter(|(_, op)| op.is_safe) {
         let Some(value) = last.1.value().filter(|value| !shown.contains(value)) else {
             continue;
         };
-        let is_cause = |by: &&(usize, &Operation)| match by.1.change {
-            Change::Clear(_) | Change::Flush => saw(**by, *last),
+        let is_cause = |by: &(usize, &Operation)| match by.1.change {
+            Change::Clear(_) | Change::Flush => saw(*by, *last),
             Change::Prolong(u64::MAX, _) => false,
             // An author who did not know the expiry did not say that it had passed.
-            Change::Prolong(until, _) if saw(*last, **by) => last.1.time < until,
+            Change::Prolong(until, _) if saw(*last, *by) => last.1.time < until,
             Change::Prolong(until, _) => last.1.time - last.1.time % INTERVAL < until,
             _ => false,
         };
-        if all.iter().find(is_cause).is_none() {
+        if !all.iter().any(is_cause) {
             return Err(format!("{value} is lost: {:?}", last.1));
         }
     }
@@ -303,14 +322,15 @@ fn check_prolonged(
     shown: &BTreeSet<usize>,
     now: u64,
 ) -> Result<(), String> {
-    for last in all.iter().filter(|(_, one)| one.is_safe) {
+    for last in all.iter().filter(|(_, op)| op.is_safe) {
         let Change::Prolong(until, values) = &last.1.change else {
             continue;
         };
+
         // A removal repeats an expiry that had passed at its site. Here, a removal can have taken what had prolonged it.
         let repeats = |by: &(usize, &Operation)| {
-            let passed = |one: &Operation| matches!(one.change, Change::Prolong(until, _) if until <= by.1.time);
-            !saw(*last, *by) && all.iter().any(|one| passed(one.1) && saw(*by, *one))
+            let passed = |op: &Operation| matches!(op.change, Change::Prolong(until, _) if until <= by.1.time);
+            !saw(*last, *by) && all.iter().any(|op| passed(op.1) && saw(*by, *op))
         };
         let is_undone = all
             .iter()
@@ -325,15 +345,19 @@ fn check_prolonged(
                 }
                 _ => false,
             });
+
         let is_removed = |value: &usize| {
-            let added = all.iter().find(|(_, one)| one.value() == Some(*value));
+            let added = all.iter().find(|(_, op)| op.value() == Some(*value));
             let mut removals = all
                 .iter()
-                .filter(|(_, one)| matches!(one.change, Change::Clear(_) | Change::Flush));
+                .filter(|(_, op)| matches!(op.change, Change::Clear(_) | Change::Flush));
             added.is_some_and(|added| removals.any(|by| saw(*by, *added)))
         };
         let lost = values.difference(shown).find(|value| !is_removed(value));
-        if let Some(lost) = lost.filter(|_| *until > now + SKEW && !is_undone) {
+        if let Some(lost) = lost
+            && *until > now + SKEW
+            && !is_undone
+        {
             return Err(format!("{lost} was prolonged, and is lost: {:?}", last.1));
         }
     }

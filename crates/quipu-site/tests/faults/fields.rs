@@ -1,5 +1,5 @@
-//! The promise about expiries of hash fields: a field is there until the latest of the expiries that nobody has replaced,
-//! whenever the sites hear of each other.
+//! The guarantee about expiries of hash fields: a field is there until the latest of the expiries that nobody has replaced,
+//! regardless of when the sites exchange their changes.
 //!
 //! Each field of the hash `xh` is written once. The history knows the field `3` as the key `xh3`.
 
@@ -35,12 +35,13 @@ impl World {
             ),
             _ => (format!("HDEL xh {field}"), vec![Change::Clear(None)]),
         };
+
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         if reply == Reply::Integer(1) || reply == Reply::Array(vec![Reply::Integer(1)]) {
             for change in changes {
-                self.note(site, format!("xh{field}"), change, seen.clone());
+                self.record(site, format!("xh{field}"), change, seen.clone());
             }
         }
     }
@@ -48,30 +49,34 @@ impl World {
     /// Checks that a site shows the fields and the expiries that follow from the operations that it knows.
     pub(crate) fn check_fields(&mut self, site: usize) -> Result<(), String> {
         let store = self.site(site).inspect();
-        let (version, incarnation, now) = (store.version(), store.id(), store.now());
+        let version = store.version();
+        let incarnation = store.id();
+        let now = store.now();
+
         for field in 0..self.count_fields() {
             let alive = self
                 .history
                 .alive(&format!("xh{field}"), &version, incarnation);
-            let expiry = |(_, one): &(usize, &Operation)| {
-                if let Change::Prolong(until, _) = one.change {
+            let expiry = |(_, op): &(usize, &Operation)| {
+                if let Change::Prolong(until, _) = op.change {
                     Some(until)
                 } else {
                     None
                 }
             };
-            let has_value = alive.iter().any(|(_, one)| one.value().is_some());
+            let has_value = alive.iter().any(|(_, op)| op.value().is_some());
             let until = alive
                 .iter()
                 .filter_map(expiry)
                 .max()
                 .filter(|until| has_value && *until > now);
+
             // The reply is -2 without a field, and -1 without an expiry.
-            let wanted = until.map_or(-2, u64::cast_signed);
+            let expected = until.map_or(-2, u64::cast_signed);
             let shown = self.call(site, &format!("HPEXPIRETIME xh FIELDS 1 {field}"));
-            if shown != Reply::Array(vec![Reply::Integer(wanted)]) {
+            if shown != Reply::Array(vec![Reply::Integer(expected)]) {
                 return Err(format!(
-                    "s{site} shows the expiry {shown:?} for the field {field}, its history says {wanted}"
+                    "s{site} shows the expiry {shown:?} for the field {field}, its history says {expected}"
                 ));
             }
         }
@@ -83,7 +88,7 @@ impl World {
             .history
             .0
             .iter()
-            .filter(|one| one.key.starts_with("xh"))
+            .filter(|op| op.key.starts_with("xh"))
             .filter_map(Operation::value);
         fields.max().map_or(0, |last| last + 1)
     }

@@ -37,19 +37,19 @@ pub(crate) enum Change {
         time: u64,
         edit: TextEdit,
     },
-    /// Writes a value at a place of a list. An element that was pushed to an end has its value as its place.
+    /// Writes a value at a position of a list. An element that was pushed to an end has its value as its position.
     Element {
-        place: usize,
+        position: usize,
         value: usize,
         end: Option<End>,
     },
-    /// Removes the elements at these places of a list.
+    /// Removes the elements at these positions of a list.
     Take(BTreeSet<usize>),
     /// Adds a value that no other operation adds under the same key.
     Value(usize),
     /// Sets an expiry, with the values that the client saw.
     Prolong(u64, BTreeSet<usize>),
-    /// Notes the expiry that the writer of a value saw.
+    /// Records the expiry that the writer of a value saw.
     Retain {
         value: usize,
         until: u64,
@@ -93,15 +93,15 @@ impl History {
         version: &VersionVector,
         incarnation: ReplicaId,
     ) -> Vec<(usize, &Operation)> {
-        let is_known = |one: &&(usize, &Operation)| match one.1.frame {
-            Some(number) => version.of(one.1.incarnation) >= number,
-            None => one.1.incarnation == incarnation,
+        let is_known = |op: &&(usize, &Operation)| match op.1.frame {
+            Some(number) => version.of(op.1.incarnation) >= number,
+            None => op.1.incarnation == incarnation,
         };
-        let there = self.0.iter().enumerate().filter(|(_, one)| one.key == key);
-        there.filter(|one| is_known(&one)).collect()
+        let there = self.0.iter().enumerate().filter(|(_, op)| op.key == key);
+        there.filter(|op| is_known(&op)).collect()
     }
 
-    /// Returns those that no other known one has removed.
+    /// Returns the known operations on a key that no other known one has removed.
     pub(crate) fn alive(
         &self,
         key: &str,
@@ -109,16 +109,12 @@ impl History {
         incarnation: ReplicaId,
     ) -> Vec<(usize, &Operation)> {
         let known = self.known(key, version, incarnation);
-        let removed = |(at, one): (usize, &Operation)| {
+        let removed = |(at, op): (usize, &Operation)| {
             known
                 .iter()
-                .any(|(by, other)| other.change.covers(&one.change) && saw((*by, other), (at, one)))
+                .any(|(by, other)| other.change.covers(&op.change) && saw((*by, other), (at, op)))
         };
-        known
-            .iter()
-            .filter(|one| !removed(**one))
-            .copied()
-            .collect()
+        known.iter().filter(|op| !removed(**op)).copied().collect()
     }
 
     /// Returns the content of a key as text, and the time from which it is hidden.
@@ -131,13 +127,14 @@ impl History {
         let alive: Vec<&Operation> = self
             .alive(key, version, incarnation)
             .into_iter()
-            .map(|(_, one)| one)
+            .map(|(_, op)| op)
             .collect();
-        let expiry = alive.iter().filter_map(|one| match one.change {
+        let expiry = alive.iter().filter_map(|op| match op.change {
             Change::Expire(expiry) => Some(expiry),
             _ => None,
         });
         let expiry = expiry.max().unwrap_or(NEVER);
+
         let content = match &key[..1] {
             "h" => (0..3)
                 .map(|field| value(&alive, Some(field)))
@@ -150,7 +147,7 @@ impl History {
             "q" => format!("{:?}", elements(&alive)),
             "o" => self.once(key, version, incarnation),
             "s" | "b" => {
-                let members = alive.iter().filter_map(|one| match one.change {
+                let members = alive.iter().filter_map(|op| match op.change {
                     Change::Add(member) => Some(member),
                     _ => None,
                 });
@@ -159,7 +156,7 @@ impl History {
             "l" => long_string(&alive),
             "p" => alive
                 .iter()
-                .filter(|one| matches!(one.change, Change::Sketch(_)))
+                .filter(|op| matches!(op.change, Change::Sketch(_)))
                 .count()
                 .to_string(),
             _ => value(&alive, None),
@@ -178,20 +175,22 @@ impl History {
         let times = self
             .alive(key, version, by)
             .into_iter()
-            .filter_map(|(_, one)| match one.change {
-                Change::Edit { time, .. } => Some(time + u64::from(one.incarnation != by)),
+            .filter_map(|(_, op)| match op.change {
+                Change::Edit { time, .. } => Some(time + u64::from(op.incarnation != by)),
                 _ => None,
             });
         times.fold(now, u64::max)
     }
 
-    /// Returns the place of a value in a list.
-    pub(crate) fn place_of(&self, key: &str, wanted: usize) -> Option<usize> {
+    /// Returns the position of a value in a list.
+    pub(crate) fn position_of(&self, key: &str, expected: usize) -> Option<usize> {
         self.0
             .iter()
-            .filter(|one| one.key == key)
-            .find_map(|one| match one.change {
-                Change::Element { place, value, .. } if value == wanted => Some(place),
+            .filter(|op| op.key == key)
+            .find_map(|op| match op.change {
+                Change::Element {
+                    position, value, ..
+                } if value == expected => Some(position),
                 _ => None,
             })
     }
@@ -204,24 +203,25 @@ impl History {
         incarnation: ReplicaId,
         shown: &[usize],
     ) -> Result<(), String> {
-        let index = |one: &Operation| match one.change {
+        let index = |op: &Operation| match op.change {
             Change::Element { value, end, .. } => {
                 Some((shown.iter().position(|other| *other == value)?, end))
             }
             _ => None,
         };
+
         let alive = self.alive(key, version, incarnation);
-        for one in &alive {
-            let Some((at, Some(end))) = index(one.1) else {
+        for op in &alive {
+            let Some((at, Some(end))) = index(op.1) else {
                 continue;
             };
-            for other in alive.iter().filter(|other| saw(*one, **other)) {
+            for other in alive.iter().filter(|other| saw(*op, **other)) {
                 let is_right =
                     index(other.1).is_none_or(|(seen, _)| (at > seen) == (end == End::Tail));
                 if !is_right {
                     return Err(format!(
                         "{key} = {shown:?} has {:?} on the wrong side of {:?}",
-                        one.1, other.1
+                        op.1, other.1
                     ));
                 }
             }
@@ -239,21 +239,22 @@ impl History {
         until: u64,
     ) -> Option<&Operation> {
         let here = self.alive(key, version, incarnation);
-        let mut longer = self.0.iter().enumerate().filter(|(_, one)| {
-            one.key == key
-                && one.is_safe
-                && matches!(one.change, Change::Expire(expiry) if expiry > until)
-                && one
+        let mut longer = self.0.iter().enumerate().filter(|(_, op)| {
+            op.key == key
+                && op.is_safe
+                && matches!(op.change, Change::Expire(expiry) if expiry > until)
+                && op
                     .frame
-                    .is_some_and(|number| version.of(one.incarnation) < number)
+                    .is_some_and(|number| version.of(op.incarnation) < number)
         });
+
         // A write at the other site may have ended the old expiry there. The longer one is then for that write.
         let extends = |longer: &(usize, &Operation)| {
-            here.iter().any(|one| {
-                one.1.is_content() && saw(*longer, *one) && !self.is_removed(*longer, *one)
-            }) && here
-                .iter()
-                .any(|one| one.1.is_expiry() && !self.is_removed(*longer, *one))
+            here.iter()
+                .any(|op| op.1.is_content() && saw(*longer, *op) && !self.is_removed(*longer, *op))
+                && here
+                    .iter()
+                    .any(|op| op.1.is_expiry() && !self.is_removed(*longer, *op))
         };
         let (_, longer) = longer.find(extends)?;
         Some(longer)
@@ -265,8 +266,8 @@ impl History {
             .0
             .iter()
             .enumerate()
-            .filter(|(_, one)| one.key == old.1.key);
-        others.any(|one| one.1.change.covers(&old.1.change) && saw(by, one) && saw(one, old))
+            .filter(|(_, op)| op.key == old.1.key);
+        others.any(|op| op.1.change.covers(&old.1.change) && saw(by, op) && saw(op, old))
     }
 
     /// Returns a removal of the expired key at another site, if that one had seen content which is alive here.
@@ -278,15 +279,15 @@ impl History {
     ) -> Option<&Operation> {
         let here = self.alive(key, version, incarnation);
         let (_, removal) = self.0.iter().enumerate().find(|removal| {
-            let (_, one) = *removal;
-            one.key == key
-                && one.change == Change::Expired
-                && one
+            let (_, op) = *removal;
+            op.key == key
+                && op.change == Change::Expired
+                && op
                     .frame
-                    .is_some_and(|number| version.of(one.incarnation) < number)
+                    .is_some_and(|number| version.of(op.incarnation) < number)
                 && here
                     .iter()
-                    .any(|one| one.1.is_content() && saw(*removal, *one))
+                    .any(|op| op.1.is_content() && saw(*removal, *op))
         })?;
         Some(removal)
     }
@@ -300,12 +301,12 @@ impl History {
         incarnation: ReplicaId,
     ) -> bool {
         let is_own =
-            |one: &Operation| one.incarnation == incarnation && one.key == key && one.is_expiry();
+            |op: &Operation| op.incarnation == incarnation && op.key == key && op.is_expiry();
         if !self.0.iter().any(is_own) {
             return false;
         }
         let alive = self.alive(key, version, incarnation);
-        alive.iter().any(|(_, one)| is_own(one)) && !alive.iter().any(|(_, one)| one.is_content())
+        alive.iter().any(|(_, op)| is_own(op)) && !alive.iter().any(|(_, op)| op.is_content())
     }
 
     /// Returns true if the next write to the key first removes what is there: it has expired, or has only an expiry.
@@ -342,15 +343,16 @@ impl Operation {
 
 /// Returns the string or field: the latest written value, and all steps.
 pub(crate) fn value(alive: &[&Operation], field: Option<u8>) -> String {
-    let written = alive.iter().filter_map(|one| match one.change {
-        Change::Write(at, value) if at == field => Some((one.time, one.incarnation, value)),
+    let written = alive.iter().filter_map(|op| match op.change {
+        Change::Write(at, value) if at == field => Some((op.time, op.incarnation, value)),
         _ => None,
     });
-    let steps = alive.iter().filter_map(|one| match one.change {
+    let steps = alive.iter().filter_map(|op| match op.change {
         Change::Step(at, by) if at == field => Some(by),
         _ => None,
     });
-    let (written, steps): (_, Vec<i64>) = (written.max(), steps.collect());
+    let written = written.max();
+    let steps: Vec<i64> = steps.collect();
     match written {
         None if steps.is_empty() => "-".to_owned(),
         _ => (written.map_or(0, |(_, _, value)| value) + steps.iter().sum::<i64>()).to_string(),
@@ -361,21 +363,21 @@ pub(crate) fn value(alive: &[&Operation], field: Option<u8>) -> String {
 fn long_string(alive: &[&Operation]) -> String {
     let mut written = None;
     let mut edits = Vec::new();
-    for one in alive {
-        match &one.change {
-            Change::Text(text) => written = written.max(Some((one.time, one.incarnation, text))),
-            Change::Edit { time, edit } => edits.push(((*time, one.incarnation), edit)),
+
+    for op in alive {
+        match &op.change {
+            Change::Text(text) => written = written.max(Some((op.time, op.incarnation, text))),
+            Change::Edit { time, edit } => edits.push(((*time, op.incarnation), edit)),
             _ => {}
         }
     }
     edits.sort_by_key(|(rank, ..)| *rank);
 
-    let edit =
-        |text: Option<String>, (_, edit): (_, &TextEdit)| Some(edit.on(text.unwrap_or_default()));
-    edits
-        .into_iter()
-        .fold(written.map(|(_, _, text)| text.clone()), edit)
-        .unwrap_or_else(|| "-".to_owned())
+    let mut text = written.map(|(_, _, text)| text.clone());
+    for (_, edit) in edits {
+        text = Some(edit.apply_to(text.unwrap_or_default()));
+    }
+    text.unwrap_or_else(|| "-".to_owned())
 }
 
 /// A change of a part of a string.
@@ -403,7 +405,7 @@ impl TextEdit {
     }
 
     /// Returns the edited text.
-    pub(crate) fn on(&self, mut text: String) -> String {
+    pub(crate) fn apply_to(&self, mut text: String) -> String {
         let (from, part) = match self {
             Self::Append(part) => (text.len(), part.clone()),
             Self::Overwrite { from, part } => (*from, part.clone()),
@@ -422,13 +424,16 @@ impl TextEdit {
     }
 }
 
-/// Returns the elements of a list in the order of their places. Of concurrent values at a place, the later is shown.
+/// Returns the elements of a list in the order of their positions. Of concurrent values at a position, the later is shown.
 fn elements(alive: &[&Operation]) -> BTreeSet<usize> {
     let mut shown: BTreeMap<usize, (u64, String, usize)> = BTreeMap::new();
-    for one in alive {
-        if let Change::Element { place, value, .. } = one.change {
-            let new = (one.time, value.to_string(), value);
-            let known = shown.entry(place).or_insert_with(|| new.clone());
+    for op in alive {
+        if let Change::Element {
+            position, value, ..
+        } = op.change
+        {
+            let new = (op.time, value.to_string(), value);
+            let known = shown.entry(position).or_insert_with(|| new.clone());
             *known = new.max(known.clone());
         }
     }
@@ -439,36 +444,35 @@ fn elements(alive: &[&Operation]) -> BTreeSet<usize> {
 fn score(alive: &[&Operation], member: u8) -> String {
     let mut writes: Vec<(u64, bool, i64)> = Vec::new();
     let mut steps = None;
-    for one in alive {
-        match one.change {
-            Change::Write(Some(at), score) if at == member => writes.push((one.time, false, score)),
-            Change::Raise(at, score) if at == member => writes.push((one.time, true, score)),
+    for op in alive {
+        match op.change {
+            Change::Write(Some(at), score) if at == member => writes.push((op.time, false, score)),
+            Change::Raise(at, score) if at == member => writes.push((op.time, true, score)),
             Change::Step(Some(at), by) if at == member => steps = Some(steps.unwrap_or(0) + by),
             _ => {}
         }
     }
     writes.sort_unstable();
-    let written = writes.into_iter().map(|(_, raises, score)| (raises, score));
-    let written = written.reduce(|earlier, (raises, score)| {
-        (raises, if raises { score.max(earlier.1) } else { score })
-    });
-    let scores: Vec<i64> = written
-        .map(|(_, score)| score)
-        .into_iter()
-        .chain(steps)
-        .collect();
-    if scores.is_empty() {
-        "-".to_owned()
-    } else {
-        scores.iter().sum::<i64>().to_string()
+
+    let mut written: Option<i64> = None;
+    for (_, raises, score) in writes {
+        written = match written {
+            Some(previous) if raises => Some(score.max(previous)),
+            _ => Some(score),
+        };
     }
+
+    if written.is_none() && steps.is_none() {
+        return "-".to_owned();
+    }
+    (written.unwrap_or(0) + steps.unwrap_or(0)).to_string()
 }
 
-/// Returns true if the author of one operation had seen the other.
-pub(crate) fn saw((by, one): (usize, &Operation), (at, other): (usize, &Operation)) -> bool {
+/// Returns true if the author of the first operation had seen the second. Each comes with its index in the history.
+pub(crate) fn saw((by, op): (usize, &Operation), (at, other): (usize, &Operation)) -> bool {
     match other.frame {
-        _ if one.incarnation == other.incarnation => at < by,
-        Some(number) => one.seen.of(other.incarnation) >= number,
+        _ if op.incarnation == other.incarnation => at < by,
+        Some(number) => op.seen.of(other.incarnation) >= number,
         None => false,
     }
 }
@@ -496,8 +500,8 @@ impl Change {
                 Self::Raise(at, _),
             )
             | (Self::Remove(member), Self::Add(at)) => member == at,
-            (Self::Element { place, .. }, Self::Element { place: at, .. }) => place == at,
-            (Self::Take(places), Self::Element { place, .. }) => places.contains(place),
+            (Self::Element { position, .. }, Self::Element { position: at, .. }) => position == at,
+            (Self::Take(positions), Self::Element { position, .. }) => positions.contains(position),
             (Self::Raise(member, _), Self::Step(at, _) | Self::Write(at, _)) => {
                 Some(*member) == *at
             }

@@ -5,11 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{Effect, Outcome, Place, Task};
-use quipu_store::{CommandSpec, Database, Mode, Replies, Reply, play};
+use quipu_site::forwarding::{ForwardError, to_owned_args};
+use quipu_site::{Effect, Outcome, Site, Task};
+use quipu_store::{CommandSpec, Replies, Reply, play};
 use serde_bytes::ByteBuf;
 
 use crate::clients::{parts, text};
+use crate::connection::{Connection, Submitted, result_of_blocked};
 use crate::world::World;
 
 /// Largest difference between the clock of a site and the true time, in milliseconds.
@@ -27,7 +29,7 @@ const RELEASE: &str =
 
 /// The elements, tokens and locks that clients have received.
 #[derive(Default)]
-pub(crate) struct Handed {
+pub(crate) struct HomeClients {
     /// The calls that wait for a home.
     waiting: BTreeMap<(ReplicaId, u64), Call>,
     /// The number of entries that were added to the stream.
@@ -46,23 +48,36 @@ pub(crate) struct Handed {
     pub(crate) killed: usize,
 }
 
-impl Handed {
+impl HomeClients {
     /// Returns true if no element can have been put back.
-    fn is_calm(&self) -> bool {
+    fn has_no_put_backs(&self) -> bool {
         self.killed == 0 && self.waiting.values().all(|call| !call.has_left)
     }
 }
 
-struct Call {
+/// A command whose reply is missing.
+pub(crate) struct Call {
     line: String,
     since: u64,
     /// The elements that the client's site showed where the command takes one.
     shown: BTreeSet<String>,
     /// True if the client does not wait any more.
     has_left: bool,
+    /// The connection that has forwarded the command. A blocked client has a request of its own instead.
+    connection: Option<Connection>,
 }
 
 impl Call {
+    pub(crate) fn new(line: &str, since: u64) -> Self {
+        Self {
+            line: line.to_owned(),
+            since,
+            shown: BTreeSet::new(),
+            has_left: false,
+            connection: None,
+        }
+    }
+
     /// Returns true if the client waits for an element.
     fn waits(&self) -> bool {
         self.line.starts_with('B') || self.line.contains("BLOCK")
@@ -74,16 +89,16 @@ impl World {
     pub(crate) fn begin_homes(&mut self) {
         self.skew_clocks();
         self.ask(0, "XGROUP CREATE xs g 0 MKSTREAM", None);
-        self.calm().expect("no fault has happened");
+        self.converge().expect("no fault has happened");
     }
 
     /// Sets clocks that differ.
     pub(crate) fn skew_clocks(&mut self) {
-        for place in &mut self.places {
-            place.lead = self.rng.i64(-SKEW..SKEW);
+        for machine in &mut self.machines {
+            machine.clock_offset = self.rng.i64(-SKEW..SKEW);
         }
         self.now += 20_000;
-        self.calm().expect("no fault has happened");
+        self.converge().expect("no fault has happened");
     }
 
     /// Acknowledges an entry that a consumer has received.
@@ -93,7 +108,7 @@ impl World {
         let is_taken = |id: &&String| {
             values
                 .get(*id)
-                .is_some_and(|value| self.handed.taken.contains(value))
+                .is_some_and(|value| self.home_clients.taken.contains(value))
         };
         if let Some(id) = pending.iter().find(is_taken) {
             let reply = self.call(at, &format!("XACK xs g {id}"));
@@ -122,11 +137,13 @@ impl World {
     fn check_entries(&mut self) -> Result<(), String> {
         self.ask(0, "XREADGROUP GROUP g last STREAMS xs >", None);
         self.end_calls();
-        self.calm()?;
-        let (entries, pending) = (self.entries(0), self.pending(0));
+        self.converge()?;
+
+        let entries = self.entries(0);
+        let pending = self.pending(0);
         let mut entries = entries.into_iter();
         match entries
-            .find(|(id, value)| !self.handed.taken.contains(value) && !pending.contains(id))
+            .find(|(id, value)| !self.home_clients.taken.contains(value) && !pending.contains(id))
         {
             Some((id, value)) => Err(format!("nobody has received {value} with the id {id}")),
             None => Ok(()),
@@ -135,22 +152,25 @@ impl World {
 
     /// Stops a site as its operator does: first it drains its requests, and passes its homes on.
     pub(crate) fn stop_home(&mut self, at: usize) {
-        let (is_drained, killed) = (self.drain(at), self.handed.killed);
+        let is_drained = self.drain(at);
+        let killed = self.home_clients.killed;
+
         let now = self.clocks(at);
-        let heir = self.site(at).hand_over(now);
+        let successor = self.site(at).hand_over(now);
         self.commit(at);
-        if let Some(heir) = heir {
-            self.trace(|| format!("s{at} passes the home to {heir}"));
+        if let Some(successor) = successor {
+            self.trace(|| format!("s{at} passes the home to {successor}"));
         }
+
         self.hand_wal_over(at);
         self.stop(at);
         if is_drained {
-            self.handed.killed = killed;
+            self.home_clients.killed = killed;
         }
         self.trace(|| format!("s{at} stops"));
     }
 
-    /// Executes a command of a client.
+    /// Executes one to three commands of clients.
     pub(crate) fn use_home(&mut self, site: usize) {
         if self.site(site).is_loading() {
             return;
@@ -158,12 +178,13 @@ impl World {
         (0..self.rng.usize(1..4)).for_each(|_| self.call_home(site));
     }
 
+    /// Executes one random command.
     fn call_home(&mut self, site: usize) {
         let line = match self.rng.u8(..48) {
             44.. => return self.count_batch(site),
             36..39 => {
-                self.handed.entries += 1;
-                format!("XADD xs * v g{}", self.handed.entries)
+                self.home_clients.entries += 1;
+                format!("XADD xs * v g{}", self.home_clients.entries)
             }
             39..42 => format!(
                 "XREADGROUP GROUP g c{site} COUNT {} STREAMS xs >",
@@ -172,14 +193,14 @@ impl World {
             42 => format!("XREADGROUP GROUP g c{site} COUNT 1 BLOCK 0 STREAMS xs >"),
             43 => return self.end_entry(site),
             0..4 => {
-                self.handed.added += 1;
-                format!("SADD xq e{}", self.handed.added)
+                self.home_clients.added += 1;
+                format!("SADD xq e{}", self.home_clients.added)
             }
             4..8 => "SPOP xq".to_owned(),
             28..32 => {
-                self.handed.added += 1;
+                self.home_clients.added += 1;
                 let end = if self.rng.bool() { "RPUSH" } else { "LPUSH" };
-                format!("{end} xr{} e{}", self.rng.u8(..2), self.handed.added)
+                format!("{end} xr{} e{}", self.rng.u8(..2), self.home_clients.added)
             }
             32 => format!("LPOP xr{}", self.rng.u8(..2)),
             33 => "BLMOVE xr0 xr1 LEFT RIGHT 0".to_owned(),
@@ -189,16 +210,14 @@ impl World {
                 self.rng.u8(..2)
             ),
             8 => {
-                self.handed.tokens += 1;
-                format!("SET xt{0} t{0}", self.handed.tokens)
+                self.home_clients.tokens += 1;
+                format!("SET xt{0} t{0}", self.home_clients.tokens)
             }
-            9 => format!("GETDEL xt{}", self.rng.usize(..=self.handed.tokens)),
+            9 => format!("GETDEL xt{}", self.rng.usize(..=self.home_clients.tokens)),
             10..18 => {
-                self.handed.clients += 1;
-                let (client, millis) = (
-                    self.handed.clients,
-                    [300, 1_000, 2_000][self.rng.usize(..3)],
-                );
+                self.home_clients.clients += 1;
+                let client = self.home_clients.clients;
+                let millis = [300, 1_000, 2_000][self.rng.usize(..3)];
                 match self.rng.u8(..3) {
                     0 => format!("EVAL {LOCK} 1 xl {client} {millis}"),
                     _ => format!("SET xl {client} PX {millis} NX"),
@@ -207,12 +226,12 @@ impl World {
             18 => return self.release(),
             19..22 => return self.leave(site),
             22..26 => return self.count(site),
-            _ => format!("QUIPU.HOME * s{}", self.rng.usize(..self.places.len())),
+            _ => format!("QUIPU.HOME * s{}", self.rng.usize(..self.machines.len())),
         };
         self.ask(site, &line, None);
     }
 
-    /// A client takes the next number in a transaction that watches it.
+    /// Lets a client take the next number in a transaction that watches it.
     fn count(&mut self, at: usize) {
         let last = match self.call(at, "GET xn") {
             Reply::Bulk(number) => String::from_utf8_lossy(&number).parse().expect("a number"),
@@ -221,12 +240,13 @@ impl World {
         self.ask(at, &format!("SET xn {}", last + 1), Some("xn"));
     }
 
-    /// A holder releases its lock at its own site.
+    /// Lets a holder release its lock at its own site.
     fn release(&mut self) {
-        let Some((client, (site, _))) = self.handed.holders.pop_first() else {
+        let Some((client, (site, _))) = self.home_clients.holders.pop_first() else {
             return;
         };
-        let is_open = self.places[site]
+
+        let is_open = self.machines[site]
             .site
             .as_ref()
             .is_some_and(|site| !site.is_loading());
@@ -239,94 +259,82 @@ impl World {
         }
     }
 
-    /// A client that waits at a site closes its connection.
+    /// Lets a client that waits at a site close its connection, or time out.
     fn leave(&mut self, site: usize) {
         let incarnation = self.site(site).id();
         let mut calls = self
-            .handed
+            .home_clients
             .waiting
             .range_mut((incarnation, 0)..=(incarnation, u64::MAX));
         if let Some(((_, number), call)) = calls.find(|(_, call)| !call.has_left) {
             let number = *number;
             if call.waits() && self.rng.bool() {
-                return self.end_time(site, number);
+                return self.time_out(site, number);
             }
+
             call.has_left = true;
+            let connection = call.connection.take();
             self.trace(|| format!("s{site}: the client of {number} leaves"));
-            self.site(site).abandon(number);
+            match connection {
+                Some(mut connection) => _ = connection.close(self.site(site)),
+                None => self.site(site).abandon(number),
+            }
         }
     }
 
     /// Executes a command where it has to run. If it is a transaction, the key `watched` must not have changed there.
     pub(crate) fn ask(&mut self, at: usize, line: &str, watched: Option<&str>) {
-        let (now, since) = (self.clocks(at), self.now);
+        let now = self.clocks(at);
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let command = CommandSpec::find(&args).expect("the command exists");
-        let shown = self.listed(at, &source_of(line));
         let call = Call {
-            line: line.to_owned(),
-            since,
-            shown,
-            has_left: false,
+            shown: self.listed(at, &source_of(line)),
+            ..Call::new(line, self.now)
         };
+
         let site = self.site(at);
         site.set_trusted_time(now.wall);
-        let place = match watched {
-            Some(key) => site.place_of(key.as_bytes(), Mode::Decisions),
-            None => site.place(Database::STORED, command, &args[1..], false),
-        };
         if command.waits(&args[1..]) {
-            return self.wait(
-                at,
-                call,
-                args.iter().map(|arg| ByteBuf::from(arg.to_vec())).collect(),
-            );
+            return self.wait(at, call, to_owned_args(&args));
         }
-        if site.is_here(&place) {
-            let reply = self.call(at, line);
-            return self.finish_call(at, &call, &reply);
-        }
-        let Place::Home { key, .. } = place else {
-            unreachable!("there is one home")
-        };
-        let args: Vec<_> = args.iter().map(|arg| ByteBuf::from(arg.to_vec())).collect();
-        // Zeros make the home compare versions, as for a large key.
-        let mut digest = |key: &str| {
-            if since % 2 == 0 {
-                [0; 20]
+
+        let mut connection = Connection::default();
+        let submitted = if let Some(key) = watched {
+            // Zeros make the home compare versions, as for a large key.
+            let digest: fn(&mut Site, &[u8]) -> [u8; 20] = if call.since.is_multiple_of(2) {
+                |_, _| [0; 20]
             } else {
-                site.watch_digest(key.as_bytes())
+                Site::watch_digest
+            };
+            connection.send_transaction(site, now, &[line], &[key.as_bytes()], digest)
+        } else {
+            connection.send(site, now, &[line], &[])
+        };
+
+        match submitted {
+            Submitted::Local => {
+                let reply = self.call(at, line);
+                self.finish_call(at, &call, &reply);
             }
-        };
-        let watched = watched.map(|key| vec![(ByteBuf::from(key), digest(key))]);
-        let task = Task {
-            key: ByteBuf::from(key),
-            commands: vec![args],
-            watched,
-            ..Task::default()
-        };
-        self.ask_home(at, call, task);
-    }
-
-    /// Sends the task of a client that takes no element.
-    pub(crate) fn send_task(&mut self, at: usize, line: &str, task: Task) {
-        let call = Call {
-            line: line.to_owned(),
-            since: self.now,
-            shown: BTreeSet::new(),
-            has_left: false,
-        };
-        self.ask_home(at, call, task);
-    }
-
-    fn ask_home(&mut self, at: usize, call: Call, task: Task) {
-        let now = self.clocks(at);
-        let site = self.site(at);
-        if let Ok(number) = site.ask(task, now) {
-            let asked = (site.id(), number);
-            self.trace(|| format!("s{at} asks the home: {} ({number})", call.line));
-            self.handed.waiting.insert(asked, call);
+            Submitted::Forwarded(number) => self.await_home(at, number, call, connection),
+            Submitted::MustWait | Submitted::Rejected => {}
         }
+    }
+
+    /// Records that a connection has forwarded a call as the request with this number.
+    pub(crate) fn await_home(
+        &mut self,
+        at: usize,
+        number: u64,
+        mut call: Call,
+        connection: Connection,
+    ) {
+        self.trace(|| format!("s{at} asks the home: {} ({number})", call.line));
+        call.connection = Some(connection);
+        let incarnation = self.machines[at].incarnation();
+        self.home_clients
+            .waiting
+            .insert((incarnation, number), call);
     }
 
     /// Executes a command that waits for an element.
@@ -342,20 +350,23 @@ impl World {
             commands: vec![args],
             ..Task::default()
         };
+
         match self.site(at).wait(task, now) {
             Ok(reply) => self.finish_call(at, &call, &replayed(&reply)),
             Err(number) => {
                 let incarnation = self.site(at).id();
                 self.trace(|| format!("s{at} waits: {} ({number})", call.line));
-                self.handed.waiting.insert((incarnation, number), call);
+                self.home_clients
+                    .waiting
+                    .insert((incarnation, number), call);
             }
         }
     }
 
-    /// Ends the time of all clients that wait for elements.
-    fn end_waiting(&mut self) {
+    /// Times out all clients that wait for elements.
+    fn time_out_all(&mut self) {
         let calls = self
-            .handed
+            .home_clients
             .waiting
             .iter()
             .filter(|(_, call)| call.waits() && !call.has_left);
@@ -365,51 +376,59 @@ impl World {
                 .into_iter()
                 .find(|at| self.site(*at).id() == incarnation)
             {
-                self.end_time(at, number);
+                self.time_out(at, number);
             }
         }
     }
 
-    /// Ends the time of a client that waits for an element. If the home may have taken one for it, it waits for the answer.
-    fn end_time(&mut self, at: usize, number: u64) {
+    /// Times out a client that waits for an element. If the home may have taken one for it, it waits for the answer.
+    fn time_out(&mut self, at: usize, number: u64) {
         let incarnation = self.site(at).id();
         let is_late = self.site(at).end_waiting(number);
         self.trace(|| format!("s{at}: the time of {number} is over"));
+
         if !is_late {
             self.site(at).abandon(number);
-            if let Some(call) = self.handed.waiting.get_mut(&(incarnation, number)) {
+            if let Some(call) = self.home_clients.waiting.get_mut(&(incarnation, number)) {
                 call.has_left = true;
             }
         }
     }
 
+    /// Passes the outcome of a request to its client.
     pub(crate) fn end_call(&mut self, at: usize, number: u64, outcome: &Outcome) {
         let incarnation = self.site(at).id();
-        let Some(mut call) = self.handed.waiting.remove(&(incarnation, number)) else {
+        let Some(mut call) = self.home_clients.waiting.remove(&(incarnation, number)) else {
             return;
         };
-        match outcome {
-            _ if call.has_left => {
-                self.problem.get_or_insert(format!(
-                    "request {number} of {incarnation} has an answer for nobody"
-                ));
-            }
-            Outcome::Reply(reply) => {
-                self.finish_call(at, &call, &replayed(reply));
-            }
-            Outcome::Refused(_) => {}
-            Outcome::Unknown => {
+        if call.has_left {
+            self.violation.get_or_insert(format!(
+                "request {number} of {incarnation} has an answer for nobody"
+            ));
+            return;
+        }
+
+        let result = match call.connection.take() {
+            Some(mut connection) => connection.finish(number, outcome),
+            None => result_of_blocked(outcome),
+        };
+        match result {
+            Ok(mut replies) => self.finish_call(at, &call, &replies.pop().unwrap_or(Reply::Null)),
+            Err(ForwardError::Indeterminate) => {
                 self.trace(|| format!("s{at}: the client of {number} gives up"));
                 call.has_left = true;
-                self.handed.waiting.insert((incarnation, number), call);
+                self.home_clients
+                    .waiting
+                    .insert((incarnation, number), call);
             }
+            Err(_) => {}
         }
     }
 
     /// Ends the calls of a site that stops.
-    pub(crate) fn drop_calls(&mut self, incarnation: ReplicaId) {
+    pub(crate) fn drop_calls(&mut self, at: usize, incarnation: ReplicaId) {
         let ended = self
-            .handed
+            .home_clients
             .waiting
             .extract_if((incarnation, 0)..=(incarnation, u64::MAX), |_, _| true);
         let takes = |call: &Call| {
@@ -417,27 +436,33 @@ impl World {
                 .iter()
                 .any(|name| call.line.starts_with(name))
         };
-        self.handed.killed += ended.filter(|(_, call)| takes(call)).count();
-        self.handed.killed += self.pipelines.end_incarnation(incarnation);
+        self.home_clients.killed += ended.filter(|(_, call)| takes(call)).count();
+        self.home_clients.killed += self.pipelines.end_incarnation(at, incarnation);
     }
 
-    /// Ends the calls of a site that has loaded a snapshot. It must tell each client that the outcome is unknown.
-    pub(crate) fn end_incarnation(&mut self, incarnation: ReplicaId, effects: &[Effect]) {
+    /// Ends the calls of a site that has loaded a snapshot. It must report to each client that the outcome is unknown.
+    pub(crate) fn end_incarnation(
+        &mut self,
+        at: usize,
+        incarnation: ReplicaId,
+        effects: &[Effect],
+    ) {
         for ((_, number), call) in self
-            .handed
+            .home_clients
             .waiting
             .range((incarnation, 0)..=(incarnation, u64::MAX))
         {
             if !call.has_left && !effects.contains(&Effect::Answer(*number, Outcome::Unknown)) {
-                self.problem.get_or_insert(format!(
+                self.violation.get_or_insert(format!(
                     "request {number} of {incarnation} has no end: {}",
                     call.line
                 ));
             }
         }
-        self.drop_calls(incarnation);
+        self.drop_calls(at, incarnation);
     }
 
+    /// Checks the reply to a call, and records what the client has received.
     fn finish_call(&mut self, at: usize, call: &Call, reply: &Reply) {
         self.trace(|| format!("s{at}: {} -> {reply:?}", call.line));
         let args: Vec<&str> = call.line.split(' ').collect();
@@ -458,15 +483,14 @@ impl World {
                     .flat_map(parts)
                     .filter_map(|entry| parts(entry).pop());
                 let values = entries.filter_map(|texts| text(parts(texts).pop()?));
-                values
-                    .collect::<Vec<_>>()
-                    .iter()
-                    .for_each(|value| self.take(value));
+                for value in values {
+                    self.take(&value);
+                }
             }
-            ("SPOP" | "LPOP", Reply::Null) if self.handed.is_calm() => {
+            ("SPOP" | "LPOP", Reply::Null) if self.home_clients.has_no_put_backs() => {
                 let left = self.listed(at, &source_of(&call.line));
                 if let Some(missed) = call.shown.intersection(&left).next() {
-                    self.problem
+                    self.violation
                         .get_or_insert(format!("nothing was popped, but s{at} shows {missed}"));
                 }
             }
@@ -474,33 +498,36 @@ impl World {
                 self.take(&format!("n{}", args[2]));
             }
             ("SET" | "EVAL", Reply::Status(_)) if args.contains(&"xl") => {
-                let at_client = if args[0] == "SET" { 2 } else { 4 };
+                let client_index = if args[0] == "SET" { 2 } else { 4 };
                 let millis = args
                     .iter()
-                    .skip(at_client + 1)
+                    .skip(client_index + 1)
                     .find_map(|arg| arg.parse::<u64>().ok());
                 let until = call.since + millis.expect("a time");
-                let client = args[at_client].parse().expect("a number");
+                let client = args[client_index].parse().expect("a number");
+
                 let other = self
-                    .handed
+                    .home_clients
                     .holders
                     .iter()
                     .find(|(_, (_, until))| *until > self.now + DRIFT);
-                if let Some((other, _)) = other.filter(|_| until > self.now + DRIFT) {
-                    self.problem
+                if let Some((other, _)) = other
+                    && until > self.now + DRIFT
+                {
+                    self.violation
                         .get_or_insert(format!("{other} and {client} hold the lock"));
                 }
-                self.handed.holders.insert(client, (at, until));
+                self.home_clients.holders.insert(client, (at, until));
                 self.check_token(at, client, call.since);
             }
             _ => {}
         }
     }
 
-    /// Notes that a client has received something that exists once.
+    /// Records that a client has received something that exists once.
     fn take(&mut self, element: &str) {
-        if !self.handed.taken.insert(element.to_owned()) {
-            self.problem
+        if !self.home_clients.taken.insert(element.to_owned()) {
+            self.violation
                 .get_or_insert(format!("{element} is handed out twice"));
         }
     }
@@ -525,6 +552,7 @@ impl World {
         (all, lists)
     }
 
+    /// Advances the time, runs a round at each site, and delivers all messages.
     pub(crate) fn pass(&mut self, millis: u64) {
         self.now += millis;
         self.running().into_iter().for_each(|at| self.round(at));
@@ -534,75 +562,75 @@ impl World {
     /// Waits until all calls have ended.
     fn end_calls(&mut self) {
         for _ in 0..100 {
-            if self.handed.waiting.values().all(|call| call.has_left) {
+            if self.home_clients.waiting.values().all(|call| call.has_left) {
                 break;
             }
             self.pass(200);
         }
     }
 
-    /// Returns a client that waits although there are elements for it.
-    fn neglected(&mut self) -> Option<String> {
+    /// Describes a client that is blocked although there are elements for it.
+    fn starved(&mut self) -> Option<String> {
         let (_, lists) = self.elements(0);
-        let is_neglected = |call: &Call| {
-            let mut sources =
-                call.line
-                    .split(' ')
-                    .skip(1)
-                    .take(if call.line.starts_with("BLMOVE") {
-                        1
-                    } else {
-                        2
-                    });
+        let is_starved = |call: &Call| {
+            let count = if call.line.starts_with("BLMOVE") {
+                1
+            } else {
+                2
+            };
+            let mut sources = call.line.split(' ').skip(1).take(count);
             let has_some = sources.any(|key| !lists[usize::from(key == "xr1")].is_empty());
             call.line.starts_with('B') && !call.has_left && has_some
         };
         let (asked, call) = self
-            .handed
+            .home_clients
             .waiting
             .iter()
-            .find(|(_, call)| is_neglected(call))?;
+            .find(|(_, call)| is_starved(call))?;
         Some(format!("{} ({asked:?}): {lists:?}", call.line))
     }
 
     /// Waits until all calls have ended, and checks that no element is both handed out and there, or neither.
     pub(crate) fn check_homes(&mut self) -> Result<(), String> {
-        self.calm()?;
-        let mut neglected = None;
+        self.converge()?;
+        let mut starved = None;
         for _ in 0..100 {
-            neglected = self.neglected();
-            if neglected.is_none() {
+            starved = self.starved();
+            if starved.is_none() {
                 break;
             }
             self.pass(200);
         }
-        if let Some(call) = neglected {
-            return Err(format!("nobody serves {call}"));
+        if let Some(call) = starved {
+            return Err(format!("no home serves {call}"));
         }
-        self.end_waiting();
+
+        self.time_out_all();
         self.end_calls();
-        self.calm()?;
-        let mut waiting = self.handed.waiting.iter();
+        self.converge()?;
+        let mut waiting = self.home_clients.waiting.iter();
         if let Some(((incarnation, number), call)) = waiting.find(|(_, call)| !call.has_left) {
             return Err(format!(
                 "request {number} of {incarnation} has no end: {}",
                 call.line
             ));
         }
+
         self.check_entries()?;
         self.check_batches()?;
         let (left, _) = self.elements(0);
-        if let Some(element) = left.intersection(&self.handed.taken).next() {
+        if let Some(element) = left.intersection(&self.home_clients.taken).next() {
             return Err(format!("{element} is handed out, and still there"));
         }
-        let all = (1..=self.handed.added).map(|number| format!("e{number}"));
+
+        let all = (1..=self.home_clients.added).map(|number| format!("e{number}"));
         let lost: Vec<String> = all
-            .filter(|element| !left.contains(element) && !self.handed.taken.contains(element))
+            .filter(|element| !left.contains(element) && !self.home_clients.taken.contains(element))
             .collect();
-        if lost.len() > self.handed.killed {
+        if lost.len() > self.home_clients.killed {
             return Err(format!(
                 "{lost:?} are lost, and {} calls were killed",
-                self.handed.killed
+                self.home_clients.killed
             ));
         }
         Ok(())
@@ -617,9 +645,10 @@ fn source_of(line: &str) -> String {
         })
 }
 
+/// Decodes a recorded reply.
 pub(crate) fn replayed(reply: &[u8]) -> Reply {
     let mut replies = Replies::default();
     play(reply, &mut replies);
-    // The reply to a client whose time was over is empty.
+    // The reply to a client that has timed out is empty.
     replies.take().pop().unwrap_or(Reply::Null)
 }

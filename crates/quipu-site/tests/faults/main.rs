@@ -8,6 +8,7 @@ mod batches;
 mod classes;
 mod clients;
 mod clock;
+mod connection;
 mod disk;
 mod expiry;
 mod failover;
@@ -36,11 +37,12 @@ use classes::{CLASSES, Class, Clients, Event, run};
 const fn default_seeds(class: Class) -> u64 {
     match (class.clients, class.event) {
         (Clients::Strong | Clients::Pipelines, Event::Stop) => 6,
-        (Clients::Strong | Clients::Pipelines, _) => 20,
+        (Clients::Strong | Clients::Pipelines | Clients::MixedPipelines, _) => 20,
         _ => 200,
     }
 }
 
+/// Returns an environment variable, unless it is empty.
 fn setting(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
@@ -64,13 +66,15 @@ fn search(test: &str, name: &str) {
         .clone()
         .filter_map(|seed| Some((seed, run(class, seed, None).err()?)))
         .collect();
+
     let Some((seed, first)) = failed.first() else {
         return;
     };
+
     // The first line of a failure names its seed.
     let others: Vec<&str> = failed[1..]
         .iter()
-        .filter_map(|(_, one)| one.lines().next())
+        .filter_map(|(_, failure)| failure.lines().next())
         .collect();
     panic!(
         "{} of {} seeds fail. To replay the first: QUIPU_SEED={seed} cargo test -p quipu-site --test faults -- --exact \
@@ -108,7 +112,7 @@ mod class {
         messages: "lost, repeated and reordered messages",
         kills: "killed processes and partitions",
         power_cuts: "power cuts: lost tail, torn record",
-        damage: "damaged records",
+        corruption: "corrupt records",
         backups: "restored old directories",
         twins: "copied directories that run twice",
         absence: "long absence of a forgotten site",
@@ -131,6 +135,7 @@ mod class {
         strong_and_stops: "strong mode and clean stops",
         pipelines: "pipelines and killed processes",
         pipelines_and_stops: "pipelines and clean stops",
+        mixed_pipelines: "pipelines with local commands",
         stocks: "stocks, partitions and killed processes",
         stocks_and_power: "stocks and power cuts",
         stocks_and_backups: "stocks and restored old directories",
@@ -143,6 +148,6 @@ mod class {
         shared_log_and_no_disks: "a shared log and sites without disks",
         shared_log_and_patches: "a shared log and patches",
         shared_log_and_links: "sites that change from links to a shared log and back",
-        everything: "everything but damage",
+        everything: "everything but corruption",
     }
 }

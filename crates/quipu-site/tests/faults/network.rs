@@ -28,12 +28,13 @@ impl World {
     }
 
     pub(crate) fn send(&mut self, from: usize, to: usize, message: Vec<u8>) {
-        let name = self.places[from].name.clone();
+        let name = self.machines[from].name.clone();
         let message = match self.sabotage {
-            Some(sabotage) => sabotage.falsify(message, &name),
+            Some(sabotage) => sabotage.tamper(message, &name),
             None => Some(message),
         };
         let Some(message) = message else { return };
+
         let is_snapshot = is_of_snapshot(&message);
         if self.cuts.contains(&(from, to)) {
             if is_snapshot {
@@ -44,8 +45,9 @@ impl World {
         if let Some(delay) = self.delays.get_mut(&(from, to)) {
             return delay.messages.push(message);
         }
+
         // A snapshot needs a connection that keeps order, as TCP does.
-        if self.class.loses && !is_snapshot {
+        if self.class.loses_messages && !is_snapshot {
             if self.rng.u8(..8) == 0 {
                 return;
             }
@@ -69,18 +71,22 @@ impl World {
                     .map(|message| (from, to, message)),
             );
         }
+
         if self.network.is_empty() || self.rng.bool() {
             return self.serve_shared_log() || !self.network.is_empty();
         }
+
         let mut at = self.rng.usize(..self.network.len());
         let (from, to, _) = self.network[at];
         let is_snapshot = is_of_snapshot(&self.network[at].2);
-        if !self.class.loses || is_snapshot {
+        if !self.class.loses_messages || is_snapshot {
             let is_next = |(one, other, message): &(usize, usize, Vec<u8>)| {
-                (*one, *other) == (from, to) && (!self.class.loses || is_of_snapshot(message))
+                (*one, *other) == (from, to)
+                    && (!self.class.loses_messages || is_of_snapshot(message))
             };
             at = self.network.iter().position(is_next).unwrap_or(at);
         }
+
         let (from, to, message) = self.network.remove(at);
         if self.cuts.contains(&(from, to)) {
             if is_of_snapshot(&message) {
@@ -88,12 +94,13 @@ impl World {
             }
             return true;
         }
-        let name = NodeName::new(&self.places[from].name);
+
+        let name = NodeName::new(&self.machines[from].name);
         if let Some(Message::Frame(frame) | Message::SnapshotHead(frame)) =
             Message::decode(&message)
-            && frame.first() > Some(&self.places[to].format)
+            && frame.first() > Some(&self.machines[to].format)
         {
-            self.problem
+            self.violation
                 .get_or_insert(format!("s{to} cannot read what s{from} sends"));
         }
         self.step(to, Input::Received(name, &message));

@@ -20,7 +20,8 @@ impl World {
 
     /// Changes a counter whose steps have ids. The number follows from the id, as with clients that repeat a command.
     fn count_once(&mut self, site: usize) {
-        let (key, id) = (format!("o{}", self.rng.u8(..2)), self.rng.u8(..12));
+        let key = format!("o{}", self.rng.u8(..2));
+        let id = self.rng.u8(..12);
         let by = i64::from(id) + 1;
         let (command, change) = match self.rng.u8(..16) {
             0 => (format!("DEL {key}"), Change::Clear(None)),
@@ -34,18 +35,20 @@ impl World {
                 Change::Once(id, by),
             ),
         };
+
         let seen = self.site(site).inspect().version();
         let before = self.call(site, &format!("GET {key}"));
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
-        // Only a new id changes the value. Sites of an earlier release know no ids.
+
+        // Only a new id changes the value. Sites of a legacy release know no ids.
         let is_done = match change {
             Change::Once(..) => reply != Reply::Integer(number(&before)),
             Change::Clear(_) => reply != Reply::Integer(0),
             _ => true,
         };
         if is_done && !matches!(reply, Reply::Error(_)) {
-            self.note(site, key, change, seen);
+            self.record(site, key, change, seen);
         }
     }
 }
@@ -65,52 +68,45 @@ impl History {
         incarnation: ReplicaId,
     ) -> String {
         let alive = self.alive(key, version, incarnation);
-        let places: BTreeSet<usize> = alive.iter().map(|(at, _)| *at).collect();
+        let alive_indexes: BTreeSet<usize> = alive.iter().map(|(at, _)| *at).collect();
         let known = self.known(key, version, incarnation);
-        let is_flushed = |one: &&(usize, &Operation)| {
+        let is_flushed = |op: &&(usize, &Operation)| {
             known
                 .iter()
-                .any(|other| other.1.change == Change::Flush && saw(*other, **one))
+                .any(|other| other.1.change == Change::Flush && saw(*other, **op))
         };
+
         let mut counted: BTreeMap<u8, Vec<Counted<'_>>> = BTreeMap::new();
-        for one in known.iter().filter(|one| !is_flushed(one)) {
-            if let Change::Once(id, by) = one.1.change {
+        for op in known.iter().filter(|op| !is_flushed(op)) {
+            if let Change::Once(id, by) = op.1.change {
                 let earlier = counted.entry(id).or_default();
-                // Whoever counts an id that it has seen had forgotten it, because its time was over.
-                let seen = earlier.iter().filter(|other| saw(*one, other.operation));
+                // A site that counts an id again has forgotten it, because the id has expired.
+                let seen = earlier.iter().filter(|other| saw(*op, other.operation));
                 let round = seen.map(|other| other.round + 1).max().unwrap_or(0);
                 earlier.push(Counted {
-                    operation: *one,
+                    operation: *op,
                     round,
                     by,
                 });
             }
         }
+
         let mut rounds = BTreeMap::new();
-        for (
-            id,
-            Counted {
-                operation,
-                round,
-                by,
-            },
-        ) in counted
-            .iter()
-            .flat_map(|(id, all)| all.iter().map(move |one| (id, one)))
-        {
-            let sum = rounds.entry((id, round)).or_insert(*by);
-            *sum = if places.contains(&operation.0) {
-                *sum
-            } else {
-                0
-            };
+        for (id, steps) in &counted {
+            for step in steps {
+                let sum = rounds.entry((id, step.round)).or_insert(step.by);
+                if !alive_indexes.contains(&step.operation.0) {
+                    *sum = 0;
+                }
+            }
         }
-        let others: Vec<&Operation> = alive.iter().map(|(_, one)| *one).collect();
+
+        let others: Vec<&Operation> = alive.iter().map(|(_, op)| *op).collect();
         let rest = value(&others, None).parse::<i64>();
         if rest.is_err()
             && !others
                 .iter()
-                .any(|one| matches!(one.change, Change::Once(..)))
+                .any(|op| matches!(op.change, Change::Once(..)))
         {
             return "-".to_owned();
         }

@@ -1,7 +1,7 @@
 //! A checker for histories of append-only logs.
 //!
 //! Every append adds a unique value, so the final content of a log shows the order in which the appends ran.
-//! The reply to an append or a read shows its place in that order. No search is needed.
+//! The reply to an append or a read shows its position in that order. No search is needed.
 
 /// An append or a read, with the steps of the run at which it began and ended.
 #[derive(Debug)]
@@ -39,8 +39,8 @@ impl Access {
         }
     }
 
-    /// Returns the place of this access in the order of a log, if it has one. Reads lie between appends.
-    fn place(&self, log: &[usize]) -> Option<usize> {
+    /// Returns the position of this access in the order of a log, if it has one. Reads lie between appends.
+    fn position(&self, log: &[usize]) -> Option<usize> {
         match &self.completion {
             Completion::Read { values, .. } => Some(2 * values.len()),
             _ => log
@@ -75,21 +75,22 @@ pub(crate) fn check_at_most_once(history: &[&Access], log: &[usize]) -> Result<(
 pub(crate) fn check_linearizable(history: &[&Access], log: &[usize]) -> Result<(), String> {
     for (index, access) in history.iter().enumerate() {
         let fits = match &access.completion {
-            Completion::Appended { length, .. } => access.place(log) == Some(2 * length - 1),
+            Completion::Appended { length, .. } => access.position(log) == Some(2 * length - 1),
             Completion::Read { values, .. } => log.starts_with(values),
             Completion::Unknown | Completion::Refused => true,
         };
         if !fits {
             return Err(format!("{access:?} contradicts the final order {log:?}"));
         }
-        let Some(place) = access.place(log) else {
+
+        let Some(position) = access.position(log) else {
             continue;
         };
         let must_precede = |earlier: &&&Access| {
             earlier.precedes(access) || earlier.connection == access.connection
         };
         let mut earlier = history[..index].iter().filter(must_precede);
-        if let Some(earlier) = earlier.find(|earlier| earlier.place(log) > Some(place)) {
+        if let Some(earlier) = earlier.find(|earlier| earlier.position(log) > Some(position)) {
             return Err(format!("{access:?} ran before {earlier:?}: {log:?}"));
         }
     }

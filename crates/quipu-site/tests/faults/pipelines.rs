@@ -3,16 +3,17 @@
 //! This order relies on links that lose nothing until they end, as TCP connections do. So messages are delayed here,
 //! links end and sites stop, but no single message is lost. `order.rs` checks the history.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{Outcome, Task};
+use quipu_site::forwarding::ForwardError;
+use quipu_site::{Outcome, Site};
+use quipu_store::{Mode, Replies, Reply};
 
-use quipu_store::{Mode, Replies, Reply, play};
-use serde_bytes::ByteBuf;
-
+use crate::classes::Clients;
 use crate::clients::text;
-use crate::strong::{LIST, STRING, values};
+use crate::connection::{Connection, Submitted};
+use crate::strong::{LIST, STRING, read_command, values};
 use crate::world::World;
 
 /// A list from which clients pop.
@@ -21,19 +22,33 @@ const QUEUE: &str = "xs:queue";
 /// Appends to a list. Arguments end with spaces, so the script has none.
 const APPEND: &str = "return\tredis.call('RPUSH',KEYS[1],ARGV[1])";
 
+/// The number of waiting commands at which a client sends no further ones.
+const MAX_INPUT: usize = 6;
+
 /// The connections of all sites, and the elements of their queue.
 #[derive(Default)]
 pub(crate) struct Pipelines {
-    /// The number of the open connection at each site.
-    connections: BTreeMap<usize, usize>,
+    /// The open connection at each site.
+    clients: BTreeMap<usize, Client>,
     closed: usize,
-    /// The commands of each request whose client waits.
-    open: BTreeMap<(ReplicaId, u64), Vec<Command>>,
     /// The number of pops of each incarnation whose replies no client has received.
     unanswered_pops: BTreeMap<ReplicaId, usize>,
     pushes: usize,
     acknowledged: BTreeSet<usize>,
     popped: Vec<usize>,
+}
+
+/// The client of one connection.
+#[derive(Default)]
+struct Client {
+    id: usize,
+    connection: Connection,
+    /// The commands that have not been forwarded or run.
+    input: VecDeque<(Command, String)>,
+    /// The commands of each request whose result has not been taken.
+    open: BTreeMap<u64, Vec<Command>>,
+    /// The latest reply to [`Command::Increment`].
+    count: i64,
 }
 
 /// The purpose of a command in a pipeline.
@@ -43,19 +58,28 @@ enum Command {
     Access(usize),
     Push(usize),
     Pop,
+    /// A local command, which increments a counter that only this connection uses.
+    Increment,
+}
+
+impl Client {
+    fn new(id: usize) -> Self {
+        Self {
+            id,
+            ..Self::default()
+        }
+    }
 }
 
 impl Pipelines {
-    fn requests_of(&self, incarnation: ReplicaId) -> Vec<u64> {
-        self.open
-            .range((incarnation, 0)..=(incarnation, u64::MAX))
-            .map(|((_, number), _)| *number)
-            .collect()
+    fn client(&mut self, at: usize) -> &mut Client {
+        self.clients.entry(at).or_insert_with(|| Client::new(at))
     }
 
-    /// Forgets the clients of an incarnation that ends. Returns the number of elements that can be lost with it.
-    pub(crate) fn end_incarnation(&mut self, incarnation: ReplicaId) -> usize {
-        self.open.retain(|(asker, _), _| *asker != incarnation);
+    /// Forgets the requests of an incarnation that ends. Returns the number of elements that can be lost with it.
+    pub(crate) fn end_incarnation(&mut self, at: usize, incarnation: ReplicaId) -> usize {
+        let client = self.client(at);
+        *client = Client::new(client.id);
         self.unanswered_pops.remove(&incarnation).unwrap_or(0)
     }
 }
@@ -66,7 +90,8 @@ impl World {
         if self.site(at).is_loading() {
             return;
         }
-        let other = self.rng.usize(..self.places.len());
+
+        let other = self.rng.usize(..self.machines.len());
         match self.rng.u8(..32) {
             0..18 => self.send_requests(at),
             18..20 => self.close_connection(at),
@@ -78,11 +103,7 @@ impl World {
                 let millis = [300, 1_500, 12_000][self.rng.usize(..3)];
                 self.delay(at, other, millis);
             }
-            28 if self
-                .pipelines
-                .requests_of(self.places[at].incarnation())
-                .is_empty() =>
-            {
+            28 if !self.must_wait(at, "SCRIPT FLUSH") => {
                 self.trace(|| format!("s{at} flushes its scripts"));
                 self.script_command(at, &[b"FLUSH"]);
             }
@@ -101,55 +122,107 @@ impl World {
         }
     }
 
+    /// Adds some commands to the input of a site's connection, and runs the input.
     fn send_request(&mut self, at: usize) {
         self.set_time(at);
-        let (now, incarnation) = (self.clocks(at), self.places[at].incarnation());
-        let place = self.site(at).place_of(LIST.as_bytes(), Mode::Strong);
-        let is_here = self.site(at).is_here(&place);
-        // At the home, a connection waits for the results of the requests that it sent before a move.
-        if self.site(at).is_loading()
-            || is_here && !self.pipelines.requests_of(incarnation).is_empty()
-        {
+        if self.site(at).is_loading() {
             return;
         }
-        let (commands, lines): (Vec<Command>, Vec<String>) = (0..self.rng.usize(1..4))
-            .map(|_| self.draw_command(at, !is_here))
-            .unzip();
-        let pops = commands
-            .iter()
-            .filter(|command| matches!(command, Command::Pop))
-            .count();
-        *self
-            .pipelines
-            .unanswered_pops
-            .entry(incarnation)
-            .or_default() += pops;
-        if is_here {
-            let replies = lines.iter().map(|line| self.call(at, line)).collect();
-            return self.take_replies(at, &commands, replies);
-        }
-        let args = lines
-            .iter()
-            .map(|line| line.split(' ').map(ByteBuf::from).collect())
-            .collect();
-        match self.site(at).ask(
-            Task {
-                key: ByteBuf::from(LIST),
-                commands: args,
-                ..Task::default()
-            },
-            now,
-        ) {
-            Ok(number) => {
-                self.trace(|| format!("s{at} asks the home: {} ({number})", lines.join(", ")));
-                self.pipelines.open.insert((incarnation, number), commands);
+        if self.class.clients == Clients::MixedPipelines {
+            if self.pipelines.client(at).input.len() < MAX_INPUT {
+                self.draw_commands(at, false);
             }
-            Err(_) => self.refuse_commands(&commands),
+            return self.run_input(at);
+        }
+
+        // At the home, a connection waits for the results of the requests that it sent before a move.
+        let place = self.site(at).place_of(LIST.as_bytes(), Mode::Strong);
+        let is_home = self.site(at).is_here(&place);
+        if is_home && self.must_wait(at, &read_command(LIST)) {
+            return;
+        }
+        self.draw_commands(at, !is_home);
+        self.run_input(at);
+
+        // This client gives up the commands that would have to wait.
+        let waiting = self.pipelines.client(at).input.drain(..);
+        let waiting: Vec<Command> = waiting.map(|(command, _)| command).collect();
+        self.refuse_commands(&waiting);
+    }
+
+    /// Runs or forwards the commands in the input of a site's connection, until one has to wait.
+    fn run_input(&mut self, at: usize) {
+        let now = self.clocks(at);
+        let mut local = Vec::new();
+        let mut replies = Vec::new();
+        let mut forwarded = Vec::new();
+        let mut forwarded_lines = Vec::new();
+
+        while let Some((command, line)) = self.pipelines.client(at).input.pop_front() {
+            let (client, site) = self.client_and_site(at);
+            let later: Vec<&str> = client.input.iter().map(|(_, line)| line.as_str()).collect();
+            match client.connection.submit(site, now, &line, &later) {
+                Submitted::Local => {
+                    local.push(command);
+                    replies.push(self.call(at, &line));
+                }
+                Submitted::Forwarded(()) => {
+                    forwarded.push(command);
+                    forwarded_lines.push(line);
+                }
+                Submitted::Rejected => self.refuse_commands(&[command]),
+                Submitted::MustWait => {
+                    client.input.push_front((command, line));
+                    break;
+                }
+            }
+        }
+
+        let (client, site) = self.client_and_site(at);
+        if let Some(number) = client.connection.flush(site, now) {
+            client.open.insert(number, forwarded);
+            self.trace(|| {
+                format!(
+                    "s{at} asks the home: {} ({number})",
+                    forwarded_lines.join(", ")
+                )
+            });
+        }
+        self.take_replies(at, &local, replies);
+    }
+
+    fn must_wait(&mut self, at: usize, line: &str) -> bool {
+        let (client, site) = self.client_and_site(at);
+        client.connection.must_wait(site, line)
+    }
+
+    fn client_and_site(&mut self, at: usize) -> (&mut Client, &mut Site) {
+        let site = self.machines[at].site.as_mut().expect("the site runs");
+        (self.pipelines.client(at), site)
+    }
+
+    /// Adds one to three random commands to the input of a site's connection.
+    fn draw_commands(&mut self, at: usize, may_be_script: bool) {
+        let incarnation = self.machines[at].incarnation();
+        for _ in 0..self.rng.usize(1..4) {
+            let (command, line) = self.draw_command(at, may_be_script);
+            if matches!(command, Command::Pop) {
+                *self
+                    .pipelines
+                    .unanswered_pops
+                    .entry(incarnation)
+                    .or_default() += 1;
+            }
+            self.pipelines.client(at).input.push_back((command, line));
         }
     }
 
     fn draw_command(&mut self, at: usize, may_be_script: bool) -> (Command, String) {
-        let connection = *self.pipelines.connections.entry(at).or_insert(at);
+        let connection = self.pipelines.client(at).id;
+        if self.class.clients == Clients::MixedPipelines && self.rng.u8(..3) == 0 {
+            return (Command::Increment, format!("INCR xi{connection}"));
+        }
+
         let kind = self.rng.u8(..12);
         match kind {
             0..2 => {
@@ -190,24 +263,20 @@ impl World {
 
     /// Closes the connection of a site without waiting for its replies. The next commands use a new one.
     fn close_connection(&mut self, at: usize) {
-        let incarnation = self.places[at].incarnation();
         self.trace(|| format!("s{at}: the client leaves"));
-        for number in self.pipelines.requests_of(incarnation).into_iter().rev() {
-            self.pipelines.open.remove(&(incarnation, number));
-            self.site(at).abandon(number);
-        }
+        let (client, site) = self.client_and_site(at);
+        client.connection.close(site);
         self.replace_connection(at);
     }
 
     /// Gives the next commands at a site a new connection.
     pub(crate) fn replace_connection(&mut self, at: usize) {
         self.pipelines.closed += 1;
-        self.pipelines
-            .connections
-            .insert(at, self.places.len() + self.pipelines.closed);
+        let id = self.machines.len() + self.pipelines.closed;
+        self.pipelines.clients.insert(at, Client::new(id));
     }
 
-    /// Moves the home between the two other sites and back, before this site hears of it. Its client keeps sending.
+    /// Moves the home between the two other sites and back, before this site learns of it. Its client keeps sending.
     fn move_and_return(&mut self, at: usize) {
         let mut others = [(at + 1) % 3, (at + 2) % 3];
         if self.open_sites().len() < 3 {
@@ -216,6 +285,7 @@ impl World {
         if !self.site(others[0]).home_map().has_own() {
             others.reverse();
         }
+
         for other in others {
             self.delay(other, at, 500);
         }
@@ -230,18 +300,29 @@ impl World {
 
     /// Passes the outcome of a request to its connection. Returns false if the request has none.
     pub(crate) fn end_pipelined(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
-        let request = (self.places[at].incarnation(), number);
-        let Some(commands) = self.pipelines.open.remove(&request) else {
+        if !self
+            .pipelines
+            .client(at)
+            .connection
+            .on_outcome(number, outcome)
+        {
             return false;
-        };
-        match outcome {
-            Outcome::Reply(result) => {
-                let mut replies = Replies::default();
-                play(result, &mut replies);
-                self.take_replies(at, &commands, replies.take());
+        }
+
+        while let Some((number, result)) = self.pipelines.client(at).connection.take_result() {
+            let commands = self
+                .pipelines
+                .client(at)
+                .open
+                .remove(&number)
+                .expect("the request is open");
+            match result {
+                Ok(replies) => self.take_replies(at, &commands, replies),
+                Err(ForwardError::Indeterminate) => {
+                    self.trace(|| format!("s{at}: request {number} times out"));
+                }
+                Err(_) => self.refuse_commands(&commands),
             }
-            Outcome::Refused(_) => self.refuse_commands(&commands),
-            Outcome::Unknown => self.trace(|| format!("s{at}: request {number} times out")),
         }
         true
     }
@@ -256,22 +337,35 @@ impl World {
 
     fn take_replies(&mut self, at: usize, commands: &[Command], replies: Vec<Reply>) {
         if replies.len() != commands.len() {
-            self.problem.get_or_insert(format!(
+            self.violation.get_or_insert(format!(
                 "{} commands get the replies {replies:?}",
                 commands.len()
             ));
         }
+
         for (command, reply) in commands.iter().zip(replies) {
             match *command {
                 Command::Access(index) => self.reply_to_access(at, index, reply),
                 Command::Push(element) => _ = self.pipelines.acknowledged.insert(element),
                 Command::Pop => {
-                    let incarnation = self.places[at].incarnation();
+                    let incarnation = self.machines[at].incarnation();
                     self.pipelines
                         .unanswered_pops
                         .entry(incarnation)
                         .and_modify(|count| *count -= 1);
                     self.pipelines.popped.extend(values(reply));
+                }
+                Command::Increment => {
+                    let client = self.pipelines.client(at);
+                    let previous = client.count;
+                    if let Reply::Integer(count) = reply
+                        && count > previous
+                    {
+                        client.count = count;
+                    } else {
+                        self.violation
+                            .get_or_insert(format!("s{at} counts {reply:?} after {previous}"));
+                    }
                 }
             }
         }
@@ -280,9 +374,12 @@ impl World {
     /// Checks the order of all commands, and that each element was popped once or is still in the queue.
     pub(crate) fn check_pipelines(&mut self) -> Result<(), String> {
         self.check_logs()?;
-        if let Some((request, _)) = self.pipelines.open.first_key_value() {
-            return Err(format!("the client of {request:?} gets no answer"));
+        for (at, client) in &self.pipelines.clients {
+            if let Some(number) = client.connection.oldest_request() {
+                return Err(format!("request {number} of s{at} gets no answer"));
+            }
         }
+
         let mut found = BTreeSet::new();
         let left = values(self.call(0, &format!("LRANGE {QUEUE} 0 -1")));
         if let Some(element) = left
@@ -292,11 +389,12 @@ impl World {
         {
             return Err(format!("the element {element} exists twice"));
         }
+
         let lost: Vec<_> = self.pipelines.acknowledged.difference(&found).collect();
-        if lost.len() > self.handed.killed {
+        if lost.len() > self.home_clients.killed {
             return Err(format!(
                 "{lost:?} are lost, and {} pops were killed",
-                self.handed.killed
+                self.home_clients.killed
             ));
         }
         Ok(())

@@ -14,13 +14,16 @@ impl World {
             .into_iter()
             .find(|at| self.site(*at).home_map().has_own())
             .unwrap_or(any);
-        if self.places[site].backup.is_none() {
+        if self.machines[site].backup.is_none() {
             return self.restore(site);
         }
-        let (ahead, behind) = ((site + 1) % 3, (site + 2) % 3);
+
+        let ahead = (site + 1) % 3;
+        let behind = (site + 2) % 3;
         if self.open_sites().len() < 3 {
             return;
         }
+
         self.isolate(behind);
         (0..3).for_each(|_| self.use_home(site));
         (0..5).for_each(|_| self.pass(200));
@@ -28,6 +31,7 @@ impl World {
         let version = self.site(site).inspect().version();
         let is_kept = self.site(ahead).inspect().version().includes(&version);
         self.cuts.clear();
+
         if is_kept {
             self.isolate(ahead);
             self.restore(site);
@@ -37,7 +41,7 @@ impl World {
     }
 
     fn isolate(&mut self, site: usize) {
-        for other in (0..self.places.len()).filter(|other| *other != site) {
+        for other in (0..self.machines.len()).filter(|other| *other != site) {
             self.cuts.extend([(site, other), (other, site)]);
             self.unlink(site, other);
         }
@@ -49,19 +53,20 @@ impl World {
             return;
         }
         let Reply::Integer(token) = self.call(at, "QUIPU.FENCE xl") else {
-            self.problem
+            self.violation
                 .get_or_insert(format!("{client} holds the lock without a token"));
             return;
         };
+
         if let Some((_, earlier)) = self
-            .handed
+            .home_clients
             .fences
             .iter()
             .find(|(time, other)| *time < since && *other >= token)
         {
-            self.problem
+            self.violation
                 .get_or_insert(format!("{client} gets the token {token} after {earlier}"));
         }
-        self.handed.fences.push((self.now, token));
+        self.home_clients.fences.push((self.now, token));
     }
 }

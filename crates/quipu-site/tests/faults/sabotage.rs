@@ -1,6 +1,6 @@
-//! Worlds that break a promise on which the machine relies, and how soon the search finds a loss then.
+//! Runs that violate an assumption of the state machine. The search must find a loss in each.
 //!
-//! The rules of the machine itself are removed by patches in `museum/`.
+//! The rules of the state machine itself are removed by patches in `museum/`.
 
 use quipu_crdt::ReplicaId;
 use quipu_site::{Message, SteadyTime};
@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 
 use crate::classes::{CLASSES, run};
 
-/// A promise that the world breaks.
+/// An assumption that the simulator violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sabotage {
     /// A start writes under the same incarnation as the previous one.
@@ -16,10 +16,10 @@ pub(crate) enum Sabotage {
     /// A write is acknowledged before it is durable.
     AcknowledgesEarly,
     /// Records are read although their checksum is wrong.
-    MendsChecksums,
+    IgnoresChecksums,
     /// The WAL is shortened although a member still needs it.
     DropsWal,
-    /// The other site never hears which of its heartbeats have arrived, so that lost frames are not sent again.
+    /// The other site never learns which of its heartbeats have arrived, so that lost frames are not sent again.
     HidesArrivals,
     /// Frames of other sites are not passed on.
     DropsPassedOn,
@@ -41,7 +41,7 @@ const SABOTAGES: [(Sabotage, &str, u64); 8] = [
         "power cuts: lost tail, torn record",
         300,
     ),
-    (Sabotage::MendsChecksums, "damaged records", 300),
+    (Sabotage::IgnoresChecksums, "corrupt records", 300),
     (Sabotage::DropsWal, "partitions", 300),
     (
         Sabotage::HidesArrivals,
@@ -57,11 +57,12 @@ const SABOTAGES: [(Sabotage, &str, u64); 8] = [
     (Sabotage::StripsSeen, "partitions", 300),
 ];
 
+/// The encoding of a frame's header. The last field lists what its author had seen.
 type Header = (u8, ReplicaId, u64, u64, u64, u64, Vec<(ReplicaId, u64)>);
 
 impl Sabotage {
     /// Returns the message as it arrives, or `None` if it does not. `from` is the name of the sender.
-    pub(crate) fn falsify(self, message: Vec<u8>, from: &str) -> Option<Vec<u8>> {
+    pub(crate) fn tamper(self, message: Vec<u8>, from: &str) -> Option<Vec<u8>> {
         match (self, Message::decode(&message)?) {
             (
                 Self::HidesArrivals,
@@ -121,22 +122,23 @@ impl Sabotage {
 }
 
 #[test]
-fn if_the_world_breaks_a_promise_the_search_finds_a_loss() {
-    let mut harmless = Vec::new();
+fn the_search_finds_a_loss_for_each_violated_assumption() {
+    let mut undetected = Vec::new();
     for (sabotage, name, seeds) in SABOTAGES {
         let class = CLASSES
             .into_iter()
             .find(|class| class.name == name)
             .expect("the class exists");
         // A store may also panic.
-        let finds = |seed: &u64| {
+        let finds_loss = |seed: &u64| {
             std::panic::catch_unwind(|| run(class, *seed, Some(sabotage)))
                 .map_or(true, |result| result.is_err())
         };
-        match (1..=seeds).find(finds) {
+        match (1..=seeds).find(finds_loss) {
             Some(seed) => println!("{sabotage:?}: seed {seed} of {name}"),
-            None => harmless.push(sabotage),
+            None => undetected.push(sabotage),
         }
     }
-    assert!(harmless.is_empty(), "no loss in spite of {harmless:?}");
+
+    assert!(undetected.is_empty(), "no loss in spite of {undetected:?}");
 }

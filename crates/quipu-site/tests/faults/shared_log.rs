@@ -5,7 +5,7 @@ use quipu_site::{EngineReply, EngineRequest, Input, SnapshotStep, StoredMessage,
 
 use crate::classes::Event;
 use crate::disk::Directory;
-use crate::world::{Place, World};
+use crate::world::{Machine, World};
 
 /// Maximum number of messages that one answer has.
 const MAX_BATCH: usize = 3;
@@ -32,7 +32,7 @@ pub(crate) struct SharedLog {
 struct Call {
     at: usize,
     session: u64,
-    ask: EngineRequest,
+    request: EngineRequest,
 }
 
 #[derive(Clone, Default)]
@@ -127,8 +127,8 @@ impl SharedLog {
     }
 
     /// Returns true if a request is a read that must wait for the next message.
-    pub(crate) fn must_wait(&self, ask: &EngineRequest) -> bool {
-        matches!(ask, EngineRequest::Read(after) if self.engine.after(*after).is_empty())
+    pub(crate) fn must_wait(&self, request: &EngineRequest) -> bool {
+        matches!(request, EngineRequest::Read(after) if self.engine.after(*after).is_empty())
     }
 
     pub(crate) fn end_session(&mut self, at: usize) {
@@ -139,13 +139,14 @@ impl SharedLog {
         };
         // What a process has sent may still arrive after its end.
         self.calls
-            .retain(|call| call.at != at || matches!(call.ask, EngineRequest::Append(..)));
+            .retain(|call| call.at != at || matches!(call.request, EngineRequest::Append(..)));
     }
 
-    pub(crate) fn answer(&mut self, at: usize, site: NodeName, ask: EngineRequest) -> Answer {
+    pub(crate) fn answer(&mut self, at: usize, site: NodeName, request: EngineRequest) -> Answer {
         self.session(at);
-        let (engine, session) = (&mut self.engine, &mut self.sessions[at]);
-        match ask {
+        let engine = &mut self.engine;
+        let session = &mut self.sessions[at];
+        match request {
             EngineRequest::Begin => {
                 Answer::Began(engine.trimmed as u64 + 1, engine.last(), engine.own(site))
             }
@@ -159,8 +160,9 @@ impl SharedLog {
                     .collect(),
             ),
             EngineRequest::Load | EngineRequest::LoadMore => {
-                if ask == EngineRequest::Load {
-                    (session.loading, session.part) = (engine.snapshot.clone(), 0);
+                if request == EngineRequest::Load {
+                    session.loading.clone_from(&engine.snapshot);
+                    session.part = 0;
                 }
                 session.part += 1;
                 let part = session
@@ -189,12 +191,16 @@ impl SharedLog {
 
 impl World {
     /// Sends a request to the engine.
-    pub(crate) fn ask_engine(&mut self, at: usize, ask: EngineRequest) {
-        if ask == EngineRequest::Begin {
+    pub(crate) fn ask_engine(&mut self, at: usize, request: EngineRequest) {
+        if request == EngineRequest::Begin {
             self.shared_log.end_session(at);
         }
         let session = self.shared_log.session(at).number;
-        self.shared_log.calls.push(Call { at, session, ask });
+        self.shared_log.calls.push(Call {
+            at,
+            session,
+            request,
+        });
     }
 
     /// Ends the session of a site whose process has ended.
@@ -207,15 +213,16 @@ impl World {
     /// Lets the engine answer one request. Returns false if there is none that it can answer.
     pub(crate) fn serve_shared_log(&mut self) -> bool {
         let SharedLog { engine, calls, .. } = &self.shared_log;
+        // The reads of a session keep their order, and so do its other requests.
         let is_first = |index: usize| {
             let same =
                 |call: &Call| (call.at, call.session) == (calls[index].at, calls[index].session);
-            let is_read = |call: &Call| matches!(call.ask, EngineRequest::Read(_));
+            let is_read = |call: &Call| matches!(call.request, EngineRequest::Read(_));
             !calls[..index]
                 .iter()
                 .any(|call| same(call) && is_read(call) == is_read(&calls[index]))
         };
-        let is_ready = |index: &usize| match &calls[*index].ask {
+        let is_ready = |index: &usize| match &calls[*index].request {
             EngineRequest::Read(after) => !engine.after(*after).is_empty(),
             _ => is_first(*index),
         };
@@ -225,27 +232,34 @@ impl World {
         else {
             return false;
         };
-        let Call { at, session, ask } = self.shared_log.calls.remove(index);
+
+        let Call {
+            at,
+            session,
+            request,
+        } = self.shared_log.calls.remove(index);
         if self.rng.u8(..20) == 0 {
             self.shared_log.on_disk = self.shared_log.engine.clone();
         }
-        let fault = if self.class.loses {
+
+        let fault = if self.class.loses_messages {
             self.rng.u8(..30)
         } else {
             u8::MAX
         };
-        let site = NodeName::new(&self.places[at].name);
-        if self.places[at].only_reads
+        let site = NodeName::new(&self.machines[at].name);
+        if self.machines[at].only_reads
             && matches!(
-                ask,
+                request,
                 EngineRequest::Append(..) | EngineRequest::Save(_) | EngineRequest::Trim(_)
             )
         {
-            self.problem
+            self.violation
                 .get_or_insert(format!("s{at} only reads, and changes the shared log"));
         }
-        let is_trim = matches!(ask, EngineRequest::Trim(_));
-        match &ask {
+
+        let is_trim = matches!(request, EngineRequest::Trim(_));
+        match &request {
             EngineRequest::Save(SnapshotStep::End(position)) => {
                 self.trace(|| format!("s{at} has saved a snapshot up to {position}"));
             }
@@ -254,17 +268,20 @@ impl World {
             }
             _ => {}
         }
+
+        // The fault 0 loses the request, and 1 loses its answer.
         let mut answer = Answer::Failed;
         if fault != 0 {
-            answer = self.shared_log.answer(at, site, ask);
+            answer = self.shared_log.answer(at, site, request);
         }
         if fault == 1 {
             answer = Answer::Failed;
         }
+
         if let Answer::Appended(position) = &answer {
             self.trace(|| format!("s{at} has appended {position}"));
         }
-        if self.places[at].site.is_some()
+        if self.machines[at].site.is_some()
             && self.shared_log.session(at).number == session
             && !is_trim
         {
@@ -285,11 +302,11 @@ impl World {
 
     /// Returns the number of a site's last change that the shared log has.
     pub(crate) fn last_in_shared_log(&self, at: usize) -> u64 {
-        let Place {
+        let Machine {
             site: Some(site),
             directory,
             ..
-        } = &self.places[at]
+        } = &self.machines[at]
         else {
             return 0;
         };
@@ -303,14 +320,14 @@ impl World {
     pub(crate) fn join_alone(&mut self) -> Result<(), String> {
         for _ in 0..20 {
             // A snapshot can be due.
-            self.now += 200;
-            self.running().into_iter().for_each(|at| self.round(at));
-            while self.deliver() {}
+            self.pass(200);
         }
+
         let version = self.site(0).inspect().version();
-        (0..self.places.len()).for_each(|at| self.stop(at));
-        let at = self.add_place(Directory::default());
+        (0..self.machines.len()).for_each(|at| self.stop(at));
+        let at = self.add_machine(Directory::default());
         self.start(at);
+
         for _ in 0..100 {
             self.now += 200;
             self.round(at);
@@ -319,6 +336,7 @@ impl World {
                 return self.check_content(at);
             }
         }
+
         let found = self.site(at).inspect().version();
         Err(format!(
             "a new site finds {found:?} in the shared log instead of {version:?}"
@@ -327,27 +345,30 @@ impl World {
 
     /// Starts a site that only reads the shared log.
     pub(crate) fn add_reader(&mut self) {
-        let at = self.add_place(Directory::default());
-        self.places[at].only_reads = true;
+        let at = self.add_machine(Directory::default());
+        self.machines[at].only_reads = true;
         self.start(at);
     }
 
     /// Returns the site of this name if `at` only reads. It asks sites without a link.
     pub(crate) fn asked_by_reader(&self, at: usize, name: NodeName) -> Option<usize> {
+        if !self.machines[at].only_reads {
+            return None;
+        }
+
         let is_asked =
-            |other: &usize| self.places[*other].site.is_some() && self.is_named(*other, name);
-        (0..self.places.len())
-            .filter(|_| self.places[at].only_reads)
-            .find(is_asked)
+            |other: &usize| self.machines[*other].site.is_some() && self.is_named(*other, name);
+        (0..self.machines.len()).find(is_asked)
     }
 
     /// Checks that no other site knows those that only read.
     pub(crate) fn check_readers(&mut self) -> Result<(), String> {
-        let readers: Vec<usize> = (0..self.places.len())
-            .filter(|at| self.places[*at].only_reads)
+        let readers: Vec<usize> = (0..self.machines.len())
+            .filter(|at| self.machines[*at].only_reads)
             .collect();
         for reader in readers {
-            let (name, incarnation) = (self.places[reader].name.clone(), self.site(reader).id());
+            let name = self.machines[reader].name.clone();
+            let incarnation = self.site(reader).id();
             for at in self.running() {
                 let site = self.site(at);
                 let is_known =
@@ -361,7 +382,7 @@ impl World {
     }
 
     /// Takes the engine back to what it had synced last.
-    pub(crate) fn strike_engine(&mut self) {
+    pub(crate) fn roll_back_engine(&mut self) {
         self.trace(|| "the engine loses its end".to_owned());
         // The snapshot is in another file.
         let mut engine = self.shared_log.on_disk.clone();

@@ -12,11 +12,13 @@ impl World {
             }
             return;
         }
-        let count = self.places.len();
+
+        let count = self.machines.len();
         if self.open_sites().len() < count {
             return;
         }
         self.trace(|| "the halves forget each other".to_owned());
+
         for site in 0..count {
             for other in (0..count).filter(|other| other % 2 != site % 2) {
                 self.cuts.insert((site, other));

@@ -10,7 +10,7 @@ use serde_bytes::ByteBuf;
 
 use crate::classes::Event;
 use crate::clients::text;
-use crate::world::{Place, World};
+use crate::world::{Machine, World};
 
 const KEYS: [&str; 2] = ["xs0", "xs1"];
 
@@ -53,7 +53,7 @@ struct Buyer {
     key: usize,
     count: i64,
     /// The fewest units that were left since the buyer came, without those that were added meanwhile. These can come too late.
-    least: i64,
+    min_left: i64,
     added: i64,
 }
 
@@ -76,7 +76,9 @@ impl World {
         if self.site(at).is_loading() {
             return;
         }
-        let (key, count) = (self.rng.usize(..KEYS.len()), self.rng.i64(1..6));
+
+        let key = self.rng.usize(..KEYS.len());
+        let count = self.rng.i64(1..6);
         match self.rng.u8(..16) {
             0 | 1 => {
                 let reply = self.call(at, &format!("QUIPU.STOCK ADD {} {}", KEYS[key], 3 * count));
@@ -88,10 +90,12 @@ impl World {
                     .waiting
                     .values_mut()
                     .filter(|buyer| buyer.key == key);
-                buyers.for_each(|buyer| buyer.added += 3 * count);
+                for buyer in buyers {
+                    buyer.added += 3 * count;
+                }
             }
             2 => {
-                let to = self.rng.usize(..self.places.len());
+                let to = self.rng.usize(..self.machines.len());
                 let reply = self.call(at, &format!("QUIPU.STOCK GIVE {} {count} s{to}", KEYS[key]));
                 self.trace(|| {
                     format!(
@@ -100,7 +104,7 @@ impl World {
                     )
                 });
             }
-            3 => self.leave_shop(at),
+            3 => self.disconnect_buyer(at),
             _ => self.buy(at, key, count),
         }
         self.retry_order(at);
@@ -113,7 +117,10 @@ impl World {
                 self.escrow.retried_units += 6;
                 format!("ADD {RETRIED} 6")
             }
-            2 | 3 => format!("GIVE {RETRIED} 2 s{}", self.rng.usize(..self.places.len())),
+            2 | 3 => format!(
+                "GIVE {RETRIED} 2 s{}",
+                self.rng.usize(..self.machines.len())
+            ),
             _ => {
                 self.escrow.attempts += 1;
                 let order = self.escrow.attempts / 4;
@@ -136,7 +143,8 @@ impl World {
             let rest = stock_of(self.site(at).inspect(), RETRIED.as_bytes());
 
             // A restored directory can lack additions.
-            let (total, added) = (sold + rest.left() + rest.lost, self.escrow.retried_units);
+            let total = sold + rest.left() + rest.lost;
+            let added = self.escrow.retried_units;
             if total > added || total < added && self.class.event != Event::Backup {
                 return Err(format!(
                     "of {added} units, s{at} has sold {sold}, and has {rest:?}"
@@ -154,15 +162,14 @@ impl World {
             commands: vec![args.into()],
             ..Task::default()
         };
-        let (now, buyer) = (
-            self.clocks(at),
-            Buyer {
-                key,
-                count,
-                least: self.escrow.left(key),
-                added: 0,
-            },
-        );
+
+        let now = self.clocks(at);
+        let buyer = Buyer {
+            key,
+            count,
+            min_left: self.escrow.left(key),
+            added: 0,
+        };
         let result = self.site(at).wait(task, now);
         match result {
             Ok(reply) => self.end_purchase(at, buyer, &reply),
@@ -173,8 +180,8 @@ impl World {
         }
     }
 
-    /// A buyer that waits closes its connection.
-    fn leave_shop(&mut self, at: usize) {
+    /// Lets a waiting buyer close its connection.
+    fn disconnect_buyer(&mut self, at: usize) {
         let first = self
             .escrow
             .waiting
@@ -201,21 +208,23 @@ impl World {
         true
     }
 
+    /// Checks and records the reply to a buyer.
     fn end_purchase(&mut self, at: usize, buyer: Buyer, reply: &[u8]) {
         let Buyer {
             key,
             count,
-            least,
+            min_left,
             added,
         } = buyer;
         let mut replies = Replies::default();
         play(reply, &mut replies);
         let reply = replies.take().pop();
         self.trace(|| format!("s{at}: {count} of {} -> {reply:?}", KEYS[key]));
+
         match reply {
             Some(Reply::Integer(_)) => {
                 self.commit(at);
-                let position = self.places[at].directory.wal.end();
+                let position = self.machines[at].directory.wal.end();
                 self.escrow.unsaved.push(Sale {
                     site: at,
                     key,
@@ -228,7 +237,9 @@ impl World {
                     .waiting
                     .values_mut()
                     .filter(|other| other.key == key);
-                others.for_each(|other| other.least = other.least.min(left - other.added));
+                for other in others {
+                    other.min_left = other.min_left.min(left - other.added);
+                }
             }
             Some(Reply::Error(error)) if error.starts_with("SOLDOUT") => {
                 // Nobody can sell the part of a copied directory or a forgotten site.
@@ -236,37 +247,36 @@ impl World {
                     self.class.event,
                     Event::Backup | Event::Twin | Event::Forget
                 );
-                if is_whole && least.min(self.escrow.left(key) - added) >= count {
-                    self.problem
+                if is_whole && min_left.min(self.escrow.left(key) - added) >= count {
+                    self.violation
                         .get_or_insert(format!("s{at} refuses {count} of {}: {error}", KEYS[key]));
                 }
             }
             Some(Reply::Error(error)) if error.starts_with("UNREACHABLE") => {}
             other => {
                 _ = self
-                    .problem
+                    .violation
                     .get_or_insert(format!("s{at} replies to a buyer with {other:?}"));
             }
         }
     }
 
-    /// Syncs sales and gifts, one of so many times.
+    /// Syncs unsynced sales and transfers, with a chance of one in `one_of`.
     pub(crate) fn save_escrow(&mut self, at: usize, one_of: u8) {
-        let Place {
+        let Machine {
             directory, site, ..
-        } = &self.places[at];
-        if site
+        } = &self.machines[at];
+        let has_unsynced = site
             .as_ref()
-            .is_some_and(|site| site.has_unsynced_escrow(&directory.wal))
-            && self.rng.u8(..one_of) == 0
-        {
+            .is_some_and(|site| site.has_unsynced_escrow(&directory.wal));
+        if has_unsynced && self.rng.u8(..one_of) == 0 {
             self.sync(at);
         }
     }
 
     /// Delivers the replies to buyers whose sales are on disk.
     pub(crate) fn hand_over_units(&mut self, at: usize) {
-        let synced = self.places[at].directory.wal.synced();
+        let synced = self.machines[at].directory.wal.synced();
         let is_saved = |sale: &mut Sale| sale.site == at && sale.position <= synced.0;
         for sale in self.escrow.unsaved.extract_if(.., is_saved) {
             self.escrow.counts[sale.key].sold += sale.count;
@@ -274,7 +284,7 @@ impl World {
     }
 
     /// Ends the connections to a site that stops.
-    pub(crate) fn close_shop(&mut self, at: usize) {
+    pub(crate) fn disconnect_buyers(&mut self, at: usize) {
         self.hand_over_units(at);
         self.escrow.waiting.retain(|(one, _), _| *one != at);
         for sale in self.escrow.unsaved.extract_if(.., |sale| sale.site == at) {
@@ -285,7 +295,7 @@ impl World {
     /// Waits until every buyer has a reply.
     fn serve_buyers(&mut self) -> Result<(), String> {
         for _ in 0..50 {
-            self.calm()?;
+            self.converge()?;
             if self.escrow.waiting.is_empty() {
                 return Ok(());
             }
@@ -298,13 +308,13 @@ impl World {
         for _ in 0..50 {
             let sites = self.running();
             let is_linked = |at: &usize| {
-                let peers = self.places[*at].site.iter().flat_map(Site::peers);
+                let peers = self.machines[*at].site.iter().flat_map(Site::peers);
                 peers.filter(|(_, peer)| peer.is_linked()).count() + 1 == sites.len()
             };
             if sites.iter().all(is_linked) {
                 return Ok(());
             }
-            self.calm()?;
+            self.converge()?;
         }
         Err("some sites are never linked".to_owned())
     }
@@ -314,7 +324,7 @@ impl World {
         self.serve_buyers()?;
         self.check_retried()?;
         for (key, name) in KEYS.iter().enumerate() {
-            let at = self.rng.usize(..self.places.len());
+            let at = self.rng.usize(..self.machines.len());
             // A buyer gets no answer if the site is filled meanwhile, and tries again.
             for _ in 0..3 {
                 let left = stock_of(self.site(at).inspect(), name.as_bytes()).left();
@@ -325,6 +335,7 @@ impl World {
                 }
             }
             self.running().into_iter().for_each(|at| self.sync(at));
+
             let counts = self.escrow.counts[key];
             let Counts {
                 added,

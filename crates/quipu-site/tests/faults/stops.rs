@@ -34,7 +34,7 @@ impl World {
 
     /// Waits until the linked sites have the WAL of a site that stops.
     pub(crate) fn hand_wal_over(&mut self, at: usize) {
-        let end = quipu_site::Wal::end(&self.places[at].directory.wal);
+        let end = quipu_site::Wal::end(&self.machines[at].directory.wal);
         self.run_until("the linked sites have the WAL", |world| {
             world
                 .site(at)
@@ -47,8 +47,8 @@ impl World {
         let limit = self.now + MAX_DRAIN;
         while !is_reached(self) {
             if self.now >= limit {
-                self.problem
-                    .get_or_insert(format!("a stop waits in vain until {wait_for}"));
+                self.violation
+                    .get_or_insert(format!("a stop times out before {wait_for}"));
                 return;
             }
             // Delays last for seconds.

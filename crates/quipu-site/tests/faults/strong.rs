@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{Outcome, Place, Task};
+use quipu_site::forwarding::ForwardError;
+use quipu_site::{Outcome, Place};
 use quipu_store::{CommandSpec, Database, Reply};
-use serde_bytes::ByteBuf;
 
 use crate::clients::{parts, text};
-use crate::homes::replayed;
+use crate::connection::{Connection, Submitted};
 use crate::order::{Access, Completion, check_at_most_once, check_linearizable, check_visibility};
 use crate::world::World;
 
@@ -31,8 +31,8 @@ const DIGITS: usize = 4;
 #[derive(Default)]
 pub(crate) struct Logs {
     history: Vec<Access>,
-    /// The accesses that wait for a home, by request.
-    open: BTreeMap<(ReplicaId, u64), usize>,
+    /// The accesses that wait for a home, each with its connection, by request.
+    open: BTreeMap<(ReplicaId, u64), (usize, Connection)>,
     /// The number of invocations and completions so far. Many of them share a millisecond.
     step: u64,
 }
@@ -48,8 +48,9 @@ impl Logs {
     ) -> (usize, String) {
         let index = self.history.len();
         self.step += 1;
-        let (value, invoked, completion) =
-            (appends.then_some(index), self.step, Completion::Unknown);
+        let value = appends.then_some(index);
+        let invoked = self.step;
+        let completion = Completion::Unknown;
         self.history.push(Access {
             key,
             value,
@@ -68,7 +69,8 @@ impl Logs {
     /// Records the reply to an access.
     pub(crate) fn complete(&mut self, index: usize, reply: Reply) -> Result<(), String> {
         self.step += 1;
-        let (access, at) = (&mut self.history[index], self.step);
+        let access = &mut self.history[index];
+        let at = self.step;
         access.completion = match (access.value, reply) {
             (Some(_), Reply::Integer(length)) => {
                 let length = usize::try_from(length).expect("a length is positive");
@@ -114,7 +116,7 @@ impl World {
             self.call(0, "QUIPU.CONSISTENCY xs STRONG"),
             Reply::Status("OK".into())
         );
-        self.calm().expect("no fault has happened");
+        self.converge().expect("no fault has happened");
     }
 
     /// Lets clients or the operator send some commands to a site.
@@ -123,7 +125,8 @@ impl World {
             if self.site(at).is_loading() {
                 return;
             }
-            let (other, mode) = (self.rng.usize(..self.places.len()), self.rng.usize(..4));
+            let other = self.rng.usize(..self.machines.len());
+            let mode = self.rng.usize(..4);
             let mode = ["LOCAL", "DECISIONS", "STRONG", "REMOVE"][mode];
             match self.rng.u8(..32) {
                 0..8 => self.access(at, LIST),
@@ -148,45 +151,46 @@ impl World {
             .invoke(key, self.rng.bool(), at, self.logs.history.len());
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let command = CommandSpec::find(&args).expect("the command exists");
+
         let now = self.clocks(at);
         self.set_time(at);
         let place = self
             .site(at)
             .place(Database::STORED, command, &args[1..], false);
         self.logs.history[index].is_at_home = place != Place::Everywhere;
-        if self.site(at).is_here(&place) {
-            let reply = self.call(at, &line);
-            return self.reply_to_access(at, index, reply);
-        }
-        let commands = vec![args.iter().map(|arg| ByteBuf::from(*arg)).collect()];
-        let site = self.site(at);
-        let incarnation = site.id();
-        match site.ask(
-            Task {
-                key: ByteBuf::from(key),
-                commands,
-                ..Task::default()
-            },
-            now,
-        ) {
-            Ok(number) => {
-                self.trace(|| format!("s{at} asks the home: {line} ({number})"));
-                self.logs.open.insert((incarnation, number), index);
+
+        let mut connection = Connection::default();
+        match connection.send(self.site(at), now, &[&line], &[]) {
+            Submitted::Local => {
+                let reply = self.call(at, &line);
+                self.reply_to_access(at, index, reply);
             }
-            Err(_) => self.logs.refuse(index),
+            Submitted::Forwarded(number) => {
+                self.trace(|| format!("s{at} asks the home: {line} ({number})"));
+                let incarnation = self.machines[at].incarnation();
+                self.logs
+                    .open
+                    .insert((incarnation, number), (index, connection));
+            }
+            Submitted::MustWait | Submitted::Rejected => self.logs.refuse(index),
         }
     }
 
     /// Ends the access of a request. Returns false if the request is no access.
     pub(crate) fn end_access(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
         let incarnation = self.site(at).id();
-        let Some(index) = self.logs.open.remove(&(incarnation, number)) else {
+        let Some((index, mut connection)) = self.logs.open.remove(&(incarnation, number)) else {
             return false;
         };
-        match outcome {
-            Outcome::Reply(reply) => self.reply_to_access(at, index, replayed(reply)),
-            Outcome::Refused(_) => self.logs.refuse(index),
-            Outcome::Unknown => self.trace(|| format!("s{at}: the client of {number} gives up")),
+
+        match connection.finish(number, outcome) {
+            Ok(mut replies) => {
+                self.reply_to_access(at, index, replies.pop().unwrap_or(Reply::Null));
+            }
+            Err(ForwardError::Indeterminate) => {
+                self.trace(|| format!("s{at}: the client of {number} gives up"));
+            }
+            Err(_) => self.logs.refuse(index),
         }
         true
     }
@@ -195,8 +199,8 @@ impl World {
     pub(crate) fn reply_to_access(&mut self, at: usize, index: usize, reply: Reply) {
         self.trace(|| format!("s{at}: access {index} -> {reply:?}"));
         self.commit(at);
-        if let Err(problem) = self.logs.complete(index, reply) {
-            self.problem.get_or_insert(problem);
+        if let Err(violation) = self.logs.complete(index, reply) {
+            self.violation.get_or_insert(violation);
         }
     }
 
@@ -233,13 +237,14 @@ impl World {
         self.running()
             .into_iter()
             .for_each(|at| self.site(at).recall_requests());
+
         for _ in 0..200 {
             if self
                 .running()
                 .into_iter()
                 .all(|at| self.site(at).undrained_requests().next().is_none())
             {
-                return self.calm();
+                return self.converge();
             }
             self.pass(200);
         }

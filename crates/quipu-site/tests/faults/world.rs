@@ -14,7 +14,7 @@ use quipu_store::{FORMAT, Frame, OLDEST, Replies, Reply};
 use crate::classes::{Class, Clients, Event};
 use crate::disk::Directory;
 use crate::history::History;
-use crate::homes::Handed;
+use crate::homes::HomeClients;
 use crate::network::Delay;
 use crate::pipelines::Pipelines;
 use crate::sabotage::Sabotage;
@@ -41,9 +41,9 @@ pub(crate) struct World {
     pub(crate) rng: fastrand::Rng,
     /// Milliseconds since the beginning.
     pub(crate) now: u64,
-    pub(crate) places: Vec<Place>,
+    pub(crate) machines: Vec<Machine>,
     pub(crate) history: History,
-    pub(crate) handed: Handed,
+    pub(crate) home_clients: HomeClients,
     pub(crate) escrow: Escrow,
     pub(crate) logs: Logs,
     pub(crate) pipelines: Pipelines,
@@ -60,27 +60,27 @@ pub(crate) struct World {
     pub(crate) delays: BTreeMap<(usize, usize), Delay>,
     /// The incarnations of copied directories that ran under the name of the original. They are no members.
     pub(crate) twins: BTreeSet<ReplicaId>,
-    /// A site that must begin anew, as a message has told its operator.
-    hopeless: Option<usize>,
+    /// A site that its operator must restart with an empty directory, as an error message advises.
+    needs_reset: Option<usize>,
     /// True if new sites run the last release in which `APPEND` and `SETRANGE` write patches.
     pub(crate) writes_patches: bool,
     /// The step from which these sites get the current release, if they do.
     pub(crate) edits_from: Option<usize>,
     /// True once a site has merged two snapshots.
     pub(crate) has_merged: bool,
-    /// The first wrong step that the final content does not show.
-    pub(crate) problem: Option<String>,
+    /// The first violation that the final content does not show.
+    pub(crate) violation: Option<String>,
     /// The events so far, if they are recorded.
     pub(crate) events: Option<Vec<String>>,
 }
 
 /// A machine with a disk, on which a site may run.
-pub(crate) struct Place {
+pub(crate) struct Machine {
     pub(crate) name: String,
     pub(crate) directory: Directory,
     pub(crate) site: Option<Site>,
-    /// The wall clock's lead over the world's time.
-    pub(crate) lead: i64,
+    /// The offset of the wall clock from the world's time, in milliseconds.
+    pub(crate) clock_offset: i64,
     /// An earlier copy of the directory.
     pub(crate) backup: Option<Directory>,
     /// The newest format of the release that is installed.
@@ -93,7 +93,7 @@ pub(crate) struct Place {
     pub(crate) only_reads: bool,
 }
 
-impl Place {
+impl Machine {
     /// Returns the incarnation of the running site.
     pub(crate) fn incarnation(&self) -> ReplicaId {
         self.site.as_ref().expect("the site runs").id()
@@ -107,9 +107,9 @@ impl World {
             sabotage: None,
             rng: fastrand::Rng::with_seed(seed),
             now: Self::beginning(class.event),
-            places: Vec::new(),
+            machines: Vec::new(),
             history: History::default(),
-            handed: Handed::default(),
+            home_clients: HomeClients::default(),
             escrow: Escrow::default(),
             logs: Logs::default(),
             pipelines: Pipelines::default(),
@@ -120,14 +120,15 @@ impl World {
             cuts: BTreeSet::new(),
             delays: BTreeMap::new(),
             twins: BTreeSet::new(),
-            hopeless: None,
+            needs_reset: None,
             writes_patches: class.clients == Clients::Strings && seed % 3 < 2,
             edits_from: (class.clients == Clients::Strings && seed % 3 == 1).then_some(20),
             has_merged: false,
-            problem: None,
+            violation: None,
             events: crate::setting("QUIPU_SEED").map(|_| Vec::new()),
         };
-        world.add_place(Directory::default());
+
+        world.add_machine(Directory::default());
         world.start(0);
         world.sync(0);
         for at in 1..class.sites {
@@ -135,9 +136,9 @@ impl World {
             let directory = if class.shared_log {
                 Directory::default()
             } else {
-                world.places[0].directory.copy()
+                world.machines[0].directory.copy()
             };
-            world.add_place(directory);
+            world.add_machine(directory);
             world.start(at);
             world.sync(at);
             (0..at).for_each(|other| world.connect(at, other));
@@ -145,7 +146,8 @@ impl World {
         if class.shared_log {
             world.add_reader();
         }
-        world.calm().expect("no fault has happened");
+        world.converge().expect("no fault has happened");
+
         if class.event == Event::Expiry {
             world.begin_expiry();
         }
@@ -155,30 +157,33 @@ impl World {
                 world.skew_clocks();
                 world.begin_strong();
             }
-            Clients::Pipelines => world.begin_strong(),
+            Clients::Pipelines | Clients::MixedPipelines => world.begin_strong(),
             _ => {}
         }
-        (world.class, world.sabotage) = (class, sabotage);
+
+        world.class = class;
+        world.sabotage = sabotage;
         world
     }
 
+    /// Records an event, if the run is traced.
     pub(crate) fn trace(&mut self, text: impl FnOnce() -> String) {
         if let Some(events) = &mut self.events {
             events.push(format!("{} {}", self.now, text()));
         }
     }
 
-    pub(crate) fn add_place(&mut self, directory: Directory) -> usize {
-        let at = self.places.len();
+    /// Adds a machine whose site does not run yet, and returns its index.
+    pub(crate) fn add_machine(&mut self, directory: Directory) -> usize {
+        let at = self.machines.len();
         // A new site joins through any other one.
         let peers = (0..at.max(2))
             .filter(|other| *other != at)
             .map(|other| other.to_string())
             .collect();
-        let (name, is_on_shared_log) = (
-            format!("s{at}"),
-            self.class.shared_log || at > 0 && self.places[0].is_on_shared_log,
-        );
+
+        let name = format!("s{at}");
+        let is_on_shared_log = self.class.shared_log || at > 0 && self.machines[0].is_on_shared_log;
         let is_old = matches!(self.class.event, Event::Upgrade | Event::Clock);
         let format = if is_old {
             OLDEST
@@ -187,11 +192,12 @@ impl World {
         } else {
             FORMAT
         };
-        self.places.push(Place {
+
+        self.machines.push(Machine {
             name,
             directory,
             site: None,
-            lead: 0,
+            clock_offset: 0,
             backup: None,
             format,
             peers,
@@ -202,62 +208,66 @@ impl World {
     }
 
     pub(crate) fn site(&mut self, at: usize) -> &mut Site {
-        self.places[at].site.as_mut().expect("the site runs")
+        self.machines[at].site.as_mut().expect("the site runs")
     }
 
     pub(crate) fn running(&self) -> Vec<usize> {
-        (0..self.places.len())
-            .filter(|at| self.places[*at].site.is_some())
+        (0..self.machines.len())
+            .filter(|at| self.machines[*at].site.is_some())
             .collect()
     }
 
     /// Returns the sites that have the cluster's content.
     pub(crate) fn open_sites(&self) -> Vec<usize> {
         let is_open = |at: &usize| {
-            self.places[*at]
+            self.machines[*at]
                 .site
                 .as_ref()
                 .is_some_and(|site| !site.is_loading())
         };
-        (0..self.places.len()).filter(is_open).collect()
+        (0..self.machines.len()).filter(is_open).collect()
     }
 
     pub(crate) fn clocks(&self, at: usize) -> Now {
         Now {
-            wall: WallTime(self.now.saturating_add_signed(self.places[at].lead)),
+            wall: WallTime(
+                self.now
+                    .saturating_add_signed(self.machines[at].clock_offset),
+            ),
             steady: SteadyTime(self.now),
         }
     }
 
-    /// Starts a site. A damaged directory is replaced with an empty one, as the server's message says.
+    /// Starts a site. A corrupt directory is replaced with an empty one, as the server's message says.
     pub(crate) fn start(&mut self, at: usize) {
-        let (incarnation, wall) = (self.rng.u64(1..), self.clocks(at).wall);
-        let mode = (
-            self.sabotage == Some(Sabotage::ReusesIncarnation),
-            self.sabotage == Some(Sabotage::MendsChecksums),
-        );
-        let place = &mut self.places[at];
-        let mut opened = place.directory.open(&place.name, incarnation, mode);
+        let incarnation = self.rng.u64(1..);
+        let wall = self.clocks(at).wall;
+        let sabotage = self.sabotage;
+        let machine = &mut self.machines[at];
+        let mut opened = machine.directory.open(&machine.name, incarnation, sabotage);
         if opened.is_err() {
             self.lose_directory(at, Directory::default());
-            let place = &mut self.places[at];
-            opened = place.directory.open(&place.name, incarnation, mode);
+            let machine = &mut self.machines[at];
+            opened = machine.directory.open(&machine.name, incarnation, sabotage);
         }
-        let mut opened = opened.expect("an empty directory is not damaged");
+
+        let mut opened = opened.expect("an empty directory is not corrupt");
         opened.store.set_time(wall.0);
         if !matches!(self.class.event, Event::Forget | Event::Split) {
             opened.store.recent.limit(RECENT);
         }
         // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the engine.
-        if self.class.event == Event::Cut && !self.class.power && !self.class.shared_log {
+        if self.class.event == Event::Cut && !self.class.cuts_power && !self.class.shared_log {
             opened.store.remember_ids(IDS);
         }
-        let is_on_shared_log = self.places[at].is_on_shared_log;
-        let address = if self.places[at].only_reads {
+
+        let is_on_shared_log = self.machines[at].is_on_shared_log;
+        let address = if self.machines[at].only_reads {
             String::new()
         } else {
             at.to_string()
         };
+        let bootstraps = at == 0 && self.history.0.is_empty() && !is_on_shared_log;
         let settings = Settings {
             address: if is_on_shared_log {
                 format!("{ON_SHARED_LOG}{address}")
@@ -267,18 +277,18 @@ impl World {
             peers: if is_on_shared_log {
                 Vec::new()
             } else {
-                self.places[at].peers.clone()
+                self.machines[at].peers.clone()
             },
-            cluster: NonZeroU64::new(1)
-                .filter(|_| at == 0 && self.history.0.is_empty() && !is_on_shared_log),
-            snapshot_after: 25 * self.class.keeps as u64,
+            cluster: bootstraps.then_some(NonZeroU64::MIN),
+            snapshot_after: 25 * self.class.snapshot_after as u64,
             snapshot_every: 0,
             chunk: CHUNK,
-            format: self.places[at].format,
+            format: self.machines[at].format,
             ..Settings::new("")
         };
+
         let mut site = Site::open(opened, settings, incarnation);
-        if self.places[at].directory.is_behind() {
+        if self.machines[at].directory.is_behind() {
             site.note_behind();
         }
         self.trace(|| {
@@ -288,7 +298,8 @@ impl World {
                 site.inspect().version()
             )
         });
-        self.places[at].site = Some(site);
+
+        self.machines[at].site = Some(site);
         self.set_time(at);
         self.commit(at);
         self.step(at, Input::Tick);
@@ -297,65 +308,69 @@ impl World {
 
     /// Replaces a directory. What only the old one had may be missing from now on.
     pub(crate) fn lose_directory(&mut self, at: usize, directory: Directory) {
-        self.places[at].directory = directory;
+        self.machines[at].directory = directory;
         let others = self.running().into_iter().filter(|other| *other != at);
         let versions: Vec<VersionVector> = others
             .collect::<Vec<_>>()
             .into_iter()
             .map(|other| self.site(other).inspect().version())
             .collect();
-        for one in &mut self.history.0 {
-            one.is_safe &= versions.iter().any(|version| {
-                one.frame
-                    .is_some_and(|number| version.of(one.incarnation) >= number)
+
+        for op in &mut self.history.0 {
+            op.is_safe &= versions.iter().any(|version| {
+                op.frame
+                    .is_some_and(|number| version.of(op.incarnation) >= number)
             });
         }
     }
 
     /// Ends a site's process. Operations that are in no frame were not acknowledged.
     pub(crate) fn stop(&mut self, at: usize) {
-        for other in 0..self.places.len() {
+        for other in 0..self.machines.len() {
             self.unlink(at, other);
         }
-        if self.places[at].site.is_some() {
-            self.close_shop(at);
+        if self.machines[at].site.is_some() {
+            self.disconnect_buyers(at);
             self.leave_shared_log(at);
         }
-        if let Some(site) = self.places[at].site.take() {
-            self.drop_calls(site.id());
+
+        if let Some(site) = self.machines[at].site.take() {
+            self.drop_calls(at, site.id());
             self.replace_connection(at);
             self.history
                 .0
-                .retain(|one| one.incarnation != site.id() || one.frame.is_some());
+                .retain(|op| op.incarnation != site.id() || op.frame.is_some());
         }
     }
 
     /// Appends the changes since the last commit to the WAL.
     pub(crate) fn commit(&mut self, at: usize) {
-        let (incarnation, version) = (self.site(at).id(), self.site(at).inspect().version());
+        let incarnation = self.site(at).id();
+        let version = self.site(at).inspect().version();
         let new = self.commit_frames(at);
-        self.note_frames(at, new, incarnation, version);
+        self.record_frames(at, new, incarnation, version);
         // What is in no frame has changed nothing.
         self.history
             .0
-            .retain(|one| one.incarnation != incarnation || one.frame.is_some());
+            .retain(|op| op.incarnation != incarnation || op.frame.is_some());
     }
 
     /// Appends the changes since the last commit to the WAL, and returns the new frames.
     pub(crate) fn commit_frames(&mut self, at: usize) -> Vec<Frame> {
         let now = self.clocks(at);
-        let Place {
+
+        let Machine {
             directory, site, ..
-        } = &mut self.places[at];
+        } = &mut self.machines[at];
         let from = directory.wal.frames.len();
         site.as_mut()
             .expect("the site runs")
             .commit(&mut directory.wal, now);
-        directory.since(from)
+        directory.frames_from(from)
     }
 
     /// Records what new frames of the WAL mean for the history. `version` is that before them.
-    fn note_frames(
+    fn record_frames(
         &mut self,
         at: usize,
         new: Vec<Frame>,
@@ -364,8 +379,8 @@ impl World {
     ) {
         for frame in new {
             if frame.incarnation == incarnation {
-                self.note_left_expiries(at, &version);
-                self.note_frame(&frame);
+                self.record_orphaned_expiries(at, &version);
+                self.record_frame(&frame);
             }
             version.join(&up_to(frame.incarnation, frame.last));
         }
@@ -374,11 +389,12 @@ impl World {
     /// Makes the WAL durable, and acknowledges the operations in it.
     pub(crate) fn sync(&mut self, at: usize) {
         self.commit(at);
-        self.places[at].directory.sync();
+        self.machines[at].directory.sync();
         self.acknowledge(at);
         self.hand_over_units(at);
     }
 
+    /// Marks the operations of a site that are in a frame as acknowledged. Without a disk, the shared log must have it.
     pub(crate) fn acknowledge(&mut self, at: usize) {
         let incarnation = self.site(at).id();
         let last = if self.class.event == Event::Diskless {
@@ -391,38 +407,42 @@ impl World {
             .history
             .0
             .iter_mut()
-            .filter(|one| one.incarnation == incarnation && is_done(one.frame));
-        done.for_each(|one| one.is_safe = true);
+            .filter(|op| op.incarnation == incarnation && is_done(op.frame));
+        for op in done {
+            op.is_safe = true;
+        }
     }
 
     /// Passes an event to a site, and carries out the effects.
     pub(crate) fn step(&mut self, at: usize, input: Input<'_>) {
         self.commit(at);
-        let (now, incarnation, version) = (
-            self.clocks(at),
-            self.site(at).id(),
-            self.site(at).inspect().version(),
-        );
+        let now = self.clocks(at);
+        let incarnation = self.site(at).id();
+        let version = self.site(at).inspect().version();
         let was_loading = self.site(at).is_loading();
-        let Place {
+
+        let Machine {
             directory, site, ..
-        } = &mut self.places[at];
-        let (from, mut effects) = (directory.wal.frames.len(), Vec::new());
+        } = &mut self.machines[at];
+        let from = directory.wal.frames.len();
+        let mut effects = Vec::new();
         site.as_mut()
             .expect("the site runs")
             .step(input, &mut directory.wal, now, &mut effects);
-        let new = directory.since(from);
-        self.note_frames(at, new, incarnation, version);
+
+        let new = directory.frames_from(from);
+        self.record_frames(at, new, incarnation, version);
         if self.site(at).id() != incarnation {
-            self.end_incarnation(incarnation, &effects);
+            self.end_incarnation(at, incarnation, &effects);
         }
         for effect in effects {
             self.carry_out(at, effect);
         }
+
         if was_loading && !self.site(at).is_loading() {
             self.trace(|| format!("s{at} is open"));
-            if let Err(problem) = self.check_content(at) {
-                self.problem.get_or_insert(problem);
+            if let Err(violation) = self.check_content(at) {
+                self.violation.get_or_insert(violation);
             }
         }
     }
@@ -431,26 +451,19 @@ impl World {
         match effect {
             Effect::Send(name, message) => {
                 let message = message.into_vec();
-                let linked =
-                    self.links
-                        .iter()
-                        .copied()
-                        .find_map(|(one, other)| match (one, other) {
-                            _ if one == at && self.is_named(other, name) => Some(other),
-                            _ if other == at && self.is_named(one, name) => Some(one),
-                            _ => None,
-                        });
+                let linked = (0..self.machines.len())
+                    .find(|other| self.is_linked(at, *other) && self.is_named(*other, name));
                 if let Some(to) = linked.or_else(|| self.asked_by_reader(at, name)) {
                     self.send(at, to, message);
                 }
             }
             Effect::Unlink(name, reason) => {
                 self.trace(|| format!("s{at} ends its link to {name}: {}", reason.text));
-                let others: Vec<usize> = (0..self.places.len())
+                let others: Vec<usize> = (0..self.machines.len())
                     .filter(|other| self.is_named(*other, name))
                     .collect();
                 if reason.text.contains("each lack changes") {
-                    self.hopeless = others.first().copied();
+                    self.needs_reset = others.first().copied();
                 }
                 for other in others {
                     self.unlink(at, other);
@@ -462,7 +475,7 @@ impl World {
                 }
             }
             Effect::Snapshot(step) => {
-                if let Some((position, size)) = self.places[at].directory.save(step) {
+                if let Some((position, size)) = self.machines[at].directory.save(step) {
                     self.acknowledge(at);
                     self.step(at, Input::SnapshotSaved(WalOffset(position), size));
                 }
@@ -471,9 +484,9 @@ impl World {
             Effect::Answer(number, outcome) if self.end_access(at, number, &outcome) => {}
             Effect::Answer(number, outcome) if self.end_pipelined(at, number, &outcome) => {}
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
-            Effect::SharedLog(ask) => self.ask_engine(at, ask),
+            Effect::SharedLog(request) => self.ask_engine(at, request),
             Effect::DropWalBefore(position) => {
-                self.places[at].directory.drop_wal_before(position.0);
+                self.machines[at].directory.drop_wal_before(position.0);
             }
             Effect::LinkState(name, state) => {
                 self.has_merged |= state.ends_with("merging");
@@ -481,17 +494,21 @@ impl World {
                     && !self.class.loses_directories()
                     && self.class.event != Event::Split
                 {
-                    self.problem
+                    self.violation
                         .get_or_insert(format!("s{at} merges snapshots although no WAL was lost"));
                 }
-                self.trace(|| format!("s{at} tells of {name}: {state}"));
+                self.trace(|| format!("s{at} reports of {name}: {state}"));
             }
             Effect::Confirmed | Effect::Publish { .. } | Effect::Subscribers(..) => {}
         }
     }
 
     pub(crate) fn is_named(&self, at: usize, name: NodeName) -> bool {
-        self.places[at].name == name.as_str()
+        self.machines[at].name == name.as_str()
+    }
+
+    fn is_linked(&self, at: usize, other: usize) -> bool {
+        self.links.contains(&(at.min(other), at.max(other)))
     }
 
     /// Links two sites, if both agree and every direction works.
@@ -500,17 +517,17 @@ impl World {
         if at == other
             || is_cut
             || self
-                .places
+                .machines
                 .get(other)
-                .is_none_or(|place| place.site.is_none())
+                .is_none_or(|machine| machine.site.is_none())
         {
             return;
         }
-        let (ours, theirs) = (
-            self.site(at).hello(0, Vec::new()),
-            self.site(other).hello(0, Vec::new()),
-        );
-        let (here, there) = (self.site(at).link(&theirs), self.site(other).link(&ours));
+
+        let ours = self.site(at).hello(0, Vec::new());
+        let theirs = self.site(other).hello(0, Vec::new());
+        let here = self.site(at).link(&theirs);
+        let there = self.site(other).link(&ours);
         match (here, there) {
             (Ok(true), Ok(true)) => _ = self.links.insert((at.min(other), at.max(other))),
             (Ok(true), _) => self.site_unlinked(at, other),
@@ -532,7 +549,7 @@ impl World {
     }
 
     fn site_unlinked(&mut self, at: usize, other: usize) {
-        let name = NodeName::new(&self.places[other].name);
+        let name = NodeName::new(&self.machines[other].name);
         self.step(at, Input::Unlinked(name));
     }
 
@@ -543,19 +560,21 @@ impl World {
         self.step(at, Input::Tick);
         self.commit_expired(at);
         if !self.site(at).is_behind() {
-            self.places[at].directory.note_caught_up();
+            self.machines[at].directory.mark_caught_up();
         }
+
         if self.sabotage == Some(Sabotage::DropsWal) {
-            let directory = &mut self.places[at].directory;
+            let directory = &mut self.machines[at].directory;
             let covered = directory.last_snapshot();
             directory.drop_wal_before(covered);
         }
+
         if self.site(at).is_snapshotting() {
             self.step(at, Input::SnapshotRoom);
         }
-        for other in 0..self.places.len() {
-            if self.links.contains(&(at.min(other), at.max(other))) {
-                let name = NodeName::new(&self.places[other].name);
+        for other in 0..self.machines.len() {
+            if self.is_linked(at, other) {
+                let name = NodeName::new(&self.machines[other].name);
                 self.step(at, Input::Room(name, CHUNK * 100));
             }
         }
@@ -563,35 +582,40 @@ impl World {
     }
 
     /// Ends all faults and waits until all sites have the same version.
-    pub(crate) fn calm(&mut self) -> Result<(), String> {
+    pub(crate) fn converge(&mut self) -> Result<(), String> {
         self.cuts.clear();
         self.delays.values_mut().for_each(|delay| delay.until = 0);
-        self.class.loses = false;
-        for at in 0..self.places.len() {
-            if self.places[at].site.is_none() {
+        self.class.loses_messages = false;
+        for at in 0..self.machines.len() {
+            if self.machines[at].site.is_none() {
                 self.start(at);
             }
         }
+
         for round in 0..300 {
             self.now += 200;
             // If both sites of a link lost what their directories had, only the operator can help.
             let may_help = self.class.loses_directories() && round > 100;
-            if let Some(at) = self.hopeless.take().filter(|_| may_help) {
+            if let Some(at) = self.needs_reset.take()
+                && may_help
+            {
                 self.stop(at);
                 self.lose_directory(at, Directory::default());
                 self.start(at);
             }
+
             for at in self.running() {
                 self.round(at);
                 self.save_escrow(at, 1);
             }
             while self.deliver() {}
+
             let running = self.running();
             let versions: Vec<VersionVector> = running
                 .iter()
                 .map(|at| self.site(*at).inspect().version())
                 .collect();
-            let first = versions
+            let joined = versions
                 .iter()
                 .fold(VersionVector::default(), Lattice::joined);
             let is_idle = running.iter().all(|at| {
@@ -600,13 +624,15 @@ impl World {
                     && !site.is_snapshotting()
                     && site.keys_with_missing_values().is_empty()
             });
-            if is_idle && versions.iter().all(|version| *version == first) {
+            if is_idle && versions.iter().all(|version| *version == joined) {
                 return Ok(());
             }
         }
+
         let state = |at: usize| {
-            let site = self.places[at].site.as_ref()?;
-            let (loads, begin) = (site.is_loading(), self.places[at].directory.wal.begin());
+            let site = self.machines[at].site.as_ref()?;
+            let loads = site.is_loading();
+            let begin = self.machines[at].directory.wal.begin();
             let links: Vec<_> = site
                 .peers()
                 .filter(|(_, peer)| peer.is_linked())
@@ -618,10 +644,11 @@ impl World {
                 site.inspect().version()
             ))
         };
-        let states: String = (0..self.places.len()).filter_map(state).collect();
-        Err(format!("the sites do not come to rest{states}"))
+        let states: String = (0..self.machines.len()).filter_map(state).collect();
+        Err(format!("the sites do not converge{states}"))
     }
 
+    /// Runs a command on the store of a site, whatever its home.
     pub(crate) fn call(&mut self, at: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();

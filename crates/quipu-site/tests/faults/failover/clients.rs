@@ -1,10 +1,11 @@
-//! The clients of all sites, and the operator's commands. They check what they are told.
+//! The clients of all sites, and the operator's commands. The clients check their replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{Outcome, Place, SEVERAL, Task};
-use quipu_store::{CommandSpec, Database, Mode, Replies, Reply, play};
+use quipu_site::forwarding::ForwardError;
+use quipu_site::{Outcome, Place, SEVERAL, Site, Task};
+use quipu_store::{CommandSpec, Database, Mode, Reply};
 use serde_bytes::ByteBuf;
 
 use super::cluster::{Action, Cluster};
@@ -14,7 +15,9 @@ use super::locks::Locks;
 use super::memory::{CACHE_TTL, CACHES};
 use super::nemesis::Fault;
 use crate::clients::text;
-use crate::strong::{LIST, Logs, STRING, values};
+use crate::connection::{Connection, RequestResult, Submitted, result_of_blocked};
+use crate::homes::replayed;
+use crate::strong::{LIST, Logs, STRING, read_command, values};
 
 /// The keys that hold jobs, each with the command that lists them.
 pub(super) const QUEUES: [&str; 3] = ["LRANGE queue 0 -1", "LRANGE active 0 -1", "SMEMBERS set"];
@@ -70,11 +73,13 @@ pub(super) enum Work {
 
 /// The state of all clients.
 #[derive(Default)]
-pub(super) struct Clientele {
+pub(super) struct Clients {
     /// The requests whose clients wait, by site and number.
     open: BTreeMap<(usize, u64), Request>,
-    /// The number of the connection on which each site gets pipelines.
-    connections: BTreeMap<usize, usize>,
+    /// The connection on which each site gets pipelines.
+    pipelines: BTreeMap<usize, Connection>,
+    /// The ids of these connections in the history.
+    pipeline_ids: BTreeMap<usize, usize>,
     connected: usize,
     /// The mix of commands. It is empty while the clients rest.
     pub(super) work: &'static [Work],
@@ -98,6 +103,14 @@ struct Request {
     since: u64,
     /// The keys for whose elements the client waits.
     sources: Vec<String>,
+    /// The connection of a forwarded request, unless it is the one for pipelines.
+    connection: Option<Connection>,
+}
+
+impl Request {
+    const fn is_pipelined(&self) -> bool {
+        matches!(self.purpose, Purpose::Accesses(_, true))
+    }
 }
 
 /// The meaning of a request's replies.
@@ -129,11 +142,12 @@ pub(super) struct Wait {
     pub(super) is_answered: bool,
 }
 
-impl Clientele {
+impl Clients {
     /// Forgets the clients of a site whose process has ended.
     pub(super) fn disconnect(&mut self, at: usize) {
         self.open.retain(|(site, _), _| *site != at);
-        self.connections.remove(&at);
+        self.pipelines.remove(&at);
+        self.pipeline_ids.remove(&at);
     }
 
     /// Returns the site and the beginning of each open request that waits for no element.
@@ -155,17 +169,9 @@ impl Clientele {
             .collect()
     }
 
-    fn new_connection(&mut self) -> usize {
+    fn new_connection_id(&mut self) -> usize {
         self.connected += 1;
         self.connected
-    }
-
-    /// Returns the numbers of the open requests of a site's connection for pipelines.
-    fn pipelined(&self, at: usize) -> Vec<u64> {
-        let open = self.open.range((at, 0)..=(at, u64::MAX));
-        let pipelined =
-            open.filter(|(_, request)| matches!(request.purpose, Purpose::Accesses(_, true)));
-        pipelined.map(|((_, number), _)| *number).collect()
     }
 }
 
@@ -179,6 +185,7 @@ impl Cluster {
         if self.clients.work.is_empty() {
             return;
         }
+
         let delay = self.rng.u64(1..=2 * self.profile.interval);
         self.schedule(delay, Action::NextCommand);
         if let Some(at) = self.rng.choice(self.serving()) {
@@ -231,7 +238,7 @@ impl Cluster {
             }
             Work::Pipeline => (0..self.rng.u8(1..4)).for_each(|_| self.send_pipelined(at)),
             Work::Script => {
-                let connection = self.clients.new_connection();
+                let connection = self.clients.new_connection_id();
                 let (index, line) =
                     self.clients
                         .logs
@@ -268,41 +275,63 @@ impl Cluster {
         self.submit(at, Purpose::Operate, &[line]);
     }
 
-    /// Ends the time of a client that waits for an element. It awaits the answer if the home may have one.
+    /// Times out a client that waits for an element. It awaits the answer if the home may have one.
     pub(super) fn time_out(&mut self, at: usize, number: u64) {
         self.trace(|| format!("s{at}: the time of {number} is over"));
         if !self.site(at).end_waiting(number) {
             return self.abandon(at, number);
         }
-        let now = self.now;
-        self.clients
-            .open
-            .entry((at, number))
-            .and_modify(|request| (request.since, request.sources) = (now, Vec::new()));
-        self.hurry_request(at, number);
+
+        if let Some(request) = self.clients.open.get_mut(&(at, number)) {
+            request.since = self.now;
+            request.sources.clear();
+        }
+        self.flush_request(at, number);
     }
 
+    /// Passes the outcome of a request to its connection, and checks the results that the client gets.
     pub(super) fn answer(&mut self, at: usize, number: u64, outcome: &Outcome) {
-        let Some(request) = self.clients.open.remove(&(at, number)) else {
+        let Some(request) = self.clients.open.get_mut(&(at, number)) else {
             return self.expect(Err(format!(
                 "s{at} answers request {number}, for which nobody waits: {outcome:?}"
             )));
         };
-        match outcome {
-            Outcome::Reply(result) => {
-                let replies = decode(result);
+
+        let results = if request.is_pipelined() {
+            let connection = self.clients.pipelines.entry(at).or_default();
+            connection.on_outcome(number, outcome);
+            std::iter::from_fn(|| connection.take_result()).collect()
+        } else if let Some(connection) = &mut request.connection {
+            vec![(number, connection.finish(number, outcome))]
+        } else {
+            vec![(number, result_of_blocked(outcome))]
+        };
+
+        for (number, result) in results {
+            self.end_request(at, number, result);
+        }
+    }
+
+    fn end_request(&mut self, at: usize, number: u64, result: RequestResult) {
+        let request = self
+            .clients
+            .open
+            .remove(&(at, number))
+            .expect("the request is open");
+        match result {
+            Ok(replies) => {
                 self.trace(|| format!("s{at}: ({number}) -> {replies:?}"));
                 self.finish(at, &request, replies);
             }
-            Outcome::Refused(_) | Outcome::Unknown => {
-                self.trace(|| format!("s{at}: ({number}) -> {outcome:?}"));
-                self.fail(at, &request, *outcome != Outcome::Unknown);
+            Err(error) => {
+                self.trace(|| format!("s{at}: ({number}) -> {error:?}"));
+                self.fail(at, &request, error != ForwardError::Indeterminate);
             }
         }
     }
 
     /// Checks a message that a pipeline has published: the decision before it is committed, and ran once.
-    pub(super) fn note_published(&mut self, at: usize, payload: &[u8]) {
+    pub(super) fn check_published(&mut self, at: usize, payload: &[u8]) {
         let value = values(Reply::Bulk(payload.to_vec()))[0];
         let is_applied = values(self.call(at, &format!("LRANGE {LIST} 0 -1"))).contains(&value);
         if !is_applied || !self.clients.published.insert(value) {
@@ -338,7 +367,7 @@ impl Cluster {
         let line = format!("{command} {}", self.clients.jobs.next_name());
         let store = self.site(at).inspect();
         let change = (store.id(), store.version().of(store.id()) + 1);
-        self.clients.jobs.note_added(Some(change));
+        self.clients.jobs.record_added(Some(change));
         self.write(at, &line);
     }
 
@@ -379,7 +408,7 @@ impl Cluster {
             );
         }
         let line = format!("XADD stream * job {}", self.clients.jobs.next_name());
-        self.clients.jobs.note_added(None);
+        self.clients.jobs.record_added(None);
         self.write(at, &line);
     }
 
@@ -389,13 +418,14 @@ impl Cluster {
             return;
         };
         let number = *number;
-        if matches!(request.purpose, Purpose::Accesses(_, true)) {
-            self.clients.connections.remove(&at);
-            self.clients
-                .pipelined(at)
-                .into_iter()
-                .rev()
-                .for_each(|number| self.abandon(at, number));
+        if request.is_pipelined() {
+            self.clients.pipeline_ids.remove(&at);
+            let mut connection = self.clients.pipelines.remove(&at).unwrap_or_default();
+            for number in connection.close(self.site(at)) {
+                self.clients.open.remove(&(at, number));
+                self.trace(|| format!("s{at}: the client of {number} leaves"));
+                self.flush_request(at, number);
+            }
         } else if !request.sources.is_empty() && self.rng.bool() {
             self.time_out(at, number);
         } else {
@@ -404,11 +434,16 @@ impl Cluster {
     }
 
     fn abandon(&mut self, at: usize, number: u64) {
-        if self.clients.open.remove(&(at, number)).is_some() {
-            self.trace(|| format!("s{at}: the client of {number} leaves"));
-            self.site(at).abandon(number);
-            self.hurry_request(at, number);
+        let Some(request) = self.clients.open.remove(&(at, number)) else {
+            return;
+        };
+
+        self.trace(|| format!("s{at}: the client of {number} leaves"));
+        match request.connection {
+            Some(mut connection) => _ = connection.close(self.site(at)),
+            None => self.site(at).abandon(number),
         }
+        self.flush_request(at, number);
     }
 
     fn use_lock(&mut self, at: usize, work: Work) {
@@ -460,12 +495,16 @@ impl Cluster {
         let place = self.site(at).place_of(LIST.as_bytes(), Mode::Strong);
         let is_here = self.site(at).is_here(&place);
         // At a fixed home, a connection first waits for the requests that it sent before a move.
-        if is_here && !self.clients.pipelined(at).is_empty() {
+        let site = self.machines[at].site.as_ref().expect("the site runs");
+        let pipeline = self.clients.pipelines.entry(at).or_default();
+        if is_here && pipeline.must_wait(site, &read_command(LIST)) {
             return;
         }
-        let fresh = self.clients.new_connection();
-        let connection = *self.clients.connections.entry(at).or_insert(fresh);
-        let (mut indexes, mut lines) = (Vec::new(), Vec::new());
+
+        let fresh = self.clients.new_connection_id();
+        let connection = *self.clients.pipeline_ids.entry(at).or_insert(fresh);
+        let mut indexes = Vec::new();
+        let mut lines = Vec::new();
         for _ in 0..self.rng.u8(1..3) {
             let key = self.draw(&[LIST, LIST, STRING]);
             let (index, line) = self
@@ -475,6 +514,7 @@ impl Cluster {
             indexes.push(index);
             lines.push(line);
         }
+
         if !is_here && lines[0].starts_with("RPUSH") {
             lines.push(format!("PUBLISH news {:04}", indexes[0]));
         }
@@ -489,10 +529,8 @@ impl Cluster {
     fn peek(&mut self, at: usize) {
         let log = values(self.call(at, &format!("LRANGE {SCRIPTED} 0 -1")));
         self.clients.peeked.insert(log);
-        let (number, numbers) = (
-            self.number(at),
-            values(self.call(at, "LRANGE numbers 0 -1")),
-        );
+        let number = self.number(at);
+        let numbers = values(self.call(at, "LRANGE numbers 0 -1"));
         if !numbers.iter().copied().eq(1..=number) {
             self.expect(Err(format!(
                 "s{at} shows the number {number}, and the list {numbers:?}"
@@ -502,98 +540,116 @@ impl Cluster {
 
     /// Runs commands at their home: at once if that is this site, and otherwise as a request.
     fn submit(&mut self, at: usize, purpose: Purpose, lines: &[&str]) {
-        let is_transaction = matches!(purpose, Purpose::Watch(_));
         let database = if matches!(purpose, Purpose::Flushed(_)) {
             self.profile.flushed
         } else {
             0
         };
-        let place = if is_transaction {
-            self.site(at).place_of(b"number", Mode::Decisions)
-        } else {
-            lines
-                .iter()
-                .map(|line| place(self, at, line))
-                .fold(Place::Everywhere, Place::and)
-        };
-        let key = if let Place::Home { key, .. } = &place {
-            key.clone()
-        } else {
-            Vec::new()
-        };
-        let (now, site) = (self.clocks(at), self.site(at));
-        let watched =
-            is_transaction.then(|| vec![(ByteBuf::from("number"), site.watch_digest(b"number"))]);
-        let commands = lines
-            .iter()
-            .map(|line| line.split(' ').map(ByteBuf::from).collect())
-            .collect();
-        let task = Task {
-            key: ByteBuf::from(key),
+        let first = Task {
             database,
-            commands,
-            watched,
+            commands: vec![lines[0].split(' ').map(ByteBuf::from).collect()],
             ..Task::default()
         };
-        let sources = task
+        let sources = first
             .sources()
             .into_iter()
-            .map(|key| String::from_utf8_lossy(key).into_owned())
-            .collect();
-        let request = Request {
+            .map(|key| String::from_utf8_lossy(key).into_owned());
+        let mut request = Request {
             purpose,
-            incarnation: site.id(),
+            incarnation: self.site(at).id(),
             since: self.now,
-            sources,
+            sources: sources.collect(),
+            connection: None,
         };
         if matches!(request.purpose, Purpose::Pop) {
-            self.clients.jobs.note_pop(request.incarnation);
+            self.clients.jobs.record_pop(request.incarnation);
         }
-        if place == Place::Several && matches!(request.purpose, Purpose::Flushed(_)) {
-            return self.fail(at, &request, true);
+
+        if !request.sources.is_empty() {
+            return self.submit_blocking(at, request, lines[0], first);
         }
-        let replies = if !request.sources.is_empty() {
-            self.site(at).wait(task, now).map(|reply| decode(&reply))
-        } else if self.site(at).is_here(&place) {
-            let replies = lines
-                .iter()
-                .map(|line| self.call_in(at, database, line))
-                .collect();
-            Ok(if is_transaction {
-                vec![Reply::Array(replies)]
-            } else {
-                replies
-            })
-        } else if let Ok(number) = self.site(at).ask(task, now) {
-            Err(number)
-        } else {
-            self.trace(|| format!("s{at} refuses {}", shown(lines)));
-            return self.fail(at, &request, true);
-        };
-        match replies {
-            Err(number) => {
-                self.trace(|| format!("s{at} asks: {} ({number})", shown(lines)));
-                if self
-                    .site(at)
-                    .election()
-                    .is_some_and(|status| status.is_relayed)
-                {
-                    self.count("relayed requests");
+        match self.send_commands(at, &mut request, database, lines) {
+            Submitted::Local => {
+                let mut replies = lines
+                    .iter()
+                    .map(|line| self.call_in(at, database, line))
+                    .collect();
+                if matches!(request.purpose, Purpose::Watch(_)) {
+                    replies = vec![Reply::Array(replies)];
                 }
-                self.clients.open.insert((at, number), request);
-                self.hurry_request(at, number);
+                self.finish_here(at, &request, lines, replies);
             }
-            Ok(replies) => {
-                self.trace(|| format!("s{at}: {} -> {replies:?}", shown(lines)));
-                self.commit(at);
-                self.finish(at, &request, replies);
+            Submitted::Forwarded(number) => self.await_home(at, number, request, lines),
+            // The client gives up commands that would have to wait.
+            Submitted::MustWait | Submitted::Rejected => {
+                self.trace(|| format!("s{at} refuses {}", shown(lines)));
+                self.fail(at, &request, true);
             }
         }
     }
 
-    fn hurry_request(&mut self, at: usize, number: u64) {
+    /// Passes commands to the connection for pipelines, or to a new one.
+    fn send_commands(
+        &mut self,
+        at: usize,
+        request: &mut Request,
+        database: usize,
+        lines: &[&str],
+    ) -> Submitted<u64> {
+        let now = self.clocks(at);
+        let site = self.machines[at].site.as_mut().expect("the site runs");
+        if request.is_pipelined() {
+            // `PUBLISH` is local. It is carried to the home because the client's next command goes there.
+            let connection = self.clients.pipelines.entry(at).or_default();
+            return connection.send(site, now, lines, &[&read_command(LIST)]);
+        }
+
+        let connection = request.connection.insert(Connection::in_database(database));
+        if matches!(request.purpose, Purpose::Watch(_)) {
+            connection.send_transaction(site, now, lines, &[b"number"], Site::watch_digest)
+        } else {
+            connection.send(site, now, lines, &[])
+        }
+    }
+
+    /// Runs a command that waits for an element. Its task has no key yet.
+    fn submit_blocking(&mut self, at: usize, request: Request, line: &str, mut task: Task) {
+        if let Place::Home { key, .. } = place(self, at, line) {
+            task.key = ByteBuf::from(key);
+        }
+
+        let now = self.clocks(at);
+        match self.site(at).wait(task, now) {
+            Ok(reply) => self.finish_here(at, &request, &[line], vec![replayed(&reply)]),
+            Err(number) => self.await_home(at, number, request, &[line]),
+        }
+    }
+
+    /// Ends commands that have run at the client's site.
+    fn finish_here(&mut self, at: usize, request: &Request, lines: &[&str], replies: Vec<Reply>) {
+        self.trace(|| format!("s{at}: {} -> {replies:?}", shown(lines)));
+        self.commit(at);
+        self.finish(at, request, replies);
+    }
+
+    /// Records that commands were sent as the request with this number.
+    fn await_home(&mut self, at: usize, number: u64, request: Request, lines: &[&str]) {
+        self.trace(|| format!("s{at} asks: {} ({number})", shown(lines)));
+        if self
+            .site(at)
+            .election()
+            .is_some_and(|status| status.is_relayed)
+        {
+            self.count("relayed requests");
+        }
+        self.clients.open.insert((at, number), request);
+        self.flush_request(at, number);
+    }
+
+    /// Wakes the link over which a request travels.
+    fn flush_request(&mut self, at: usize, number: u64) {
         if let Some(home) = self.site(at).asked_site(number) {
-            self.hurry_link(at, home);
+            self.flush_link(at, home);
         }
         self.commit(at);
     }
@@ -610,28 +666,28 @@ impl Cluster {
             // The server holds the reply back until this sync has ended.
             self.sync_now(at);
         }
+
         self.count("replies");
-        self.note_wait(at, request, true);
-        // A blocked client whose time was over gets an empty reply.
+        self.record_wait(at, request, true);
+        // A result without replies counts as a null.
         replies.resize(replies.len().max(1), Reply::Null);
         let may_be_full = self.profile.faults.contains(&Fault::FillMemory);
-        let (
-            now,
-            Clientele {
-                jobs,
-                locks,
-                flushes,
-                logs,
-                numbers,
-                ..
-            },
-        ) = (self.now, &mut self.clients);
+
+        let now = self.now;
+        let Clients {
+            jobs,
+            locks,
+            flushes,
+            logs,
+            numbers,
+            ..
+        } = &mut self.clients;
         let result = match (purpose, &replies[0]) {
             (Purpose::Operate, _) => Ok(()),
             (_, Reply::Error(error)) if error.starts_with("OOM") && may_be_full => Ok(()),
             // The home of the flush has no link to that of the strong set.
             (Purpose::Flushed(number), Reply::Error(error)) if error == SEVERAL => {
-                flushes.note_several(*number)
+                flushes.record_several_homes(*number)
             }
             (_, Reply::Error(error)) => Err(format!("{purpose:?} at s{at} fails: {error}")),
             (Purpose::Flushed(number), Reply::Integer(1) | Reply::Status(_)) => {
@@ -644,17 +700,17 @@ impl Cluster {
                 .and_then(|()| self.check_token(at, *client, *since)),
             (Purpose::Extend(client), Reply::Integer(1)) => locks.hold(*client, *since, now),
             (Purpose::ReadClock, Reply::Integer(left)) => {
-                locks.note_clock(LONG_TTL - left, *since, now)
+                locks.check_clock(LONG_TTL - left, *since, now)
             }
             (Purpose::Accesses(indexes, _), _) if replies.len() >= indexes.len() => indexes
                 .iter()
                 .zip(replies)
                 .try_for_each(|(index, reply)| logs.complete(*index, reply)),
             (Purpose::Watch(number), Reply::Array(_)) if numbers.insert(*number) => Ok(()),
-            (Purpose::Count(least), Reply::Bulk(count))
+            (Purpose::Count(min), Reply::Bulk(count))
                 if String::from_utf8_lossy(count)
                     .parse::<i64>()
-                    .is_ok_and(|count| count >= *least) =>
+                    .is_ok_and(|count| count >= *min) =>
             {
                 Ok(())
             }
@@ -665,21 +721,26 @@ impl Cluster {
         self.expect(result);
     }
 
-    /// Notes an error instead of a reply. If the request `is_refused`, it has not run and never will.
+    /// Records an error instead of a reply. If the request `is_refused`, it has not run and never will.
     fn fail(&mut self, at: usize, request: &Request, is_refused: bool) {
         self.count("errors");
-        self.note_wait(at, request, false);
-        if let (Purpose::Flushed(number), true) = (&request.purpose, is_refused) {
-            self.clients.flushes.refuse(*number);
+        self.record_wait(at, request, false);
+        if !is_refused {
+            return;
         }
-        if let (Purpose::Accesses(indexes, _), true) = (&request.purpose, is_refused) {
-            for index in indexes {
-                self.clients.logs.refuse(*index);
+
+        match &request.purpose {
+            Purpose::Flushed(number) => self.clients.flushes.refuse(*number),
+            Purpose::Accesses(indexes, _) => {
+                for index in indexes {
+                    self.clients.logs.refuse(*index);
+                }
             }
+            _ => {}
         }
     }
 
-    fn note_wait(&mut self, at: usize, request: &Request, is_answered: bool) {
+    fn record_wait(&mut self, at: usize, request: &Request, is_answered: bool) {
         if request.sources.is_empty() || !is_answered {
             self.clients.waits.push(Wait {
                 at,
@@ -697,7 +758,7 @@ impl Cluster {
         }
         self.count("fencing tokens");
         match self.call(at, "QUIPU.FENCE lock") {
-            Reply::Integer(token) => self.clients.locks.note_token(token, since, self.now),
+            Reply::Integer(token) => self.clients.locks.check_token(token, since, self.now),
             reply => Err(format!("{client} holds the lock with the token {reply:?}")),
         }
     }
@@ -705,10 +766,7 @@ impl Cluster {
 
 fn place(cluster: &mut Cluster, at: usize, line: &str) -> Place {
     let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    // `PUBLISH` is no command of the store. It travels with the decisions before it.
-    let Some(command) = CommandSpec::find(&args) else {
-        return Place::Everywhere;
-    };
+    let command = CommandSpec::find(&args).expect("the command exists");
     cluster
         .site(at)
         .place(Database::STORED, command, &args[1..], false)
@@ -716,9 +774,9 @@ fn place(cluster: &mut Cluster, at: usize, line: &str) -> Place {
 
 /// Returns a script that runs a command on one key.
 fn in_script(line: &str) -> String {
-    let mut words: Vec<&str> = line.split(' ').collect();
-    words.swap(0, 1);
-    format!("EVAL {RUN} 1 {}", words.join(" "))
+    let mut args: Vec<&str> = line.split(' ').collect();
+    args.swap(0, 1);
+    format!("EVAL {RUN} 1 {}", args.join(" "))
 }
 
 /// Returns commands without the texts of their scripts.
@@ -726,13 +784,7 @@ fn shown(lines: &[&str]) -> String {
     lines
         .join(", ")
         .split(' ')
-        .filter(|word| !word.contains('\t'))
+        .filter(|arg| !arg.contains('\t'))
         .collect::<Vec<_>>()
         .join(" ")
-}
-
-fn decode(result: &[u8]) -> Vec<Reply> {
-    let mut replies = Replies::default();
-    play(result, &mut replies);
-    replies.take()
 }

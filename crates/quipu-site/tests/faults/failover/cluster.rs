@@ -8,10 +8,10 @@ use quipu_site::{
     Effect, ElectionStatus, EngineReply, Input, Now, ON_SHARED_LOG, Role, Settings, Site,
     SnapshotStep, SteadyTime, Wal as _, WalOffset, WallTime,
 };
-use quipu_store::{Replies, Reply};
+use quipu_store::{Frame, Replies, Reply};
 
 use super::Tally;
-use super::clients::Clientele;
+use super::clients::Clients;
 use super::consensus::Consensus;
 use super::engine::{self, EngineAction, Nats};
 use super::links::{Network, Packet};
@@ -28,7 +28,7 @@ pub(super) const TICK: u64 = 100;
 /// The size of a snapshot's chunks, in bytes.
 const CHUNK: usize = 500;
 
-/// The most times that a site may ask for another poll without any input.
+/// The maximum number of times that a site may ask for another poll without any input.
 const MAX_POLLS: usize = 100;
 
 /// A data directory whose segments are so large that they rarely cause a sync.
@@ -47,13 +47,13 @@ pub(super) struct Cluster {
     pub(super) network: Network,
     pub(super) nats: Nats,
     pub(super) nemesis: Nemesis,
-    pub(super) clients: Clientele,
+    pub(super) clients: Clients,
     pub(super) consensus: Consensus,
-    /// True if the cluster is founded with an elected home. Otherwise its operator switches to one.
+    /// True if the cluster is bootstrapped with an elected home. Otherwise its operator switches to one.
     pub(super) elects: bool,
     pub(super) tally: Tally,
     /// The first violation.
-    problem: Option<String>,
+    violation: Option<String>,
     /// The events so far, if they are recorded.
     pub(super) events: Option<Vec<String>>,
 }
@@ -81,8 +81,8 @@ pub(super) struct Machine {
     /// The time before which no sync ends.
     pub(super) stalled_until: u64,
     started: u64,
-    /// The wall clock's lead over the world's time.
-    lead: u64,
+    /// The offset of the wall clock from the world's time, in milliseconds.
+    clock_offset: u64,
     /// The position up to which the checks have seen the WAL, and that before which it was trimmed.
     checked: WalOffset,
     trimmed: WalOffset,
@@ -98,20 +98,20 @@ pub(super) struct Machine {
 /// Something that happens at a certain time. Numbers of machines are their indexes.
 pub(super) enum Action {
     /// A task of one process of a machine. It ends with the process.
-    Process(usize, u64, Duty),
+    Process(usize, u64, ProcessTask),
     Deliver(Packet),
     Engine(EngineAction),
     Start(usize),
-    Strike(Fault, usize),
+    Inject(Fault, usize),
     NextFault,
     NextCommand,
 }
 
 /// A task of a server.
-pub(super) enum Duty {
+pub(super) enum ProcessTask {
     Tick,
     EndSync,
-    NoteSynced,
+    Synced,
     SaveChunk,
     OfferRoom(usize),
     Connect(usize),
@@ -130,11 +130,13 @@ impl Cluster {
             sync: draw(profile.syncs),
             snapshot_after: draw(profile.snapshots),
         };
+
         let skew = draw(profile.skews);
         let machines = profile.roles.iter().enumerate();
         let machines = machines
             .map(|(at, role)| Machine::new(at, *role, rng.u64(..=skew)))
             .collect();
+
         Self {
             profile,
             events: is_traced.then(|| vec![format!("{}: {timing:?}", profile.name)]),
@@ -148,10 +150,10 @@ impl Cluster {
             network: Network::new(profile.roles.len()),
             nats: Nats::default(),
             nemesis: Nemesis::default(),
-            clients: Clientele::default(),
+            clients: Clients::default(),
             consensus: Consensus::default(),
             tally: Tally::new(),
-            problem: None,
+            violation: None,
         }
     }
 
@@ -167,7 +169,7 @@ impl Cluster {
         is_reached: &dyn Fn(&Self) -> bool,
     ) -> Result<bool, String> {
         let end = self.now + millis;
-        while self.problem.is_none()
+        while self.violation.is_none()
             && let Some(entry) = self
                 .agenda
                 .first_entry()
@@ -176,12 +178,12 @@ impl Cluster {
             let ((time, _), action) = entry.remove_entry();
             self.now = time;
             self.perform(action);
-            if self.problem.is_none() && is_reached(self) {
+            if self.violation.is_none() && is_reached(self) {
                 return Ok(true);
             }
         }
         self.now = end;
-        self.problem.take().map_or(Ok(false), Err)
+        self.violation.take().map_or(Ok(false), Err)
     }
 
     pub(super) fn schedule(&mut self, delay: u64, action: Action) {
@@ -191,15 +193,15 @@ impl Cluster {
     }
 
     /// Schedules a task of the process that runs on a machine now.
-    pub(super) fn assign(&mut self, at: usize, delay: u64, duty: Duty) {
-        self.schedule(delay, Action::Process(at, self.machines[at].process, duty));
+    pub(super) fn schedule_task(&mut self, at: usize, delay: u64, task: ProcessTask) {
+        self.schedule(delay, Action::Process(at, self.machines[at].process, task));
     }
 
-    /// Records the result of a check.
+    /// Records the result of a check. The run ends at the first violation.
     pub(super) fn expect(&mut self, result: Result<(), String>) {
-        if let Err(problem) = result {
-            self.trace(|| format!("VIOLATION: {problem}"));
-            self.problem.get_or_insert(problem);
+        if let Err(violation) = result {
+            self.trace(|| format!("VIOLATION: {violation}"));
+            self.violation.get_or_insert(violation);
         }
     }
 
@@ -209,10 +211,12 @@ impl Cluster {
         }
     }
 
+    /// Counts a notable event.
     pub(super) fn count(&mut self, event: &'static str) {
         *self.tally.entry(event).or_default() += 1;
     }
 
+    /// Returns a random one of some values.
     pub(super) fn draw<T: Copy>(&mut self, values: &[T]) -> T {
         values[self.rng.usize(..values.len())]
     }
@@ -222,28 +226,34 @@ impl Cluster {
         if self.machines[at].site.is_some() {
             return;
         }
-        let (seed, settings) = (self.rng.u64(1..), self.settings(at));
+
+        let seed = self.rng.u64(1..);
+        let settings = self.settings(at);
         let machine = &mut self.machines[at];
-        let opened = machine
-            .directory
-            .open(machine.name.as_str(), seed, (false, false));
+        let opened = machine.directory.open(machine.name.as_str(), seed, None);
         let mut site = Site::open(
-            opened.expect("no fault damages a directory"),
+            opened.expect("no fault corrupts a directory"),
             settings,
             seed,
         );
+
         machine.directory.mark_if_torn();
         machine.directory.wal.syncs_always = self.profile.syncs_always;
         machine.is_behind = machine.directory.is_behind();
         if machine.is_behind {
             site.note_behind();
         }
-        (machine.process, machine.has_power, machine.started) =
-            (machine.process + 1, true, self.now);
-        (machine.checked, machine.trimmed) = (machine.directory.wal.end(), WalOffset::ZERO);
-        let (id, lead) = (site.id(), machine.lead);
+
+        machine.process += 1;
+        machine.has_power = true;
+        machine.started = self.now;
+        machine.checked = machine.directory.wal.end();
+        machine.trimmed = WalOffset::ZERO;
+
+        let id = site.id();
+        let clock_offset = machine.clock_offset;
         machine.site = Some(site);
-        self.trace(|| format!("s{at} starts as {id}, with a clock {lead} ms ahead"));
+        self.trace(|| format!("s{at} starts as {id}, with a clock {clock_offset} ms ahead"));
         self.tick(at);
     }
 
@@ -254,8 +264,10 @@ impl Cluster {
         machine.directory.end_process();
         machine.repair_disk();
         machine.has_disk_error = false;
-        (machine.process, machine.paused_until, machine.incarnation) =
-            (machine.process + 1, 0, None);
+        machine.process += 1;
+        machine.paused_until = 0;
+        machine.incarnation = None;
+
         self.close_links(at);
         self.nats.end_session(at);
         self.clients.disconnect(at);
@@ -276,33 +288,36 @@ impl Cluster {
         site.as_mut()
             .expect("the site runs")
             .commit(&mut directory.wal, now);
+
         let mut polls = 0..MAX_POLLS;
         while self.site(at).needs_poll() {
             assert!(polls.next().is_some(), "s{at} needs a poll for ever");
             self.drive(at, Input::Poll);
         }
+
         let has_grown = self.check_new_frames(at);
         let Machine {
             site, directory, ..
         } = &mut self.machines[at];
-        if site
+        let is_sync_due = site
             .as_ref()
-            .is_some_and(|site| site.syncs.is_due(&directory.wal))
-            || self.profile.syncs_always
-        {
+            .is_some_and(|site| site.syncs.is_due(&directory.wal));
+        if is_sync_due || self.profile.syncs_always {
             self.begin_sync(at);
         }
+
         while let Some(name) = self.site(at).take_answered_site() {
-            self.hurry_link(at, name);
+            self.flush_link(at, name);
         }
         if has_grown {
-            self.note_progress(at);
+            self.on_progress(at);
         }
     }
 
     /// Lets another voter lead, if this site does. Returns that voter.
     pub(super) fn transfer_leadership(&mut self, at: usize) -> Option<NodeName> {
-        let (now, mut effects) = (self.clocks(at), Vec::new());
+        let now = self.clocks(at);
+        let mut effects = Vec::new();
         let Machine {
             site, directory, ..
         } = &mut self.machines[at];
@@ -325,7 +340,7 @@ impl Cluster {
             .expect("the site runs")
             .commit(&mut directory.wal, now);
         directory.sync();
-        self.assign(at, 0, Duty::NoteSynced);
+        self.schedule_task(at, 0, ProcessTask::Synced);
     }
 
     /// Runs a command on the store of a site. The caller commits its changes.
@@ -354,9 +369,13 @@ impl Cluster {
     }
 
     pub(super) fn clocks(&self, at: usize) -> Now {
-        let Machine { lead, started, .. } = self.machines[at];
+        let Machine {
+            clock_offset,
+            started,
+            ..
+        } = self.machines[at];
         Now {
-            wall: WallTime(EPOCH + self.now + lead),
+            wall: WallTime(EPOCH + self.now + clock_offset),
             steady: SteadyTime(self.now - started + 1),
         }
     }
@@ -406,28 +425,28 @@ impl Cluster {
     fn perform(&mut self, action: Action) {
         match action {
             Action::Process(at, process, _) if self.machines[at].process != process => {}
-            Action::Process(at, _, duty) if !self.is_awake(at) => {
-                self.assign(at, self.machines[at].paused_until - self.now, duty);
+            Action::Process(at, _, task) if !self.is_awake(at) => {
+                self.schedule_task(at, self.machines[at].paused_until - self.now, task);
             }
-            Action::Process(at, _, Duty::Tick) => self.tick(at),
-            Action::Process(at, _, Duty::EndSync) => {
+            Action::Process(at, _, ProcessTask::Tick) => self.tick(at),
+            Action::Process(at, _, ProcessTask::EndSync) => {
                 self.machines[at].has_disk_error = !self.machines[at].directory.end_sync();
                 if self.machines[at].has_disk_error {
                     self.count("failed syncs");
                 }
-                self.note_synced(at);
+                self.on_synced(at);
             }
-            Action::Process(at, _, Duty::RepairDisk) => self.machines[at].repair_disk(),
-            Action::Process(at, _, Duty::FreeMemory) => self.step(at, Input::Full(false)),
-            Action::Process(at, _, Duty::NoteSynced) => self.note_synced(at),
-            Action::Process(at, _, Duty::SaveChunk) => self.save_chunk(at),
-            Action::Process(at, _, Duty::OfferRoom(to)) => self.offer_room(at, to),
-            Action::Process(at, _, Duty::Connect(to)) => self.connect(at, to),
-            Action::Process(_, _, Duty::Resume) => self.release_packets(),
+            Action::Process(at, _, ProcessTask::RepairDisk) => self.machines[at].repair_disk(),
+            Action::Process(at, _, ProcessTask::FreeMemory) => self.step(at, Input::Full(false)),
+            Action::Process(at, _, ProcessTask::Synced) => self.on_synced(at),
+            Action::Process(at, _, ProcessTask::SaveChunk) => self.save_chunk(at),
+            Action::Process(at, _, ProcessTask::OfferRoom(to)) => self.offer_room(at, to),
+            Action::Process(at, _, ProcessTask::Connect(to)) => self.connect(at, to),
+            Action::Process(_, _, ProcessTask::Resume) => self.release_packets(),
             Action::Deliver(packet) => self.deliver(packet),
             Action::Engine(action) => engine::perform(self, action),
             Action::Start(at) => self.start(at),
-            Action::Strike(fault, at) => self.strike_if_faulty(fault, at),
+            Action::Inject(fault, at) => self.inject_if_active(fault, at),
             Action::NextFault => self.next_fault(),
             Action::NextCommand => self.next_command(),
         }
@@ -440,10 +459,10 @@ impl Cluster {
             ..
         } = self.profile;
         let others = (0..roles.len()).filter(|other| *other != at && !uses_shared_log);
-        let founds = at == 0 && self.machines[at].process == 0 && !uses_shared_log;
+        let bootstraps = at == 0 && self.machines[at].process == 0 && !uses_shared_log;
         Settings {
             peers: others.map(|other| other.to_string()).collect(),
-            cluster: founds.then_some(NonZeroU64::MIN),
+            cluster: bootstraps.then_some(NonZeroU64::MIN),
             snapshot_after: self.timing.snapshot_after,
             chunk: CHUNK,
             elects: self.elects,
@@ -458,7 +477,7 @@ impl Cluster {
     }
 
     fn tick(&mut self, at: usize) {
-        self.assign(at, TICK, Duty::Tick);
+        self.schedule_task(at, TICK, ProcessTask::Tick);
         self.end_silent_links(at);
         self.set_time(at);
         let Machine {
@@ -470,23 +489,26 @@ impl Cluster {
         let is_unwritable = *has_disk_error;
         self.site(at).note_unwritable(is_unwritable);
         self.step(at, Input::Tick);
+
         // The server syncs about once a second in any case.
         if self.rng.u8(..10) == 0 || is_unwritable {
             self.begin_sync(at);
         }
+
         if self.machines[at].is_behind
             && !self.machines[at].is_disk_failing
             && !self.site(at).is_behind()
         {
             self.machines[at].is_behind = false;
-            self.machines[at].directory.note_caught_up();
+            self.machines[at].directory.mark_caught_up();
         }
         self.continue_stop(at);
     }
 
     /// Passes an event to a site, and carries out the effects.
     fn drive(&mut self, at: usize, input: Input<'_>) {
-        let (now, mut effects) = (self.clocks(at), Vec::new());
+        let now = self.clocks(at);
+        let mut effects = Vec::new();
         let Machine {
             site, directory, ..
         } = &mut self.machines[at];
@@ -496,13 +518,11 @@ impl Cluster {
         for effect in effects {
             self.carry_out(at, effect);
         }
+
         self.check_leadership(at);
         let id = self.site(at).id();
-        if self.machines[at]
-            .incarnation
-            .replace(id)
-            .is_some_and(|earlier| earlier != id)
-        {
+        let previous = self.machines[at].incarnation.replace(id);
+        if previous.is_some_and(|previous| previous != id) {
             self.trace(|| format!("s{at} has received a snapshot, and continues as {id}"));
             self.count("received snapshots");
         }
@@ -522,10 +542,10 @@ impl Cluster {
                     .trim_start_matches(ON_SHARED_LOG)
                     .parse()
                     .expect("an index");
-                self.assign(at, 3 * self.timing.latency, Duty::Connect(other));
+                self.schedule_task(at, 3 * self.timing.latency, ProcessTask::Connect(other));
             }
             Effect::Answer(number, outcome) => self.answer(at, number, &outcome),
-            Effect::Publish { payload, .. } => self.note_published(at, &payload),
+            Effect::Publish { payload, .. } => self.check_published(at, &payload),
             Effect::Snapshot(step) => {
                 let has_open = |status: ElectionStatus| status.open.0 > 0;
                 if matches!(step, SnapshotStep::Begin)
@@ -536,10 +556,10 @@ impl Cluster {
                 if let Some((position, size)) = self.machines[at].directory.save(step) {
                     self.drive(at, Input::SnapshotSaved(WalOffset(position), size));
                     // The end of a snapshot has synced the WAL.
-                    self.assign(at, 0, Duty::NoteSynced);
+                    self.schedule_task(at, 0, ProcessTask::Synced);
                 } else {
                     let delay = self.rng.u64(..=self.timing.sync);
-                    self.assign(at, delay, Duty::SaveChunk);
+                    self.schedule_task(at, delay, ProcessTask::SaveChunk);
                 }
             }
             Effect::DropWalBefore(position) => {
@@ -566,11 +586,15 @@ impl Cluster {
                 return *checked != begin;
             };
             *checked = entry.next;
-            self.clients.jobs.note_results(entry.frame);
-            let (result, (id, first, last)) = (
-                self.consensus.note_applied(entry.frame),
-                (entry.frame.incarnation, entry.frame.first, entry.frame.last),
-            );
+
+            self.clients.jobs.record_results(entry.frame);
+            let result = self.consensus.record_applied(entry.frame);
+            let Frame {
+                incarnation: id,
+                first,
+                last,
+                ..
+            } = *entry.frame;
             if result == Ok(true) {
                 self.trace(|| format!("s{at} commits {first}..={last} of {id}"));
             }
@@ -581,18 +605,19 @@ impl Cluster {
     fn check_leadership(&mut self, at: usize) {
         let Machine { site, process, .. } = &self.machines[at];
         let site = site.as_ref().expect("the site runs");
-        match self.consensus.note_state(site, *process) {
+        match self.consensus.record_state(site, *process) {
             Ok(None) => {}
             Ok(Some(term)) => {
                 self.trace(|| format!("s{at} leads in term {term}"));
                 self.count("elections");
-                self.maybe_hit(at, true);
+                self.maybe_inject_after_vote(at, true);
             }
-            Err(problem) => self.expect(Err(problem)),
+            Err(violation) => self.expect(Err(violation)),
         }
     }
 
-    fn note_progress(&mut self, at: usize) {
+    /// Wakes the links and the shared log of a site that has new frames.
+    fn on_progress(&mut self, at: usize) {
         self.wake_links(at);
         if self.profile.uses_shared_log {
             self.drive(at, Input::SharedLog(EngineReply::Room));
@@ -603,18 +628,19 @@ impl Cluster {
         if self.machines[at].directory.begin_sync() {
             let stall = self.machines[at].stalled_until.saturating_sub(self.now);
             let delay = self.rng.u64(1..=self.timing.sync).max(stall);
-            self.assign(at, delay, Duty::EndSync);
+            self.schedule_task(at, delay, ProcessTask::EndSync);
         }
     }
 
-    fn note_synced(&mut self, at: usize) {
+    /// Lets a site act on the end of a sync.
+    fn on_synced(&mut self, at: usize) {
         let Machine {
             site, directory, ..
         } = &mut self.machines[at];
         let site = site.as_mut().expect("the site runs");
         let was_awaited = site.syncs.note_progress(&directory.wal);
         if site.take_withheld() || was_awaited || site.has_unconfirmed() {
-            self.note_progress(at);
+            self.on_progress(at);
         }
         self.step(at, Input::Poll);
     }
@@ -632,7 +658,7 @@ impl Machine {
         self.is_disk_failing = false;
     }
 
-    fn new(at: usize, role: Role, lead: u64) -> Self {
+    fn new(at: usize, role: Role, clock_offset: u64) -> Self {
         Self {
             name: NodeName::new(&format!("s{at}")),
             role,
@@ -643,7 +669,7 @@ impl Machine {
             paused_until: 0,
             stalled_until: 0,
             started: 0,
-            lead,
+            clock_offset,
             checked: WalOffset(0),
             trimmed: WalOffset(0),
             incarnation: None,

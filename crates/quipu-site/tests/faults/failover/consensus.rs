@@ -6,34 +6,35 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{Ballot, Site};
 use quipu_store::{ELECTED, Frame, Term, Voter, results_of};
 
-/// The history of all chains.
+/// The history of all Raft groups.
 #[derive(Default)]
 pub(super) struct Consensus {
-    /// The entries that some site has applied, by chain and first number.
+    /// The entries that some site has applied, by group and first number.
     committed: BTreeMap<(ReplicaId, u64), Frame>,
     /// The requests that these entries answer.
     answered: BTreeSet<(ReplicaId, u64)>,
-    /// The leader of each term of each chain, and its process.
+    /// The leader of each term of each group, and its process.
     leaders: BTreeMap<(ReplicaId, Term), (NodeName, u64)>,
-    /// The latest vote that has left each directory, and its chain.
+    /// The latest vote that has left each directory, and its group.
     votes: BTreeMap<u64, (ReplicaId, Ballot)>,
 }
 
 impl Consensus {
-    /// Notes a frame in the WAL of a site. Returns true if it is an entry that no site had applied.
+    /// Records a frame in the WAL of a site. Returns true if it is an entry that no site had applied.
     ///
     /// Clients see only applied frames. If all sites apply the same entries, none shows a dropped one.
-    pub(super) fn note_applied(&mut self, frame: &Frame) -> Result<bool, String> {
+    pub(super) fn record_applied(&mut self, frame: &Frame) -> Result<bool, String> {
         let Frame {
-            incarnation: chain,
+            incarnation: group,
             first,
             last,
             ..
         } = *frame;
-        if chain.node.as_str() != ELECTED {
+        if group.node.as_str() != ELECTED {
             return Ok(false);
         }
-        let before = self.committed.range((chain, 0)..=(chain, last)).next_back();
+
+        let before = self.committed.range((group, 0)..=(group, last)).next_back();
         if let Some((_, other)) = before.filter(|(_, other)| other.last >= first) {
             return if other == frame {
                 Ok(false)
@@ -41,23 +42,24 @@ impl Consensus {
                 Err(format!("two decisions have the number {first}"))
             };
         }
-        self.committed.insert((chain, first), frame.clone());
+
+        self.committed.insert((group, first), frame.clone());
         match results_of(&frame.bytes).find(|(request, _)| !self.answered.insert(*request)) {
             Some(((asker, serial), _)) => Err(format!("request {serial} of {asker} has run twice")),
             None => Ok(true),
         }
     }
 
-    /// Notes a vote that is sent. Each voter has one for each term.
-    pub(super) fn note_vote(
+    /// Records a vote that is sent. Each voter has one for each term.
+    pub(super) fn record_vote(
         &mut self,
-        chain: ReplicaId,
+        group: ReplicaId,
         voter: Voter,
         ballot: Ballot,
     ) -> Result<(), String> {
-        match self.votes.insert(voter.directory, (chain, ballot)) {
+        match self.votes.insert(voter.directory, (group, ballot)) {
             Some((same, earlier))
-                if same == chain
+                if same == group
                     && earlier.term == ballot.term
                     && earlier.candidate != ballot.candidate =>
             {
@@ -70,15 +72,20 @@ impl Consensus {
         }
     }
 
-    /// Notes the state of a site. Returns its term if it has just become the leader.
-    pub(super) fn note_state(&mut self, site: &Site, process: u64) -> Result<Option<Term>, String> {
+    /// Records the state of a site. Returns its term if it has just become the leader.
+    pub(super) fn record_state(
+        &mut self,
+        site: &Site,
+        process: u64,
+    ) -> Result<Option<Term>, String> {
         let (name, Some((term, is_leader))) = (site.name(), site.leadership()) else {
             return Ok(None);
         };
-        // A witness has no chain in its store.
-        let chain = site.home_map().chain().map(|chain| chain.id);
+
+        // A witness has no Raft group in its store.
+        let group = site.home_map().chain().map(|group| group.id);
         if let Some((voted_in, ballot)) = self.votes.get(&site.inspect().directories.own())
-            && chain.is_none_or(|chain| chain == *voted_in)
+            && group.is_none_or(|group| group == *voted_in)
             && term < ballot.term
         {
             return Err(format!(
@@ -86,10 +93,15 @@ impl Consensus {
                 ballot.term
             ));
         }
-        let Some(chain) = chain.filter(|_| is_leader) else {
+
+        if !is_leader {
+            return Ok(None);
+        }
+        let Some(group) = group else {
             return Ok(None);
         };
-        match self.leaders.insert((chain, term), (name, process)) {
+
+        match self.leaders.insert((group, term), (name, process)) {
             None => Ok(Some(term)),
             Some(leader) if leader == (name, process) => Ok(None),
             Some((other, _)) => Err(format!("term {term} has two leaders: {other} and {name}")),

@@ -1,4 +1,4 @@
-//! The beginning and the end of a run. Both wait until the cluster is at rest.
+//! The beginning and the end of a run. Both wait until the cluster has converged.
 
 use quipu_site::{Role, Site};
 use quipu_store::Reply;
@@ -10,7 +10,7 @@ use super::memory::CACHES;
 use crate::clients::text;
 use crate::strong::{LIST, STRING, read_command, values};
 
-/// The longest time that a cluster without faults may need for one step towards its rest, in milliseconds.
+/// The longest time that a cluster without faults may need for one step of its recovery, in milliseconds.
 const RECOVERY_TIMEOUT: u64 = 15_000;
 
 /// The keys that all sites must end with the same content for. A lock can expire between two comparisons.
@@ -22,17 +22,20 @@ const KEYS: [&str; 10] = [
 type Goal = fn(&mut Cluster) -> Result<(), String>;
 
 /// Starts all sites with empty directories, and waits until they have elected a leader.
-pub(super) fn found(cluster: &mut Cluster) -> Result<(), String> {
+pub(super) fn bootstrap(cluster: &mut Cluster) -> Result<(), String> {
     let sync = std::mem::replace(&mut cluster.timing.sync, 2);
     cluster.start(0);
-    // Otherwise any site could found the cluster of a shared log.
+    // Otherwise any site could bootstrap the cluster of a shared log.
     reach(cluster, |cluster| {
-        ensure(cluster.is_serving(0), || "s0 founds no cluster".to_owned())
+        ensure(cluster.is_serving(0), || {
+            "s0 bootstraps no cluster".to_owned()
+        })
     })?;
     for at in 1..cluster.machines.len() {
         let delay = cluster.rng.u64(..TICK);
         cluster.schedule(delay, Action::Start(at));
     }
+
     for line in [
         "QUIPU.CONSISTENCY xs STRONG",
         "XGROUP CREATE stream group 0 MKSTREAM",
@@ -42,6 +45,7 @@ pub(super) fn found(cluster: &mut Cluster) -> Result<(), String> {
         })?;
     }
     cluster.commit(0);
+
     reach(cluster, all_serve)?;
     reach(cluster, |cluster| {
         let is_elected = cluster.site(0).home_map().chain().is_some();
@@ -53,26 +57,31 @@ pub(super) fn found(cluster: &mut Cluster) -> Result<(), String> {
     reach(cluster, |cluster| {
         has_leader(cluster).and_then(|()| are_equal(cluster))
     })?;
+
     cluster.timing.sync = sync;
     cluster.clients.waits.clear();
     Ok(())
 }
 
-/// Ends all faults. The cluster must decide again and come to rest, with a content that explains all replies.
+/// Ends all faults. The cluster must decide again and converge, with a content that explains all replies.
 pub(super) fn check(cluster: &mut Cluster) -> Result<(), String> {
     cluster.trace(|| "all faults end".to_owned());
     cluster.nemesis.end();
-    (cluster.clients.work, cluster.timing.sync) = (&[], 2);
+    cluster.clients.work = &[];
+    cluster.timing.sync = 2;
     cluster.separate(&[]);
+
     reach(cluster, |cluster| {
         (0..cluster.machines.len()).for_each(|at| cluster.start(at));
         all_serve(cluster)
     })?;
+
     cluster.clients.waits.clear();
     reach(cluster, all_decide)?;
     reach(cluster, |cluster| {
         are_equal(cluster).and_then(|()| serves_blocked(cluster))
     })?;
+
     for (at, number, _) in cluster.clients.blocked() {
         cluster.time_out(at, number);
     }
@@ -97,10 +106,9 @@ fn reach(cluster: &mut Cluster, goal: Goal) -> Result<(), String> {
                     .iter()
                     .map(|machine| machine.site.as_ref().and_then(Site::election));
                 let states: Vec<_> = states.collect();
-                states
-                    .iter()
-                    .enumerate()
-                    .for_each(|(at, state)| cluster.trace(|| format!("s{at}: {state:?}")));
+                for (at, state) in states.iter().enumerate() {
+                    cluster.trace(|| format!("s{at}: {state:?}"));
+                }
                 return Err(format!("without faults, {missing}"));
             }
             Err(_) => {}
@@ -108,8 +116,8 @@ fn reach(cluster: &mut Cluster, goal: Goal) -> Result<(), String> {
     }
 }
 
-fn ensure(is_true: bool, problem: impl FnOnce() -> String) -> Result<(), String> {
-    if is_true { Ok(()) } else { Err(problem()) }
+fn ensure(is_true: bool, violation: impl FnOnce() -> String) -> Result<(), String> {
+    if is_true { Ok(()) } else { Err(violation()) }
 }
 
 /// Returns the sites that have content.
@@ -119,6 +127,7 @@ fn members(cluster: &Cluster) -> Vec<usize> {
         .collect()
 }
 
+/// Checks that all processes run, and that each site with content accepts commands.
 fn all_serve(cluster: &mut Cluster) -> Result<(), String> {
     let is_up = |at: usize| cluster.is_awake(at) && !cluster.nemesis.is_stopping(at);
     let are_up = (0..cluster.machines.len()).all(is_up);
@@ -138,6 +147,7 @@ fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
             .iter()
             .any(|wait| wait.at == *at && wait.is_answered)
     });
+
     for at in &undecided {
         if cluster.clients.unanswered().all(|(site, _)| site != *at) {
             if cluster.profile.flushed == 0 {
@@ -157,9 +167,10 @@ fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
 /// Checks that all sites follow one leader, and that it has found a full list of voters that exist.
 fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
     all_serve(cluster)?;
-    let Some(chain) = cluster.site(0).home_map().chain().cloned() else {
+    let Some(group) = cluster.site(0).home_map().chain().cloned() else {
         return Ok(());
     };
+
     let leader = cluster
         .leader()
         .map(|at| cluster.machines[at].name)
@@ -172,24 +183,26 @@ fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
             format!("s{at} does not follow {leader}, or has open entries")
         })?;
     }
+
     let candidates = cluster
         .profile
         .roles
         .iter()
         .filter(|role| **role != Role::NonVoter)
         .count();
-    let exist = chain.voters.iter().all(|voter| {
+    let exist = group.voters.iter().all(|voter| {
         cluster.find(voter.name).is_some_and(|at| {
             cluster.machines[at].role != Role::NonVoter
                 && cluster.site(at).inspect().directories.own() == voter.directory
         })
     });
-    let is_full = chain.voters.len() == if candidates >= 5 { 5 } else { 3 };
+    let is_full = group.voters.len() == if candidates >= 5 { 5 } else { 3 };
     ensure(exist && is_full, || {
-        format!("the voters stay {:?}", chain.voters)
+        format!("the voters stay {:?}", group.voters)
     })
 }
 
+/// Checks that all sites have the same version.
 fn are_equal(cluster: &mut Cluster) -> Result<(), String> {
     all_serve(cluster)?;
     let first = cluster.site(0).inspect().version();
@@ -208,10 +221,10 @@ fn serves_blocked(cluster: &mut Cluster) -> Result<(), String> {
         .blocked()
         .into_iter()
         .try_for_each(|(at, number, keys)| {
-            let is_neglected = keys
+            let is_starved = keys
                 .iter()
                 .any(|key| cluster.site(at).inspect().has(key.as_bytes()));
-            ensure(!is_neglected, || {
+            ensure(!is_starved, || {
                 format!("nobody serves request {number} of s{at} from {keys:?}")
             })
         })
@@ -261,6 +274,7 @@ fn flush_survivors(cluster: &mut Cluster, at: usize) -> Vec<usize> {
     numbers
 }
 
+/// Checks that the final content is equal at all sites, and explains all replies.
 fn check_content(cluster: &mut Cluster) -> Result<(), String> {
     for at in members(cluster) {
         for key in KEYS.into_iter().chain(CACHES) {
@@ -270,6 +284,7 @@ fn check_content(cluster: &mut Cluster) -> Result<(), String> {
             })?;
         }
     }
+
     let left = Reply::Array(QUEUES.map(|line| cluster.call(0, line)).into());
     let alive: Vec<_> = members(cluster)
         .into_iter()
@@ -285,17 +300,21 @@ fn check_content(cluster: &mut Cluster) -> Result<(), String> {
 
     let version = cluster.site(0).inspect().version();
     cluster.clients.jobs.check(&left, &version, &alive)?;
+
     let [scripted, list, string, numbers] =
         [SCRIPTED, LIST, STRING, "numbers"].map(|key| values(cluster.call(0, &read_command(key))));
-    let (number, clients) = (cluster.number(0), &cluster.clients);
+    let number = cluster.number(0);
+    let clients = &cluster.clients;
     for (key, log) in [(SCRIPTED, &scripted), (LIST, &list), (STRING, &string)] {
         clients.logs.check(key, log)?;
     }
+
     for peeked in &clients.peeked {
         ensure(scripted.starts_with(peeked), || {
             format!("a site has shown {peeked:?}, but ends with {scripted:?}")
         })?;
     }
+
     let is_complete =
         numbers.iter().copied().eq(1..=number) && clients.numbers.last() <= Some(&number);
     ensure(is_complete, || {

@@ -1,4 +1,4 @@
-//! The way to the engine of the shared log and back. An isolated machine cannot reach the engine.
+//! The connection to the engine of the shared log. An isolated machine cannot reach the engine.
 
 use quipu_site::{EngineRequest, Input};
 
@@ -36,7 +36,7 @@ pub(super) fn ask(cluster: &mut Cluster, at: usize, request: EngineRequest) {
         cluster.nats.end_session(at);
     }
     let session = cluster.nats.log.session_of(at);
-    travel(
+    transmit(
         cluster,
         EngineAction {
             at,
@@ -46,6 +46,7 @@ pub(super) fn ask(cluster: &mut Cluster, at: usize, request: EngineRequest) {
     );
 }
 
+/// Handles a request or an answer that arrives.
 pub(super) fn perform(cluster: &mut Cluster, action: EngineAction) {
     let EngineAction { at, session, .. } = action;
     let is_current = cluster.nats.log.session_of(at) == session;
@@ -81,9 +82,10 @@ fn serve(cluster: &mut Cluster, at: usize, session: u64, request: EngineRequest)
             .log
             .answer(at, cluster.machines[at].name, request)
     };
+
     let has_grown = matches!(answer, Answer::Appended(_));
     if !is_trim {
-        travel(
+        transmit(
             cluster,
             EngineAction {
                 at,
@@ -111,6 +113,7 @@ fn fail(cluster: &mut Cluster, at: usize) {
     cluster.schedule(TICK, Action::Engine(failure));
 }
 
-fn travel(cluster: &mut Cluster, action: EngineAction) {
+/// Delivers a request or an answer after the latency.
+fn transmit(cluster: &mut Cluster, action: EngineAction) {
     cluster.schedule(cluster.timing.latency, Action::Engine(action));
 }

@@ -39,7 +39,7 @@ impl Command {
 }
 
 impl Flushes {
-    /// Notes a command of a client of this incarnation, and returns its number.
+    /// Records a command of a client of this incarnation, and returns its number.
     pub(super) fn invoke(&mut self, kind: Kind, incarnation: ReplicaId) -> usize {
         self.events += 1;
         self.commands.push(Command {
@@ -57,7 +57,7 @@ impl Flushes {
         self.commands[number].completed = Some(self.events);
     }
 
-    pub(super) const fn note_second_home(&mut self) {
+    pub(super) const fn record_second_home(&mut self) {
         self.has_second_home = true;
     }
 
@@ -65,8 +65,8 @@ impl Flushes {
         self.commands[number].is_refused = true;
     }
 
-    /// Notes that a command was refused because its keys have several homes.
-    pub(super) fn note_several(&mut self, number: usize) -> Result<(), String> {
+    /// Records that a command was refused because its keys have several homes.
+    pub(super) fn record_several_homes(&mut self, number: usize) -> Result<(), String> {
         self.refuse(number);
 
         let is_justified = self.has_second_home && self.commands[number].kind == Kind::Flush;

@@ -30,15 +30,15 @@ impl Jobs {
         format!("{JOB}{}", self.added.len())
     }
 
-    pub(super) fn note_added(&mut self, change: Option<(ReplicaId, u64)>) {
+    pub(super) fn record_added(&mut self, change: Option<(ReplicaId, u64)>) {
         self.added.push(change);
     }
 
-    pub(super) fn note_pop(&mut self, incarnation: ReplicaId) {
+    pub(super) fn record_pop(&mut self, incarnation: ReplicaId) {
         *self.unanswered.entry(incarnation).or_default() += 1;
     }
 
-    /// Notes the reply to a pop.
+    /// Records the reply to a pop.
     pub(super) fn receive(&mut self, incarnation: ReplicaId, reply: &Reply) -> Result<(), String> {
         self.unanswered
             .entry(incarnation)
@@ -49,8 +49,8 @@ impl Jobs {
         repeated.map_or(Ok(()), |job| Err(format!("{JOB}{job} is handed out twice")))
     }
 
-    /// Notes the jobs that a frame takes for the clients of other sites.
-    pub(super) fn note_results(&mut self, frame: &Frame) {
+    /// Records the jobs that a frame takes for the clients of other sites.
+    pub(super) fn record_results(&mut self, frame: &Frame) {
         for ((asker, _), reply) in
             results_of(&frame.bytes).filter(|(id, _)| self.results.insert(*id))
         {
@@ -76,18 +76,21 @@ impl Jobs {
         if let Some(job) = jobs_in(left).into_iter().find(|job| !found.insert(*job)) {
             return Err(format!("{JOB}{job} exists twice"));
         }
+
         for (job, change) in self.added.iter().enumerate() {
             let Some((pusher, number)) = *change else {
                 continue;
             };
             let taker = self.takers.get(&job).filter(|taker| !alive.contains(taker));
-            let excuse = |taker: &ReplicaId| {
-                self.unanswered
-                    .get_mut(taker)
-                    .filter(|count| **count > 0)
-                    .map(|count| *count -= 1)
-                    .is_some()
+            // Each unanswered pop explains one lost job.
+            let excuse = |taker: &ReplicaId| match self.unanswered.get_mut(taker) {
+                Some(count) if *count > 0 => {
+                    *count -= 1;
+                    true
+                }
+                _ => false,
             };
+
             match (version.of(pusher) >= number, found.contains(&job)) {
                 (true, false) if !taker.is_some_and(excuse) => {
                     return Err(format!("{JOB}{job} is lost"));

@@ -9,13 +9,15 @@ use std::collections::VecDeque;
 use quipu_crdt::NodeName;
 use quipu_site::{Class, Input, Message, Peer, RaftMessage};
 
-use super::cluster::{Action, Cluster, Duty};
+use super::cluster::{Action, Cluster, ProcessTask};
 
 /// The silence after which a link ends, in milliseconds.
 const SILENCE: u64 = 5000;
 
-/// The longest and the shortest time between two offers of room, in milliseconds. Requests do not wait.
+/// The longest time between two offers of room, in milliseconds.
 const HEARTBEAT_INTERVAL: u64 = 100;
+
+/// The shortest time between two offers, in milliseconds. Requests do not wait for it.
 const MIN_INTERVAL: u64 = 2;
 
 /// The bytes that a link is offered at a time. A snapshot needs several offers.
@@ -42,9 +44,9 @@ struct Route {
 struct Socket {
     connection: u64,
     /// The time of the latest packet from the other end.
-    heard: u64,
+    last_received: u64,
     /// The times of the latest offer of room, and of the next one.
-    offered: u64,
+    last_offer: u64,
     next_offer: u64,
     /// The time at which the latest message of each class arrives.
     arrivals: [u64; Class::COUNT],
@@ -126,25 +128,29 @@ impl Cluster {
         if at == other || !pairs.into_iter().all(is_free) {
             return;
         }
+
         let hellos = [other, at].map(|from| self.site(from).hello(0, Vec::new()));
         let agrees = [
             self.site(at).link(&hellos[0]),
             self.site(other).link(&hellos[1]),
         ]
         .map(|is_new| is_new == Ok(true));
+
         self.network.connections += 1;
         for ((from, to), _) in pairs.into_iter().zip(agrees).filter(|(_, agrees)| *agrees) {
-            let (connection, now) = (self.network.connections, self.now);
+            let connection = self.network.connections;
+            let now = self.now;
             let socket = Socket {
                 connection,
-                heard: now,
-                offered: 0,
+                last_received: now,
+                last_offer: 0,
                 next_offer: now,
                 arrivals: [0; Class::COUNT],
             };
             self.network.routes[from][to].socket = Some(socket);
-            self.assign(from, 0, Duty::OfferRoom(to));
+            self.schedule_task(from, 0, ProcessTask::OfferRoom(to));
         }
+
         if agrees == [true; 2] {
             self.trace(|| format!("s{at} links to s{other}"));
         } else {
@@ -168,12 +174,12 @@ impl Cluster {
 
     pub(super) fn end_silent_links(&mut self, at: usize) {
         for other in 0..self.machines.len() {
-            if self.network.routes[at][other]
-                .socket
-                .as_ref()
-                .is_some_and(|socket| socket.heard + SILENCE <= self.now)
+            if let Some(socket) = &self.network.routes[at][other].socket
+                && socket.last_received + SILENCE <= self.now
             {
-                self.trace(|| format!("s{at} has heard nothing from s{other}, and ends the link"));
+                self.trace(|| {
+                    format!("s{at} has received nothing from s{other}, and ends the link")
+                });
                 self.unlink(at, other);
             }
         }
@@ -181,7 +187,8 @@ impl Cluster {
 
     pub(super) fn send(&mut self, from: usize, name: NodeName, message: Vec<u8>) {
         let Some(to) = self.find(name) else { return };
-        let (class, delay) = (Class::of(&message), self.delay());
+        let class = Class::of(&message);
+        let delay = self.delay();
         let Route {
             socket: Some(socket),
             congested_until,
@@ -190,15 +197,15 @@ impl Cluster {
         else {
             return;
         };
+
         let arrival = &mut socket.arrivals[class as usize];
-        *arrival = (self.now + delay)
-            .max(*arrival)
-            .max(if class == Class::Data {
-                *congested_until
-            } else {
-                0
-            });
-        let (delay, connection) = (*arrival - self.now, socket.connection);
+        *arrival = (self.now + delay).max(*arrival);
+        if class == Class::Data {
+            *arrival = (*arrival).max(*congested_until);
+        }
+        let delay = *arrival - self.now;
+        let connection = socket.connection;
+
         if class == Class::Heartbeat
             && let Some(Message::Raft {
                 chain,
@@ -207,10 +214,11 @@ impl Cluster {
             && !ballot.is_pre_vote
         {
             self.trace(|| format!("s{from} votes for s{to} in term {}", ballot.term));
-            let result = self.consensus.note_vote(chain, voter, ballot);
+            let result = self.consensus.record_vote(chain, voter, ballot);
             self.expect(result);
-            self.maybe_hit(from, false);
+            self.maybe_inject_after_vote(from, false);
         }
+
         self.schedule(
             delay,
             Action::Deliver(Packet {
@@ -237,20 +245,23 @@ impl Cluster {
     }
 
     /// Makes the link to a site take a request or a result at once.
-    pub(super) fn hurry_link(&mut self, at: usize, name: NodeName) {
+    pub(super) fn flush_link(&mut self, at: usize, name: NodeName) {
         if let Some(to) = self.find(name) {
             self.wake_link(at, to, 0);
         }
     }
 
     pub(super) fn offer_room(&mut self, at: usize, to: usize) {
-        let (now, name) = (self.now, self.machines[to].name);
+        let now = self.now;
+        let name = self.machines[to].name;
         let socket = self.network.routes[at][to].socket.as_mut();
         let Some(socket) = socket.filter(|socket| socket.next_offer <= now) else {
             return;
         };
-        (socket.offered, socket.next_offer) = (now, now + HEARTBEAT_INTERVAL);
-        self.assign(at, HEARTBEAT_INTERVAL, Duty::OfferRoom(to));
+
+        socket.last_offer = now;
+        socket.next_offer = now + HEARTBEAT_INTERVAL;
+        self.schedule_task(at, HEARTBEAT_INTERVAL, ProcessTask::OfferRoom(to));
         self.step(at, Input::Room(name, ROOM));
         if !self.site(at).peer(name).is_none_or(Peer::is_idle) {
             self.wake_link(at, to, MIN_INTERVAL);
@@ -272,10 +283,10 @@ impl Cluster {
         let Some(socket) = &mut self.network.routes[at][to].socket else {
             return;
         };
-        let time = self.now.max(socket.offered + interval);
+        let time = self.now.max(socket.last_offer + interval);
         if time < socket.next_offer {
             socket.next_offer = time;
-            self.assign(at, time - self.now, Duty::OfferRoom(to));
+            self.schedule_task(at, time - self.now, ProcessTask::OfferRoom(to));
         }
     }
 
@@ -283,22 +294,20 @@ impl Cluster {
         self.network.routes[from][to].is_cut || self.machines[to].paused_until > self.now
     }
 
-    fn receive(
-        &mut self,
-        Packet {
+    fn receive(&mut self, packet: Packet) {
+        let Packet {
             from,
             to,
             connection,
             message,
-        }: Packet,
-    ) {
+        } = packet;
         let socket = self.network.routes[to][from].socket.as_mut();
         match (
             socket.filter(|socket| socket.connection == connection),
             message,
         ) {
             (Some(socket), Some(message)) => {
-                socket.heard = self.now;
+                socket.last_received = self.now;
                 self.step(to, Input::Received(self.machines[from].name, &message));
             }
             (Some(_), None) => {
@@ -313,10 +322,11 @@ impl Cluster {
 
     /// Drops a socket. Returns false if there is none.
     fn close(&mut self, at: usize, other: usize) -> bool {
-        let socket = self.network.routes[at][other].socket.take();
-        socket
-            .map(|socket| self.send_close(at, other, socket.connection))
-            .is_some()
+        let Some(socket) = self.network.routes[at][other].socket.take() else {
+            return false;
+        };
+        self.send_close(at, other, socket.connection);
+        true
     }
 
     fn send_close(&mut self, from: usize, to: usize, connection: u64) {

@@ -20,8 +20,8 @@ pub(super) struct Locks {
 /// The bounds of the time by which the clock of decisions was behind the world's, and when they were known.
 struct ClockReading {
     at: u64,
-    least: i64,
-    most: i64,
+    min_lag: i64,
+    max_lag: i64,
 }
 
 impl Locks {
@@ -39,31 +39,33 @@ impl Locks {
             .map(|client| (*client, self.ttls[*client]))
     }
 
-    /// Notes that a client no longer relies on the lock.
+    /// Records that a client no longer relies on the lock.
     pub(super) fn release(&mut self, client: usize) {
         self.holders.remove(&client);
         self.released.insert(client);
     }
 
-    /// Notes that a client has got or extended the lock, with a command from the time `since`.
+    /// Records that a client has got or extended the lock, with a command from the time `since`.
     pub(super) fn hold(&mut self, client: usize, since: u64, now: u64) -> Result<(), String> {
         let until = (since + self.ttls[client]).saturating_sub(DRIFT);
         if until <= now || self.released.contains(&client) {
             return Ok(());
         }
+
         self.holders.retain(|_, until| *until > now);
         if let Some((other, until)) = self.holders.iter().find(|(other, _)| **other != client) {
             return Err(format!(
                 "the lock has two holders: {client}, and {other} until {until}"
             ));
         }
+
         let latest = self.holders.entry(client).or_default();
         *latest = until.max(*latest);
         Ok(())
     }
 
     /// Checks that a holder's token is new, and higher than all that were received before it asked.
-    pub(super) fn note_token(&mut self, token: i64, since: u64, now: u64) -> Result<(), String> {
+    pub(super) fn check_token(&mut self, token: i64, since: u64, now: u64) -> Result<(), String> {
         if let Some((_, earlier)) = self
             .tokens
             .iter()
@@ -77,16 +79,17 @@ impl Locks {
 
     /// Checks that the clock of decisions, which has shown `time`, never gains on the world's. If it did, a
     /// lock could end while its holder relies on it.
-    pub(super) fn note_clock(&mut self, time: i64, since: u64, now: u64) -> Result<(), String> {
-        let behind = |moment: u64| moment.cast_signed() - time;
+    pub(super) fn check_clock(&mut self, time: i64, since: u64, now: u64) -> Result<(), String> {
+        let lag_at = |moment: u64| moment.cast_signed() - time;
         let reading = ClockReading {
             at: now,
-            least: behind(since),
-            most: behind(now),
+            min_lag: lag_at(since),
+            max_lag: lag_at(now),
         };
+
         let earlier = self.readings.iter().filter(|earlier| earlier.at < since);
         let gain = earlier
-            .map(|earlier| earlier.least - reading.most)
+            .map(|earlier| earlier.min_lag - reading.max_lag)
             .max()
             .unwrap_or(0);
         self.readings.push(reading);
@@ -99,8 +102,8 @@ impl Locks {
 
     /// Returns the time that the clock of decisions has certainly lost. Locks last that much longer.
     pub(super) fn clock_loss(&self) -> i64 {
-        let most = self.readings.iter().map(|reading| reading.most).min();
-        most.zip(self.readings.iter().map(|reading| reading.least).max())
-            .map_or(0, |(most, least)| least - most)
+        let smallest = self.readings.iter().map(|reading| reading.max_lag).min();
+        let largest = self.readings.iter().map(|reading| reading.min_lag).max();
+        largest.unwrap_or(0) - smallest.unwrap_or(0)
     }
 }

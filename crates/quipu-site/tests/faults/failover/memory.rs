@@ -3,7 +3,7 @@
 use quipu_site::{EvictionResult, EvictionSettings, Input};
 use quipu_store::{EvictionOrder, Policy};
 
-use super::cluster::{Cluster, Duty};
+use super::cluster::{Cluster, ProcessTask};
 use crate::clients::text;
 
 /// Keys with a TTL that both plain writes and decisions change. Eviction may take them at any time.
@@ -34,7 +34,9 @@ impl Cluster {
             self.count("evicted keys");
 
             // As in Redis, an evicted lock is free. Any other holder must keep it.
-            if let Some(holder) = holder.filter(|_| name == b"lock") {
+            if name == b"lock"
+                && let Some(holder) = holder
+            {
                 self.clients.locks.release(holder);
             }
         }
@@ -46,7 +48,7 @@ impl Cluster {
         if self.is_serving(at) {
             self.site(at).release_copies();
             self.step(at, Input::Full(true));
-            self.assign(at, millis, Duty::FreeMemory);
+            self.schedule_task(at, millis, ProcessTask::FreeMemory);
         }
     }
 }

@@ -7,8 +7,8 @@
 //! - `links.rs`, `engine.rs`: connections and the shared log. `nemesis.rs`: faults. `clients.rs`: commands.
 //! - `consensus.rs`, `jobs.rs`, `locks.rs`, `flushes.rs`: the checks during a run. `ending.rs`: those after it.
 //! - `memory.rs`: caches, and their eviction.
-//! - `gaps.rs`: single faults, and how long clients wait after them.
-//! - `traps.rs`: sequences of faults that chance rarely finds.
+//! - `outages.rs`: single faults, and how long clients wait after them.
+//! - `traps.rs`: sequences of faults that a random search rarely finds.
 
 #![expect(
     clippy::print_stdout,
@@ -21,12 +21,12 @@ mod consensus;
 mod ending;
 mod engine;
 mod flushes;
-mod gaps;
 mod jobs;
 mod links;
 mod locks;
 mod memory;
 mod nemesis;
+mod outages;
 mod profiles;
 mod traps;
 
@@ -65,8 +65,8 @@ fn switches() {
 
 #[test]
 fn single_faults() {
-    let mut table = gaps::Table::default();
-    search("single_faults", gaps::profile, |cluster, seed| {
+    let mut table = outages::Table::default();
+    search("single_faults", outages::profile, |cluster, seed| {
         table.measure(cluster, seed)
     });
     println!("{table}");
@@ -76,17 +76,16 @@ fn single_faults() {
 fn search_profiles(class: &str, profiles: &[Profile]) {
     let profile = |seed| profiles[usize::try_from(seed).expect("a small seed") % profiles.len()];
     search(class, profile, |cluster, _| {
-        cluster
-            .profile
-            .trap
-            .map_or(Ok(()), |trap| traps::set(cluster, trap))?;
+        if let Some(trap) = cluster.profile.trap {
+            traps::set(cluster, trap)?;
+        }
         cluster.begin_work();
         cluster.begin_faults();
         cluster.run(FAULTY_TIME)
     });
 }
 
-/// Runs the seeds of a class. `play` is the part between the founding of the cluster and the final checks.
+/// Runs the seeds of a class. `play` is the part between the bootstrap of the cluster and the final checks.
 fn search(
     class: &str,
     profile: impl Fn(u64) -> Profile,
@@ -95,7 +94,7 @@ fn search(
     let mut run = |seed, is_traced| {
         let mut cluster = Cluster::new(profile(seed), seed, is_traced);
         let result = catch_unwind(AssertUnwindSafe(|| {
-            ending::found(&mut cluster)?;
+            ending::bootstrap(&mut cluster)?;
             play(&mut cluster, seed)?;
             ending::check(&mut cluster)
         }));
@@ -104,36 +103,39 @@ fn search(
             cluster,
         )
     };
-    let (mut tally, mut failed) = (Tally::new(), Vec::new());
+
+    let mut tally = Tally::new();
+    let mut failed = Vec::new();
     for seed in crate::seeds(SEEDS) {
         let (result, cluster) = run(seed, crate::setting("QUIPU_SEED").is_some());
-        cluster
-            .events
-            .iter()
-            .flatten()
-            .for_each(|event| println!("{event}"));
-        cluster
-            .tally
-            .iter()
-            .for_each(|(name, count)| *tally.entry(name).or_default() += count);
-        failed.extend(result.err().map(|problem| {
-            (
+        for event in cluster.events.iter().flatten() {
+            println!("{event}");
+        }
+        for (name, count) in &cluster.tally {
+            *tally.entry(name).or_default() += count;
+        }
+        if let Err(violation) = result {
+            failed.push((
                 seed,
-                format!("seed {seed} ({}): {problem}", cluster.profile.name),
-            )
-        }));
+                format!("seed {seed} ({}): {violation}", cluster.profile.name),
+            ));
+        }
     }
     println!("{class}: {tally:?}");
+
     let Some((seed, _)) = failed.first() else {
         return;
     };
     let events = run(*seed, true).1.events.unwrap_or_default();
-    let problems: Vec<&str> = failed.iter().map(|(_, problem)| problem.as_str()).collect();
+    let violations: Vec<&str> = failed
+        .iter()
+        .map(|(_, violation)| violation.as_str())
+        .collect();
     panic!(
         "{}\n{}\n{} of {} seeds fail. To replay the first: QUIPU_SEED={seed} cargo test -p quipu-site \
          --test faults failover::{class}",
         events[events.len().saturating_sub(SHOWN_EVENTS)..].join("\n"),
-        problems.join("\n"),
+        violations.join("\n"),
         failed.len(),
         crate::seeds(SEEDS).count(),
     );

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_site::{Role, Wal as _, WalOffset};
 use quipu_store::{ELECTED, Voter};
 
-use super::cluster::{Action, Cluster, Duty, Volume};
+use super::cluster::{Action, Cluster, ProcessTask, Volume};
 
 /// The longest time for which a clean stop waits for results, and then for its peers, in milliseconds.
 const STOP_TIMEOUT: u64 = 2000;
@@ -30,7 +30,7 @@ pub(super) enum Fault {
     Evict,
     /// The site's memory is full for a while, and it may evict nothing.
     FillMemory,
-    /// The way to one other site is cut, in one direction or both.
+    /// The route to one other site is cut, in one direction or both.
     Cut,
     Isolate,
     /// The site and one other are cut off from the rest.
@@ -104,38 +104,42 @@ impl Cluster {
         self.schedule(300, Action::NextFault);
     }
 
+    /// Injects a random fault, and schedules the next one.
     pub(super) fn next_fault(&mut self) {
         if self.nemesis.is_active {
             let pause = self.rng.u64(self.profile.pause.0..=self.profile.pause.1);
             self.schedule(pause, Action::NextFault);
+
+            // Most faults hit the leader.
             let any = self.rng.usize(..self.machines.len());
-            let at = self
-                .leader()
-                .filter(|_| self.rng.u8(..10) < 6)
-                .unwrap_or(any);
+            let at = match self.leader() {
+                Some(leader) if self.rng.u8(..10) < 6 => leader,
+                _ => any,
+            };
             let fault = self.draw(self.profile.faults);
-            self.strike_if_faulty(fault, at);
+            self.inject_if_active(fault, at);
         }
     }
 
     /// May schedule a fault for a site that has just won an election, or voted in one.
-    pub(super) fn maybe_hit(&mut self, at: usize, has_won: bool) {
-        let (faults, chance) = self.profile.hits;
+    pub(super) fn maybe_inject_after_vote(&mut self, at: usize, has_won: bool) {
+        let (faults, chance) = self.profile.after_votes;
         if self.nemesis.is_active && self.rng.u8(..100) < chance {
             let fault = self.draw(faults);
             let longest = self.draw(&[1, 4 * self.timing.latency + self.timing.sync]);
             let delay = self.rng.u64(..=longest);
             if has_won || matches!(fault, Fault::Kill | Fault::PowerCut) {
-                self.schedule(delay, Action::Strike(fault, at));
+                self.schedule(delay, Action::Inject(fault, at));
             }
         }
     }
 
-    pub(super) fn strike_if_faulty(&mut self, fault: Fault, at: usize) {
+    /// Injects a fault, unless the faults have ended or the site is down or suspended.
+    pub(super) fn inject_if_active(&mut self, fault: Fault, at: usize) {
         if self.nemesis.is_active && self.is_awake(at) {
             self.trace(|| format!("FAULT {fault:?} at s{at}"));
             self.count("faults");
-            self.strike(fault, at);
+            self.inject(fault, at);
         }
     }
 
@@ -150,6 +154,7 @@ impl Cluster {
         self.nemesis
             .directories
             .insert(at, site.inspect().directories.own());
+
         self.nemesis.stops.remove(&at);
         self.machines[at].has_power = !loses_power;
         self.end_process(at);
@@ -163,7 +168,7 @@ impl Cluster {
 
     pub(super) fn pause(&mut self, at: usize, millis: u64) {
         self.machines[at].paused_until = self.now + millis;
-        self.assign(at, millis, Duty::Resume);
+        self.schedule_task(at, millis, ProcessTask::Resume);
     }
 
     /// Begins a clean stop, after which the site stays down for `downtime` milliseconds.
@@ -181,12 +186,14 @@ impl Cluster {
         }
     }
 
-    /// Goes on with a clean stop: the site drains its requests, hands over, and waits for its peers.
+    /// Continues a clean stop: the site drains its requests, hands over, and waits for its peers.
     pub(super) fn continue_stop(&mut self, at: usize) {
         let Some(stop) = self.nemesis.stops.get(&at).copied() else {
             return;
         };
-        let (is_late, now) = (self.now >= stop.deadline, self.clocks(at));
+
+        let is_late = self.now >= stop.deadline;
+        let now = self.clocks(at);
         let site = self.site(at);
         match stop.handed_over {
             None if is_late || site.undrained_requests().next().is_none() => {
@@ -220,31 +227,34 @@ impl Cluster {
         }
     }
 
-    pub(super) fn strike(&mut self, fault: Fault, at: usize) {
+    pub(super) fn inject(&mut self, fault: Fault, at: usize) {
         let count = self.machines.len();
         let other = (at + self.rng.usize(1..count)) % count;
         let longest = self.draw(self.profile.downtimes);
         let downtime = self.rng.u64(1..=longest);
+
         match fault {
             Fault::Kill | Fault::PowerCut => {
                 self.crash(at, fault == Fault::PowerCut, Some(downtime));
             }
-            Fault::Blackout => (0..count).for_each(|at| {
-                let downtime = self.rng.u64(1..500);
-                self.crash(at, true, Some(downtime));
-            }),
+            Fault::Blackout => {
+                for at in 0..count {
+                    let downtime = self.rng.u64(1..500);
+                    self.crash(at, true, Some(downtime));
+                }
+            }
             Fault::Pause => self.pause(at, downtime),
             Fault::Stall => self.machines[at].stalled_until = self.now + self.rng.u64(..2000),
             Fault::StallAll => {
                 let end = self.now + self.rng.u64(..2000);
-                self.machines
-                    .iter_mut()
-                    .for_each(|machine| machine.stalled_until = end);
+                for machine in &mut self.machines {
+                    machine.stalled_until = end;
+                }
             }
             Fault::FailDisk => {
                 self.machines[at].directory.set_failing(2);
                 self.machines[at].is_disk_failing = true;
-                self.assign(at, downtime, Duty::RepairDisk);
+                self.schedule_task(at, downtime, ProcessTask::RepairDisk);
             }
             Fault::Evict => self.evict(at),
             Fault::FillMemory => self.fill_memory(at, downtime),
@@ -276,7 +286,7 @@ impl Cluster {
                 self.crash(at, false, Some(500 + downtime));
                 self.schedule(
                     3 * self.timing.latency,
-                    Action::Strike(Fault::ForgetAbsent, other),
+                    Action::Inject(Fault::ForgetAbsent, other),
                 );
             }
             Fault::ForgetAbsent => self.forget_absent(at),
@@ -291,16 +301,20 @@ impl Cluster {
         let may_have_only_copy =
             self.machines[at].role != Role::Witness && self.profile.roles.contains(&Role::Witness);
         let number = self.site(at).inspect().directories.own();
+
         if restores && !self.nemesis.backups.contains_key(&at) {
-            return self.strike(Fault::Backup, at);
+            return self.inject(Fault::Backup, at);
         }
         if !may_have_only_copy && self.can_lose(number) {
             self.trace(|| format!("s{at} loses the directory {number}"));
             self.count("lost directories");
             self.nemesis.lost.insert(number);
             self.crash(at, true, Some(downtime));
-            let backup = self.nemesis.backups.get(&at).filter(|_| restores);
-            self.machines[at].directory = backup.map(Volume::copy).unwrap_or_default();
+            self.machines[at].directory = if restores {
+                self.nemesis.backups[&at].copy()
+            } else {
+                Volume::default()
+            };
         }
     }
 
@@ -313,10 +327,9 @@ impl Cluster {
         else {
             return;
         };
-        let (name, number) = (
-            self.machines[absent].name,
-            self.nemesis.directories[&absent],
-        );
+        let name = self.machines[absent].name;
+        let number = self.nemesis.directories[&absent];
+
         if self.is_serving(at)
             && self.nemesis.forgotten + 3 < self.machines.len()
             && self.can_lose(number)
@@ -340,6 +353,7 @@ impl Cluster {
         if sites().count() == self.machines.len() {
             self.nemesis.dormant.clear();
         }
+
         let proposed = sites().filter_map(|site| Some(site.election()?.voters));
         let committed = sites().filter_map(|site| Some(site.home_map().chain()?.voters.clone()));
         let is_left = |voter: &&Voter| {
@@ -353,6 +367,7 @@ impl Cluster {
         })
     }
 
+    /// Sends the operator's command for a hand-over or a switch to a random site.
     fn move_home(&mut self, fault: Fault) {
         let Some(at) = self.rng.choice(self.serving()) else {
             return;
@@ -363,9 +378,10 @@ impl Cluster {
             .home_map()
             .home_of(b"")
             .is_some_and(|(_, home)| home.site == ELECTED);
+
         let arguments = match fault {
             Fault::SwitchPrefix => {
-                self.clients.flushes.note_second_home();
+                self.clients.flushes.record_second_home();
                 format!("xs: {}", self.draw(&["AUTO", "REMOVE", &site]))
             }
             Fault::Switch if is_elected => format!("* {site}"),

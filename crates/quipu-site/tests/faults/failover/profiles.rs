@@ -16,7 +16,7 @@ pub(super) struct Profile {
     pub(super) syncs_always: bool,
     /// The silence after which voters elect another leader.
     pub(super) timeouts: &'static [u64],
-    /// The least time of a message. With faults, it takes up to twice as long.
+    /// The minimum latency of a message. With faults, it takes up to twice as long.
     pub(super) latencies: &'static [u64],
     /// The longest time of a sync.
     pub(super) syncs: &'static [u64],
@@ -32,7 +32,7 @@ pub(super) struct Profile {
     /// The longest time for which a site stays down.
     pub(super) downtimes: &'static [u64],
     /// The faults that hit a site right after it has voted or won, and their chance in percent.
-    pub(super) hits: (&'static [Fault], u8),
+    pub(super) after_votes: (&'static [Fault], u8),
     pub(super) work: &'static [Work],
     /// The database that clients flush. For 0 they call `FLUSHALL`, so they can do no other work.
     pub(super) flushed: usize,
@@ -92,7 +92,7 @@ pub(super) const USUAL: Profile = Profile {
     ],
     pause: (100, 1000),
     downtimes: &[20, 300, 2000],
-    hits: (&[Kill, PowerCut, Isolate], 20),
+    after_votes: (&[Kill, PowerCut, Isolate], 20),
     work: EVERYTHING,
     flushed: 1,
     interval: 50,
@@ -103,7 +103,7 @@ const STORM: Profile = Profile {
     name: "a storm of elections",
     timeouts: &[300],
     faults: &[Heal, Isolate, Cut],
-    hits: (&[Isolate], 70),
+    after_votes: (&[Isolate], 70),
     work: &[Push, Script, Pipeline],
     ..USUAL
 };
@@ -184,7 +184,7 @@ pub(super) const THREE_VOTERS: [Profile; 17] = [
     Profile {
         name: "power cuts",
         faults: &[PowerCut, PowerCut, Blackout, Isolate, Heal, Congest],
-        hits: (&[PowerCut], 20),
+        after_votes: (&[PowerCut], 20),
         ..USUAL
     },
     Profile {
@@ -192,7 +192,7 @@ pub(super) const THREE_VOTERS: [Profile; 17] = [
         syncs: &[150],
         faults: &[HandOver, Kill, Heal],
         downtimes: &[1],
-        hits: (&[PowerCut], 70),
+        after_votes: (&[PowerCut], 70),
         ..STORM
     },
     Profile {
@@ -282,7 +282,7 @@ pub(super) const OTHER_VOTERS: [Profile; 16] = [
         faults: &[Wipe, Wipe, Forget, Split, Isolate, Heal, Heal, HandOver],
         pause: (20, 600),
         downtimes: &[20, 300],
-        hits: (&[Pair], 50),
+        after_votes: (&[Pair], 50),
         ..STORM
     },
     WITNESSED,
@@ -347,7 +347,7 @@ const SWITCHING: Profile = Profile {
         Switch, Switch, Switch, HandOver, Kill, Reset, Cut, Heal, Congest,
     ],
     pause: (20, 800),
-    hits: (&[Kill, Isolate], 20),
+    after_votes: (&[Kill, Isolate], 20),
     ..USUAL
 };
 
@@ -356,19 +356,19 @@ pub(super) const SWITCHES: [Profile; 7] = [
     Profile {
         name: "hand-overs",
         faults: &[HandOver, HandOver, HandOver, Reset],
-        hits: (&[], 0),
+        after_votes: (&[], 0),
         ..SWITCHING
     },
     Profile {
         name: "clean stops",
         faults: &[Stop, Stop, HandOver, Switch],
-        hits: (&[], 0),
+        after_votes: (&[], 0),
         ..SWITCHING
     },
     Profile {
         name: "prefixes",
         faults: &[Switch, SwitchPrefix, SwitchPrefix, HandOver, Kill, Reset],
-        hits: (&[Kill], 20),
+        after_votes: (&[Kill], 20),
         ..SWITCHING
     },
     Profile {

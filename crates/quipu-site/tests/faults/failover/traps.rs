@@ -1,4 +1,4 @@
-//! Sequences of faults that chance rarely finds. Each leads to the situation for which a rule exists.
+//! Sequences of faults that a random search rarely finds. Each leads to the situation for which a rule exists.
 //!
 //! A trap checks nothing itself. It gives up if a run takes another course. Random faults follow it.
 
@@ -17,12 +17,12 @@ const STEP_TIMEOUT: u64 = 5000;
 /// The reason for which a trap ends early.
 pub(super) enum Interruption {
     Violation(String),
-    OtherCourse,
+    Diverged,
 }
 
 impl From<String> for Interruption {
-    fn from(problem: String) -> Self {
-        Self::Violation(problem)
+    fn from(violation: String) -> Self {
+        Self::Violation(violation)
     }
 }
 
@@ -31,15 +31,15 @@ pub(super) fn set(cluster: &mut Cluster, trap: Trap) -> Result<(), String> {
     let leader = cluster.leader().ok_or("the first leader has resigned")?;
     match trap(cluster, leader) {
         Ok(()) => cluster.count("completed traps"),
-        Err(Interruption::OtherCourse) => cluster.count("abandoned traps"),
-        Err(Interruption::Violation(problem)) => return Err(problem),
+        Err(Interruption::Diverged) => cluster.count("abandoned traps"),
+        Err(Interruption::Violation(violation)) => return Err(violation),
     }
     cluster.run(3 * cluster.timing.timeout)?;
     cluster.separate(&[]);
     Ok(())
 }
 
-/// The leader is cut off when only it knows of a commit. Another voter lacks the entry, and may stand first.
+/// The leader is cut off when only it knows of a commit. Another voter lacks the entry, and may campaign first.
 pub(super) fn stale_candidate(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
     let [follower, stale] = others(cluster, &[leader])?;
     cluster.network.cut(leader, stale);
@@ -75,18 +75,21 @@ pub(super) fn inherited_entry(cluster: &mut Cluster, first: usize) -> Result<(),
     cluster.separate(&[first]);
     // These entries fill several messages, so that a follower can get some without that of a later term.
     (0..20).for_each(|_| cluster.work(first, Work::Script));
+
     let rival = await_leader(cluster, first)?;
     let [follower] = others(cluster, &[first, rival])?;
     cluster.separate(&[rival]);
     await_state(cluster, |cluster| {
         status(cluster, first).term > status(cluster, rival).term
     })?;
+
     // The first entry of the new term does not reach the disk.
     cluster.machines[first].stalled_until = cluster.now + STEP_TIMEOUT;
     await_state(cluster, |cluster| status(cluster, follower).open.0 > 0)?;
     cluster.network.cut(first, follower);
     cluster.network.cut(follower, first);
     cluster.run(TICK)?;
+
     cluster.unlink(rival, first);
     cluster.crash(first, true, Some(1));
     cluster.machines[first].stalled_until = 0;
@@ -106,11 +109,11 @@ pub(super) fn late_extension(cluster: &mut Cluster, leader: usize) -> Result<(),
         .locks
         .hold(client, cluster.now, cluster.now)?;
     cluster.run(ttl - 2 * TICK)?;
+
     let end = cluster.now + ttl - 2 * TICK;
-    cluster
-        .machines
-        .iter_mut()
-        .for_each(|machine| machine.stalled_until = end);
+    for machine in &mut cluster.machines {
+        machine.stalled_until = end;
+    }
     cluster.work(leader, Work::Extend);
     cluster.run(ttl - 2 * TICK)?;
     cluster.work(leader, Work::Lock);
@@ -120,12 +123,12 @@ pub(super) fn late_extension(cluster: &mut Cluster, leader: usize) -> Result<(),
 /// One of the two voters that have an entry is restored from a backup, and meets the one that lacks it.
 pub(super) fn restored_voter(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
     let [restored, stale] = others(cluster, &[leader])?;
-    cluster.strike(Fault::Backup, restored);
+    cluster.inject(Fault::Backup, restored);
     cluster.separate(&[stale]);
     cluster.work(leader, Work::Script);
     cluster.run(2 * TICK)?;
     cluster.unlink(stale, restored);
-    cluster.strike(Fault::Restore, restored);
+    cluster.inject(Fault::Restore, restored);
     cluster.separate(&[leader]);
     Ok(cluster.run(2000)?)
 }
@@ -138,7 +141,8 @@ pub(super) fn absent_voter(cluster: &mut Cluster, leader: usize) -> Result<(), I
         .rfind(|voter| cluster.find(voter.name) != Some(leader));
     let absent = voter
         .and_then(|voter| cluster.find(voter.name))
-        .ok_or(Interruption::OtherCourse)?;
+        .ok_or(Interruption::Diverged)?;
+
     let timeout = cluster.timing.timeout;
     let downtime = cluster.rng.u64(60 * timeout..70 * timeout);
     cluster.crash(absent, true, Some(downtime));
@@ -163,12 +167,13 @@ pub(super) fn two_removals(cluster: &mut Cluster, leader: usize) -> Result<(), I
 pub(super) fn rival_changes(cluster: &mut Cluster, first: usize) -> Result<(), Interruption> {
     await_voters(cluster)?;
     let [_, _, _, added] = others(cluster, &[first])?;
-    cluster.strike(Fault::Wipe, added);
+    cluster.inject(Fault::Wipe, added);
     for count in [4, 5] {
         await_state(cluster, |cluster| {
             status(cluster, first).voters.len() == count
         })?;
     }
+
     cluster.separate(&[first, added]);
     let second = await_leader(cluster, first)?;
     let [partner, _] = others(cluster, &[first, added, second])?;
@@ -180,10 +185,11 @@ fn await_state(
     cluster: &mut Cluster,
     is_reached: impl Fn(&Cluster) -> bool,
 ) -> Result<(), Interruption> {
-    cluster
-        .run_until(STEP_TIMEOUT, &is_reached)?
-        .then_some(())
-        .ok_or(Interruption::OtherCourse)
+    if cluster.run_until(STEP_TIMEOUT, &is_reached)? {
+        Ok(())
+    } else {
+        Err(Interruption::Diverged)
+    }
 }
 
 /// Returns the successor of a leader, before any of its messages has arrived.
@@ -191,7 +197,7 @@ fn await_leader(cluster: &mut Cluster, previous: usize) -> Result<usize, Interru
     await_state(cluster, |cluster| {
         cluster.leader().is_some_and(|leader| leader != previous)
     })?;
-    cluster.leader().ok_or(Interruption::OtherCourse)
+    cluster.leader().ok_or(Interruption::Diverged)
 }
 
 /// Waits until all sites are voters, and have had the time to commit that.
@@ -203,11 +209,12 @@ fn await_voters(cluster: &mut Cluster) -> Result<(), Interruption> {
     Ok(cluster.run(TICK)?)
 }
 
+/// Returns all sites except the `known` ones.
 fn others<const N: usize>(cluster: &Cluster, known: &[usize]) -> Result<[usize; N], Interruption> {
     let others: Vec<usize> = (0..cluster.machines.len())
         .filter(|at| !known.contains(at))
         .collect();
-    others.try_into().map_err(|_| Interruption::OtherCourse)
+    others.try_into().map_err(|_| Interruption::Diverged)
 }
 
 fn status(cluster: &Cluster, at: usize) -> ElectionStatus {
@@ -228,6 +235,6 @@ fn forget(cluster: &mut Cluster, at: usize, absent: usize) -> Result<(), Interru
     if is_forgotten {
         Ok(())
     } else {
-        Err(Interruption::OtherCourse)
+        Err(Interruption::Diverged)
     }
 }

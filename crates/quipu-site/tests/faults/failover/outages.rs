@@ -9,7 +9,7 @@ use super::clients::{Wait, Work};
 use super::cluster::{Cluster, TICK};
 use super::profiles::{Profile, USUAL};
 
-/// The longest wait that the product promises, in milliseconds.
+/// The longest wait that the manual guarantees, in milliseconds.
 const MAX_WAIT: u64 = 3000;
 
 /// The longest time by which a failover may lengthen locks, in milliseconds.
@@ -73,7 +73,7 @@ const SCENARIOS: [Scenario; 17] = [
         Ok(vec![leader])
     }),
     harmful("the leader receives nothing", |cluster, leader, _| {
-        Ok(deafen(cluster, leader))
+        Ok(cut_inbound(cluster, leader))
     }),
     harmful("the leader is suspended for 2 s", |cluster, leader, _| {
         cluster.pause(leader, 2000);
@@ -108,13 +108,13 @@ const SCENARIOS: [Scenario; 17] = [
         "five voters: one receives nothing, the leader loses power",
         |cluster, leader, _| {
             // This voter lacks no entry, and wins ties.
-            let deaf = if leader == 4 { 3 } else { 4 };
+            let unreachable = if leader == 4 { 3 } else { 4 };
             without_decisions(cluster, |cluster| {
-                deafen(cluster, deaf);
+                cut_inbound(cluster, unreachable);
                 cluster.run(1500)
             })?;
             crash(cluster, &[leader], true);
-            Ok(vec![leader, deaf])
+            Ok(vec![leader, unreachable])
         },
     ),
     harmful(
@@ -175,10 +175,12 @@ impl Table {
     pub(super) fn measure(&mut self, cluster: &mut Cluster, seed: u64) -> Result<(), String> {
         let (index, _) = case(seed);
         let scenario = &SCENARIOS[index];
+
         cluster.begin_work();
         cluster.work(0, Work::ReadClock);
         let warm_up = 4 * TICK + cluster.rng.u64(..TICK);
         cluster.run(warm_up)?;
+
         let leader = cluster.leader().ok_or("the first leader has resigned")?;
         let other = cluster
             .serving()
@@ -191,6 +193,7 @@ impl Table {
         // Silent links end after five seconds, which only some runs wait for.
         let time = cluster.draw(&[MAX_WAIT + 500, MAX_WAIT + 500, MAX_WAIT + 4000]);
         cluster.run(time)?;
+
         let longest = longest_wait(cluster, &lost)?;
         self.0
             .entry(index)
@@ -198,18 +201,20 @@ impl Table {
             .entry(2 * cluster.timing.latency)
             .or_default()
             .push(longest);
-        match cluster.clients.locks.clock_loss() {
-            _ if longest > MAX_WAIT => Err(format!(
+
+        if longest > MAX_WAIT {
+            return Err(format!(
                 "a client of a connected site waits for {longest} ms"
-            )),
-            _ if scenario.is_harmless && cluster.tally["elections"] > elections => {
-                Err("a healthy leader is deposed".to_owned())
-            }
-            millis if millis > MAX_CLOCK_LOSS => {
-                Err(format!("the clock of decisions has lost {millis} ms"))
-            }
-            _ => Ok(()),
+            ));
         }
+        if scenario.is_harmless && cluster.tally["elections"] > elections {
+            return Err("a healthy leader is deposed".to_owned());
+        }
+        let clock_loss = cluster.clients.locks.clock_loss();
+        if clock_loss > MAX_CLOCK_LOSS {
+            return Err(format!("the clock of decisions has lost {clock_loss} ms"));
+        }
+        Ok(())
     }
 }
 
@@ -257,29 +262,30 @@ fn longest_wait(cluster: &Cluster, lost: &[usize]) -> Result<u64, String> {
         until: cluster.now,
         is_answered: true,
     });
-    let mut waits = cluster
+    let waits = cluster
         .clients
         .waits
         .iter()
         .copied()
         .chain(open)
         .filter(|wait| !lost.contains(&wait.at));
-    waits.try_fold(
-        0,
-        |longest,
-         Wait {
-             at,
-             since,
-             until,
-             is_answered,
-         }| {
-            let error =
-                || format!("a client of s{at} that has asked at {since} gets an error at {until}");
-            is_answered
-                .then_some(longest.max(until - since))
-                .ok_or_else(error)
-        },
-    )
+
+    let mut longest = 0;
+    for Wait {
+        at,
+        since,
+        until,
+        is_answered,
+    } in waits
+    {
+        if !is_answered {
+            return Err(format!(
+                "a client of s{at} that has asked at {since} gets an error at {until}"
+            ));
+        }
+        longest = longest.max(until - since);
+    }
+    Ok(longest)
 }
 
 /// Ends some sites for the rest of the scenario, and returns them.
@@ -291,7 +297,7 @@ fn crash(cluster: &mut Cluster, sites: &[usize], lose_power: bool) -> Vec<usize>
 }
 
 /// Cuts all directions towards a site, and returns it.
-fn deafen(cluster: &mut Cluster, at: usize) -> Vec<usize> {
+fn cut_inbound(cluster: &mut Cluster, at: usize) -> Vec<usize> {
     (0..cluster.machines.len()).for_each(|from| cluster.network.cut(from, at));
     vec![at]
 }
@@ -309,20 +315,17 @@ fn without_decisions(
 }
 
 /// Lets a site miss a whole term. It then learns the term's entries long after their time, and can win the
-/// next election. Only the votes tell it how far the clock of decisions has come.
+/// next election. Only the votes show it how far the clock of decisions has come.
 fn elect_newcomer(cluster: &mut Cluster, leader: usize, newcomer: usize) -> Injected {
     let mut lost = Vec::new();
     without_decisions(cluster, |cluster| {
         cluster.crash(newcomer, false, None);
         cluster.crash(leader, false, Some(100));
         cluster.run(4500)?;
-        lost = crash(
-            cluster,
-            &[cluster
-                .leader()
-                .ok_or("two of three voters elect no leader")?],
-            true,
-        );
+        let successor = cluster
+            .leader()
+            .ok_or("two of three voters elect no leader")?;
+        lost = crash(cluster, &[successor], true);
         cluster.start(newcomer);
         Ok(())
     })?;
