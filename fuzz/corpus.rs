@@ -14,6 +14,7 @@ pub(crate) fn inputs(target: &str) -> Vec<Vec<u8>> {
     let mut archive = tar::Archive::new(GzDecoder::new(
         File::open(path).expect("the corpus is there"),
     ));
+
     let read = |entry: std::io::Result<tar::Entry<_>>| {
         let mut input = Vec::new();
         entry

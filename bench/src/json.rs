@@ -15,20 +15,21 @@ pub fn document(plan: &Plan, rows: &[Measured]) -> Value {
 }
 
 fn row(row: &Measured) -> Value {
-    let figures = row.figures.iter().map(|figure| {
+    let results = row.results.iter().map(|measurement| {
         json!({
-            "library": figure.library,
-            "is": match figure.role {
+            "library": measurement.library,
+            "is": match measurement.role {
                 Role::Library => "library",
                 Role::AtLeast => "lower bound",
                 Role::Floor => "floor",
             },
-            "median": figure.median,
-            "lowest": figure.lowest,
-            "highest": figure.highest,
-            "samples": figure.samples,
+            "median": measurement.median,
+            "lowest": measurement.lowest,
+            "highest": measurement.highest,
+            "samples": measurement.samples,
         })
     });
+
     json!({
         "group": row.group,
         "work": row.work,
@@ -37,7 +38,7 @@ fn row(row: &Measured) -> Value {
             Unit::Bytes | Unit::BytesEach => "bytes",
             Unit::Percent => "percent",
         },
-        "figures": figures.collect::<Vec<_>>(),
+        "figures": results.collect::<Vec<_>>(),
         "failed": row.failed.iter().map(|(library, error)| json!({ "library": library, "error": error })).collect::<Vec<_>>(),
         "best_peer_by_ours": row.ratio(),
         "met": row.is_met(),

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A **row** is one task that several libraries perform. Samples are taken in rounds, in which each library runs once.
-//! They measure processor time, and each library's result is checked. A row also has the targets for quipu-crdt, and
+//! They measure CPU time, and each library's result is checked. A row also has the targets for quipu-crdt, and
 //! the table shows which are missed.
 //!
 //! Peers run as their documentation recommends, each in its best mode for the task, with the smallest ids that they

@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use quipu_bench::measure::{Meter, processor_seconds};
+use quipu_bench::measure::{Meter, cpu_seconds};
 use quipu_bench::row::Row;
 use quipu_bench::run::{Plan, measure};
 use quipu_bench::{cases, json, table};
@@ -28,14 +28,16 @@ fn main() -> ExitCode {
     let options = match parse(std::env::args().skip(1)) {
         Ok(options) => options,
         Err(message) => {
-            eprintln!("error: {message}; --help tells the options");
+            eprintln!("error: {message}; --help lists the options");
             return ExitCode::from(2);
         }
     };
+
     if options.help {
         print!("{HELP}");
         return ExitCode::SUCCESS;
     }
+
     match run(&options) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
@@ -46,11 +48,11 @@ fn main() -> ExitCode {
     }
 }
 
-fn parse(mut words: impl Iterator<Item = String>) -> Result<Options, String> {
+fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, String> {
     let mut options = Options::default();
-    while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or(format!("{word} needs a value"));
-        match word.as_str() {
+    while let Some(arg) = args.next() {
+        let mut value = || args.next().ok_or(format!("{arg} needs a value"));
+        match arg.as_str() {
             "-h" | "--help" => options.help = true,
             "--quick" => options.quick = true,
             "--list" => options.list = true,
@@ -59,7 +61,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Options, String> {
                 let text = value()?;
                 let rounds = text.parse().ok().filter(|rounds| *rounds > 0);
                 options.rounds =
-                    Some(rounds.ok_or(format!("`{text}` is no number of rounds above 0"))?);
+                    Some(rounds.ok_or(format!("`{text}` is not a number of rounds above 0"))?);
             }
             unknown if unknown.starts_with('-') => {
                 return Err(format!("unknown option `{unknown}`"));
@@ -79,9 +81,11 @@ fn run(options: &Options) -> Result<bool, String> {
         named && !(options.quick && row.is_long)
     };
     let rows: Vec<Row> = cases::all()?.into_iter().filter(wanted).collect();
+
     if rows.is_empty() {
         return Err("no row matches; --list prints all".into());
     }
+
     if options.list {
         for row in &rows {
             let libraries: Vec<&str> = row.entries.iter().map(|entry| entry.library).collect();
@@ -89,12 +93,14 @@ fn run(options: &Options) -> Result<bool, String> {
         }
         return Ok(true);
     }
+
     let plan = Plan {
         rounds: options.rounds.unwrap_or(if options.quick { 3 } else { 5 }),
         sample_milliseconds: if options.quick { 5.0 } else { 25.0 },
-        seconds_at_most: if options.quick { 0.3 } else { 1.5 },
+        max_seconds: if options.quick { 0.3 } else { 1.5 },
     };
     let measured = measure_all(rows, &plan)?;
+
     println!("{}; {} rounds\n", machine(), plan.rounds);
     println!("{}", table::render(&cases::GROUPS, &measured));
     if let Some(path) = &options.json {
@@ -102,6 +108,7 @@ fn run(options: &Options) -> Result<bool, String> {
         std::fs::write(path, document)
             .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     }
+
     let failed = table::failed(&measured);
     if !failed.is_empty() {
         println!(
@@ -109,6 +116,7 @@ fn run(options: &Options) -> Result<bool, String> {
             failed.join("\n  ")
         );
     }
+
     let missed = table::missed(&measured);
     if missed.is_empty() {
         println!("all targets met");
@@ -127,10 +135,11 @@ fn measure_all(rows: Vec<Row>, plan: &Plan) -> Result<Vec<quipu_bench::run::Meas
     let count = rows.len();
     let mut measured = Vec::with_capacity(count);
     for (index, row) in rows.into_iter().enumerate() {
-        let (name, begin) = (row.name(), processor_seconds());
+        let name = row.name();
+        let begin = cpu_seconds();
         eprint!("[{:>3}/{count}] {name} ...", index + 1);
         measured.push(measure(row, plan, &meter).map_err(|error| format!("{name}: {error}"))?);
-        eprintln!(" {:.1} s", processor_seconds() - begin);
+        eprintln!(" {:.1} s", cpu_seconds() - begin);
     }
     Ok(measured)
 }

@@ -1,6 +1,6 @@
-//! Processor time of repeated calls.
+//! CPU time of repeated calls.
 //!
-//! This is the processor time of the process, not wall time, so the work of other processes does not count. Inputs are
+//! This is the CPU time of the process, not wall time, so the work of other processes does not count. Inputs are
 //! made beforehand. A batch is a number of calls between two readings of the clock, and a sample is the median over
 //! batches.
 
@@ -8,8 +8,8 @@ use std::hint::black_box;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// Returns the processor time that this process has used, in nanoseconds.
-fn processor_nanoseconds() -> f64 {
+/// Returns the CPU time that this process has used, in nanoseconds.
+fn cpu_nanoseconds() -> f64 {
     let time = clock_gettime(ClockId::ProcessCPUTime);
     time.tv_sec as f64 * 1e9 + time.tv_nsec as f64
 }
@@ -17,10 +17,10 @@ fn processor_nanoseconds() -> f64 {
 /// Takes samples of a given length.
 #[derive(Clone, Copy, Debug)]
 pub struct Meter {
-    /// Measured processor time, in nanoseconds, after which a sample is complete. A sample has at least one batch.
-    enough: f64,
+    /// Measured CPU time, in nanoseconds, after which a sample is complete. A sample has at least one batch.
+    sample_nanoseconds: f64,
     /// Cost of reading the clock, in nanoseconds.
-    look: f64,
+    clock_cost: f64,
 }
 
 /// The calls between two readings of the clock.
@@ -53,19 +53,19 @@ impl Batch {
 impl Meter {
     /// Creates a meter whose samples take this many milliseconds of measured time.
     pub fn new(milliseconds: f64) -> Self {
-        let mut looks: Vec<f64> = (0..101)
+        let mut clock_costs: Vec<f64> = (0..101)
             .map(|_| {
-                let begin = processor_nanoseconds();
-                processor_nanoseconds() - begin
+                let begin = cpu_nanoseconds();
+                cpu_nanoseconds() - begin
             })
             .collect();
         Self {
-            enough: milliseconds * 1e6,
-            look: median(&mut looks),
+            sample_nanoseconds: milliseconds * 1e6,
+            clock_cost: median(&mut clock_costs),
         }
     }
 
-    /// Returns the processor time of one call of `run`, in nanoseconds. Making inputs with `make` and dropping them is
+    /// Returns the CPU time of one call of `run`, in nanoseconds. Making inputs with `make` and dropping them is
     /// not measured.
     pub fn time<I, O>(
         &self,
@@ -86,24 +86,29 @@ impl Meter {
         check: impl Fn(&I) -> Result<(), String>,
     ) -> Result<f64, String> {
         let mut batches = Vec::new();
-        let (mut measured, begin) = (0.0, processor_nanoseconds());
+        let mut measured = 0.0;
+        let begin = cpu_nanoseconds();
         while batches.is_empty()
-            || (measured < self.enough && processor_nanoseconds() - begin < self.enough * 5.0)
+            || (measured < self.sample_nanoseconds
+                && cpu_nanoseconds() - begin < self.sample_nanoseconds * 5.0)
         {
             let mut inputs: Vec<I> = (0..batch.inputs).map(|_| make()).collect();
-            let batch_begin = processor_nanoseconds();
+
+            let batch_begin = cpu_nanoseconds();
             for input in &mut inputs {
                 black_box(run(black_box(input)));
             }
-            let took = (processor_nanoseconds() - batch_begin - self.look).max(0.0);
+
+            let took = (cpu_nanoseconds() - batch_begin - self.clock_cost).max(0.0);
             measured += took;
             batches.push(took / (batch.inputs * batch.calls) as f64);
             inputs.iter().try_for_each(&check)?;
         }
+
         Ok(median(&mut batches))
     }
 
-    /// Returns the processor time of a call that needs no input, in nanoseconds.
+    /// Returns the CPU time of a call that needs no input, in nanoseconds.
     pub fn time_of<O>(&self, calls: usize, mut run: impl FnMut() -> O) -> f64 {
         self.time(
             Batch::of_calls(calls),
@@ -117,9 +122,9 @@ impl Meter {
     }
 }
 
-/// Returns the processor time that this process has used, in seconds.
-pub fn processor_seconds() -> f64 {
-    processor_nanoseconds() / 1e9
+/// Returns the CPU time that this process has used, in seconds.
+pub fn cpu_seconds() -> f64 {
+    cpu_nanoseconds() / 1e9
 }
 
 /// Returns the median. For an even number of values, this is the mean of the two in the middle. For no values, it is 0.

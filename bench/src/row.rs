@@ -17,7 +17,7 @@ pub struct Row {
     pub group: &'static str,
     /// A description of the task.
     pub work: String,
-    /// The unit of the figures. Less is always better.
+    /// The unit of the measurements. Less is always better.
     pub unit: Unit,
     /// The libraries that perform the task.
     pub entries: Vec<Entry>,
@@ -31,13 +31,13 @@ pub struct Row {
 pub struct Entry {
     /// The library's name, which is the title of its column.
     pub library: &'static str,
-    /// The meaning of the figure.
+    /// The meaning of the measurement.
     pub role: Role,
     /// Creates the sampler.
     pub prepare: Prepare,
 }
 
-/// The meaning of a figure.
+/// The meaning of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// The result of a library, ours or a peer.
@@ -48,10 +48,10 @@ pub enum Role {
     Floor,
 }
 
-/// The unit of a figure.
+/// The unit of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
-    /// Processor time, in nanoseconds.
+    /// CPU time, in nanoseconds.
     Time,
     /// A size, in bytes.
     Bytes,
@@ -64,7 +64,7 @@ pub enum Unit {
 /// A target for our library.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Target {
-    /// Less than every peer. Up to 2 % more is accepted, because no measurement can tell such figures apart.
+    /// Less than every peer. Up to 2 % more is accepted, because such a difference is within the noise.
     Fastest,
     /// At most this many times the best peer.
     WithinBest(f64),

@@ -1,6 +1,6 @@
 //! Takes the samples in rounds. Each round runs every library once, so a disturbance affects all of them alike.
 
-use crate::measure::{Meter, median, processor_seconds};
+use crate::measure::{Meter, cpu_seconds, median};
 use crate::row::{Entry, OURS, Role, Row, Sampler, Target, Unit};
 
 /// The number and length of samples.
@@ -8,10 +8,10 @@ use crate::row::{Entry, OURS, Role, Row, Sampler, Target, Unit};
 pub struct Plan {
     /// Number of samples of each library for each task.
     pub rounds: usize,
-    /// Measured processor time of a sample, in milliseconds.
+    /// Measured CPU time of a sample, in milliseconds.
     pub sample_milliseconds: f64,
-    /// Processor time in seconds after which a library takes no further sample of a task.
-    pub seconds_at_most: f64,
+    /// CPU time in seconds after which a library takes no further sample of a task.
+    pub max_seconds: f64,
 }
 
 /// The results of a row.
@@ -21,10 +21,10 @@ pub struct Measured {
     pub group: &'static str,
     /// A description of the task.
     pub work: String,
-    /// The unit of the figures.
+    /// The unit of the measurements.
     pub unit: Unit,
     /// The results of the libraries.
-    pub figures: Vec<Figure>,
+    pub results: Vec<Measurement>,
     /// The targets for our library.
     pub targets: Vec<Target>,
     /// Peers that failed or gave a wrong result, with the error.
@@ -33,10 +33,10 @@ pub struct Measured {
 
 /// The result of one library for one task.
 #[derive(Clone, Debug)]
-pub struct Figure {
+pub struct Measurement {
     /// The library.
     pub library: &'static str,
-    /// The meaning of the figure.
+    /// The meaning of the measurement.
     pub role: Role,
     /// The median of the samples.
     pub median: f64,
@@ -59,40 +59,43 @@ pub fn measure(row: Row, plan: &Plan, meter: &Meter) -> Result<Measured, String>
         targets,
         ..
     } = row;
-    let (mut running, mut failed) = (Vec::new(), Vec::new());
-    for (place, entry) in entries.into_iter().enumerate() {
+    let mut running = Vec::new();
+    let mut failed = Vec::new();
+    for (column, entry) in entries.into_iter().enumerate() {
         let library = entry.library;
-        match Running::new(place, entry) {
+        match Running::new(column, entry) {
             Ok(entry) => running.push(entry),
-            Err(error) => note_failure(&mut failed, library, error)?,
+            Err(error) => record_failure(&mut failed, library, error)?,
         }
     }
+
     for round in 0..plan.rounds {
         // Each round begins with another library, so that none always runs first.
         let count = running.len().max(1);
         running.rotate_left(usize::from(round > 0).min(count - 1));
-        let mut standing = Vec::with_capacity(count);
+        let mut remaining = Vec::with_capacity(count);
         for mut entry in running {
             match entry.sample(plan, meter) {
-                Ok(()) => standing.push(entry),
-                Err(error) => note_failure(&mut failed, entry.library, error)?,
+                Ok(()) => remaining.push(entry),
+                Err(error) => record_failure(&mut failed, entry.library, error)?,
             }
         }
-        running = standing;
+        running = remaining;
     }
-    running.sort_by_key(|entry| entry.place);
-    let figures = running.into_iter().map(Running::figure).collect();
+
+    running.sort_by_key(|entry| entry.column);
+    let results = running.into_iter().map(Running::measurement).collect();
     Ok(Measured {
         group,
         work,
         unit,
-        figures,
+        results,
         targets,
         failed,
     })
 }
 
-fn note_failure(
+fn record_failure(
     failed: &mut Vec<(&'static str, String)>,
     library: &'static str,
     error: String,
@@ -105,7 +108,7 @@ fn note_failure(
 }
 
 struct Running {
-    place: usize,
+    column: usize,
     library: &'static str,
     role: Role,
     sampler: Sampler,
@@ -114,10 +117,10 @@ struct Running {
 }
 
 impl Running {
-    fn new(place: usize, entry: Entry) -> Result<Self, String> {
+    fn new(column: usize, entry: Entry) -> Result<Self, String> {
         let sampler = (entry.prepare)()?;
         Ok(Self {
-            place,
+            column,
             library: entry.library,
             role: entry.role,
             sampler,
@@ -127,20 +130,22 @@ impl Running {
     }
 
     fn sample(&mut self, plan: &Plan, meter: &Meter) -> Result<(), String> {
-        if !self.samples.is_empty() && self.seconds >= plan.seconds_at_most {
+        if !self.samples.is_empty() && self.seconds >= plan.max_seconds {
             return Ok(());
         }
-        let begin = processor_seconds();
+
+        let begin = cpu_seconds();
         self.samples.push((self.sampler)(meter)?);
-        self.seconds += processor_seconds() - begin;
+        self.seconds += cpu_seconds() - begin;
         Ok(())
     }
 
-    fn figure(mut self) -> Figure {
+    fn measurement(mut self) -> Measurement {
         let median = median(&mut self.samples);
-        let (lowest, highest) = (self.samples[0], self.samples[self.samples.len() - 1]);
+        let lowest = self.samples[0];
+        let highest = self.samples[self.samples.len() - 1];
         let samples = self.samples.len();
-        Figure {
+        Measurement {
             library: self.library,
             role: self.role,
             median,
@@ -152,32 +157,35 @@ impl Running {
 }
 
 impl Measured {
-    /// Returns the figure in a column.
-    pub fn figure(&self, library: &str) -> Option<&Figure> {
-        self.figures.iter().find(|figure| figure.library == library)
-    }
-
-    /// Returns the figure of our library.
-    pub fn ours(&self) -> Option<&Figure> {
-        self.figure(OURS)
-    }
-
-    /// Returns the smallest figure among the peers. Floors are not peers. A lower bound counts with its value.
-    pub fn best_peer(&self) -> Option<&Figure> {
-        let peers = self
-            .figures
+    /// Returns the measurement in a column.
+    pub fn measurement(&self, library: &str) -> Option<&Measurement> {
+        self.results
             .iter()
-            .filter(|figure| figure.library != OURS && figure.role != Role::Floor);
+            .find(|measurement| measurement.library == library)
+    }
+
+    /// Returns the measurement of our library.
+    pub fn ours(&self) -> Option<&Measurement> {
+        self.measurement(OURS)
+    }
+
+    /// Returns the smallest measurement among the peers. Floors are not peers. A lower bound counts with its value.
+    pub fn best_peer(&self) -> Option<&Measurement> {
+        let peers = self
+            .results
+            .iter()
+            .filter(|measurement| measurement.library != OURS && measurement.role != Role::Floor);
         peers.min_by(|one, other| one.median.total_cmp(&other.median))
     }
 
-    /// Returns the best peer's figure divided by ours.
+    /// Returns the best peer's measurement divided by ours.
     pub fn ratio(&self) -> Option<f64> {
-        let (ours, best) = (self.ours()?, self.best_peer()?);
+        let ours = self.ours()?;
+        let best = self.best_peer()?;
         (ours.median > 0.0).then(|| best.median / ours.median)
     }
 
-    /// Returns true if all targets are met, or `None` if there are no targets or no figure of ours.
+    /// Returns true if all targets are met, or `None` if there are no targets or no measurement of ours.
     pub fn is_met(&self) -> Option<bool> {
         self.ours()?;
         (!self.targets.is_empty()).then(|| self.targets.iter().all(|target| self.meets(*target)))
@@ -185,11 +193,14 @@ impl Measured {
 
     /// Returns true if a target is met. A target whose peer or floor is missing counts as missed.
     fn meets(&self, target: Target) -> bool {
-        let Some(ours) = self.ours().map(|figure| figure.median) else {
+        let Some(ours) = self.ours().map(|measurement| measurement.median) else {
             return false;
         };
-        let of = |library: &str| self.figure(library).map(|figure| figure.median);
-        let best = || self.best_peer().map(|figure| figure.median);
+        let of = |library: &str| {
+            self.measurement(library)
+                .map(|measurement| measurement.median)
+        };
+        let best = || self.best_peer().map(|measurement| measurement.median);
         match target {
             Target::Fastest => best().is_some_and(|best| ours <= best * 1.02),
             Target::WithinBest(times) => best().is_some_and(|best| ours <= best * times),
@@ -218,7 +229,7 @@ mod tests {
         let plan = Plan {
             rounds: 3,
             sample_milliseconds: 1.0,
-            seconds_at_most: 1.0,
+            max_seconds: 1.0,
         };
         measure(row, &plan, &Meter::new(1.0)).unwrap()
     }
@@ -237,12 +248,12 @@ mod tests {
     }
 
     #[test]
-    fn a_floor_is_no_peer() {
+    fn a_floor_is_not_a_peer() {
         assert_eq!(measured(row(10.0, 30.0, 6.0)).ratio(), Some(3.0));
     }
 
     #[test]
-    fn who_has_used_its_time_takes_no_further_sample() {
+    fn a_library_that_has_used_its_time_takes_no_further_sample() {
         let mut calls = 0;
         let slow = move |meter: &Meter| {
             calls += 1;
@@ -251,13 +262,15 @@ mod tests {
             }) + f64::from(calls))
         };
         let row = Row::new("group", "work", Unit::Time).ours(move || sampler(slow));
+
         let plan = Plan {
             rounds: 5,
             sample_milliseconds: 0.1,
-            seconds_at_most: 0.0,
+            max_seconds: 0.0,
         };
+
         let measured = measure(row, &plan, &Meter::new(0.1)).unwrap();
-        assert_eq!(measured.figures[0].samples, 1);
+        assert_eq!(measured.results[0].samples, 1);
     }
 
     #[test]
@@ -265,13 +278,14 @@ mod tests {
         let plan = Plan {
             rounds: 2,
             sample_milliseconds: 1.0,
-            seconds_at_most: 1.0,
+            max_seconds: 1.0,
         };
         let wrong = || Err("wrong result: 3".into());
         let row = row(10.0, 30.0, 6.0).peer("broken", wrong);
         let measured = measure(row, &plan, &Meter::new(1.0)).unwrap();
         assert_eq!(measured.failed, [("broken", "wrong result: 3".to_owned())]);
         assert_eq!(measured.ratio(), Some(3.0));
+
         let ours = Row::new("group", "work", Unit::Time).ours(wrong);
         assert_eq!(
             measure(ours, &plan, &Meter::new(1.0)).unwrap_err(),

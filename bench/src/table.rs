@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::row::{OURS, Role, Target, Unit};
-use crate::run::{Figure, Measured};
+use crate::run::{Measured, Measurement};
 
 /// Renders all rows by group, in the order of `groups`, with the notes of each group.
 pub fn render(groups: &[(&'static str, &'static str)], rows: &[Measured]) -> String {
@@ -18,10 +18,11 @@ pub fn render(groups: &[(&'static str, &'static str)], rows: &[Measured]) -> Str
     text
 }
 
-/// Wraps the words at 120 characters.
-fn wrapped(words: &str) -> String {
-    let (mut text, mut length) = (String::new(), 0);
-    for word in words.split_whitespace() {
+/// Wraps the notes at 120 characters.
+fn wrapped(notes: &str) -> String {
+    let mut text = String::new();
+    let mut length = 0;
+    for word in notes.split_whitespace() {
         let (between, after) = if length == 0 {
             ("", 0)
         } else {
@@ -35,6 +36,7 @@ fn wrapped(words: &str) -> String {
             length = after + word.chars().count();
         }
     }
+
     text.push('\n');
     text
 }
@@ -42,9 +44,9 @@ fn wrapped(words: &str) -> String {
 /// Returns the failures: library, task and error.
 pub fn failed(rows: &[Measured]) -> Vec<String> {
     let of_row = |row: &Measured| {
-        let place = format!("{}: {}", row.group, row.work);
+        let task = format!("{}: {}", row.group, row.work);
         let failed = row.failed.clone().into_iter();
-        failed.map(move |(library, error)| format!("{library} at {place}: {error}"))
+        failed.map(move |(library, error)| format!("{library} at {task}: {error}"))
     };
     rows.iter().flat_map(of_row).collect()
 }
@@ -59,11 +61,12 @@ pub fn missed(rows: &[Measured]) -> Vec<String> {
 
 fn table(rows: &[&Measured]) -> String {
     let mut libraries = vec![OURS];
-    for figure in rows.iter().flat_map(|row| &row.figures) {
-        if !libraries.contains(&figure.library) {
-            libraries.push(figure.library);
+    for measurement in rows.iter().flat_map(|row| &row.results) {
+        if !libraries.contains(&measurement.library) {
+            libraries.push(measurement.library);
         }
     }
+
     let mut lines = vec![
         ["work"]
             .into_iter()
@@ -81,12 +84,13 @@ fn cells(row: &Measured, libraries: &[&str]) -> Vec<String> {
     cells.extend(libraries.iter().map(|library| {
         let failed = row.failed.iter().any(|(name, _)| name == library);
         let none = if failed { "failed" } else { "-" };
-        row.figure(library).map_or_else(
+        row.measurement(library).map_or_else(
             || none.to_owned(),
-            |figure| figure_in_words(figure, row.unit),
+            |measurement| format_measurement(measurement, row.unit),
         )
     }));
-    cells.push(row.ratio().map_or_else(|| "-".to_owned(), ratio_in_words));
+
+    cells.push(row.ratio().map_or_else(|| "-".to_owned(), format_ratio));
     cells.push(targets(row));
     cells.push(match row.is_met() {
         Some(true) => "yes".to_owned(),
@@ -106,6 +110,7 @@ fn aligned(lines: &[Vec<String>]) -> String {
             .unwrap_or(0)
     };
     let widths: Vec<usize> = (0..columns).map(width).collect();
+
     let mut text = String::new();
     for (index, line) in lines.iter().enumerate() {
         for (column, cell) in line.iter().enumerate() {
@@ -120,19 +125,19 @@ fn aligned(lines: &[Vec<String>]) -> String {
     text
 }
 
-fn figure_in_words(figure: &Figure, unit: Unit) -> String {
-    let bound = if figure.role == Role::AtLeast {
+fn format_measurement(measurement: &Measurement, unit: Unit) -> String {
+    let bound = if measurement.role == Role::AtLeast {
         "≥ "
     } else {
         ""
     };
-    let value = value_in_words(figure.median, unit);
-    let spread = match (unit, figure.samples) {
+    let value = format_value(measurement.median, unit);
+    let spread = match (unit, measurement.samples) {
         (Unit::Time, 1) => " (once)".to_owned(),
-        (Unit::Time, _) if figure.median > 0.0 => {
+        (Unit::Time, _) if measurement.median > 0.0 => {
             format!(
                 " ±{:.0}%",
-                (figure.highest - figure.lowest) / 2.0 / figure.median * 100.0
+                (measurement.highest - measurement.lowest) / 2.0 / measurement.median * 100.0
             )
         }
         _ => String::new(),
@@ -141,7 +146,7 @@ fn figure_in_words(figure: &Figure, unit: Unit) -> String {
 }
 
 /// Formats a value with a unit that suits its size.
-pub fn value_in_words(value: f64, unit: Unit) -> String {
+pub fn format_value(value: f64, unit: Unit) -> String {
     match unit {
         Unit::Time if value < 999.5 => format!("{} ns", digits(value)),
         Unit::Time if value < 999.5e3 => format!("{} us", digits(value / 1e3)),
@@ -165,7 +170,7 @@ fn digits(value: f64) -> String {
     format!("{value:.after_point$}")
 }
 
-fn ratio_in_words(ratio: f64) -> String {
+fn format_ratio(ratio: f64) -> String {
     format!("{}x", digits(ratio))
 }
 
@@ -173,26 +178,26 @@ fn targets(row: &Measured) -> String {
     if row.targets.is_empty() {
         return "-".to_owned();
     }
-    let words = row.targets.iter().map(|target| match target {
+    let descriptions = row.targets.iter().map(|target| match target {
         Target::Fastest if row.unit == Unit::Time => "fastest".to_owned(),
         Target::Fastest => "smallest".to_owned(),
         Target::WithinBest(times) => format!("≤ {times} x best peer"),
         Target::WithinFloor(times, floor) => format!("≤ {times} x {floor}"),
-        Target::AtMost(limit) => format!("≤ {}", value_in_words(*limit, row.unit)),
+        Target::AtMost(limit) => format!("≤ {}", format_value(*limit, row.unit)),
         Target::TimesLess(times, peer) if (*times - 1.0).abs() < f64::EPSILON => {
             format!("below {peer}")
         }
         Target::TimesLess(times, peer) => format!("{peer} / {times}"),
     });
-    words.collect::<Vec<_>>().join(", ")
+    descriptions.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn figure(library: &'static str, role: Role, median: f64, samples: usize) -> Figure {
-        Figure {
+    fn measurement(library: &'static str, role: Role, median: f64, samples: usize) -> Measurement {
+        Measurement {
             library,
             role,
             median,
@@ -204,29 +209,30 @@ mod tests {
 
     #[test]
     fn values_have_three_digits_and_a_unit_that_suits_them() {
-        assert_eq!(value_in_words(0.412, Unit::Time), "0.41 ns");
-        assert_eq!(value_in_words(51_630.0, Unit::Time), "51.6 us");
-        assert_eq!(value_in_words(999_600.0, Unit::Time), "1.00 ms");
-        assert_eq!(value_in_words(6.99e9, Unit::Time), "6.99 s");
-        assert_eq!(value_in_words(106_243.0, Unit::Bytes), "106 kB");
-        assert_eq!(value_in_words(255.0, Unit::Bytes), "255 B");
+        assert_eq!(format_value(0.412, Unit::Time), "0.41 ns");
+        assert_eq!(format_value(51_630.0, Unit::Time), "51.6 us");
+        assert_eq!(format_value(999_600.0, Unit::Time), "1.00 ms");
+        assert_eq!(format_value(6.99e9, Unit::Time), "6.99 s");
+        assert_eq!(format_value(106_243.0, Unit::Bytes), "106 kB");
+        assert_eq!(format_value(255.0, Unit::Bytes), "255 B");
     }
 
     #[test]
     fn a_row_shows_each_library_the_ratio_and_the_verdict() {
-        let figures = vec![
-            figure("crdts", Role::Library, 3000.0, 5),
-            figure("quipu", Role::Library, 1000.0, 5),
-            figure("yrs", Role::AtLeast, 9e9, 1),
+        let results = vec![
+            measurement("crdts", Role::Library, 3000.0, 5),
+            measurement("quipu", Role::Library, 1000.0, 5),
+            measurement("yrs", Role::AtLeast, 9e9, 1),
         ];
         let row = Measured {
             group: "Counters",
             work: "join".to_owned(),
             unit: Unit::Time,
-            figures,
+            results,
             targets: vec![Target::Fastest, Target::AtMost(500.0)],
             failed: Vec::new(),
         };
+
         let text = render(&[("Counters", "")], &[row]);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "## Counters");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crdt_kit::{Crdt, DeltaCrdt, MVRegister, MVRegisterDelta, ORSet, Rga, RgaDelta};
 use quipu_laws::{Delivery, Past, Replica, Subject};
 
-use crate::letters::{self, Edit};
+use crate::characters::{self, Edit};
 
 /// An edit of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +33,9 @@ impl<const COMPACTS: bool> Subject for Set<COMPACTS> {
 
     fn alphabet() -> Vec<SetEdit> {
         let mut alphabet = vec![SetEdit::Add(1), SetEdit::Remove(1)];
-        alphabet.extend(COMPACTS.then_some(SetEdit::Compact));
+        if COMPACTS {
+            alphabet.push(SetEdit::Compact);
+        }
         alphabet
     }
 
@@ -66,7 +68,9 @@ impl<const COMPACTS: bool> Subject for Set<COMPACTS> {
 
     fn specification(past: Past<'_, SetEdit>) -> BTreeSet<u8> {
         let standing = past.iter().filter_map(|(id, record)| {
-            let SetEdit::Add(element) = record.operation else { return None };
+            let SetEdit::Add(element) = record.operation else {
+                return None;
+            };
             (!past.seen_by(id, |later| *later == SetEdit::Remove(element))).then_some(element)
         });
         standing.collect()
@@ -127,7 +131,7 @@ impl Subject for Register {
 pub(crate) struct Sequence<const DELTAS: bool> {
     replica: Replica,
     inserted: usize,
-    letters: Rga<char>,
+    characters: Rga<char>,
 }
 
 impl<const DELTAS: bool> Subject for Sequence<DELTAS> {
@@ -135,64 +139,84 @@ impl<const DELTAS: bool> Subject for Sequence<DELTAS> {
     type Delta = RgaDelta<char>;
     type View = BTreeSet<char>;
 
-    const DELIVERY: Delivery = if DELTAS { Delivery::CausalOnce } else { Delivery::Never };
+    const DELIVERY: Delivery = if DELTAS {
+        Delivery::CausalOnce
+    } else {
+        Delivery::Never
+    };
 
     fn new(replica: Replica) -> Self {
-        Self { replica, inserted: 0, letters: Rga::new(replica.number()) }
+        Self {
+            replica,
+            inserted: 0,
+            characters: Rga::new(replica.number()),
+        }
     }
 
     fn alphabet() -> Vec<Edit> {
-        letters::alphabet()
+        characters::alphabet()
     }
 
     fn further() -> Vec<Edit> {
-        letters::further()
+        characters::further()
     }
 
     fn edit(&mut self, edit: &Edit) -> Option<Self::Delta> {
-        let before = self.letters.clone();
+        let before = self.characters.clone();
+
         match edit {
-            Edit::Insert(place) => {
-                let letter = letters::letter(self.replica, self.inserted);
-                let place = place % (self.letters.len() + 1);
-                self.letters.insert_at(place, letter).expect("within");
+            Edit::Insert(position) => {
+                let character = characters::character(self.replica, self.inserted);
+                let position = position % (self.characters.len() + 1);
+                self.characters
+                    .insert_at(position, character)
+                    .expect("within");
                 self.inserted += 1;
-                assert_eq!(self.letters.get(place), Some(&letter), "a letter is where it was put");
+                assert_eq!(
+                    self.characters.get(position),
+                    Some(&character),
+                    "a character is where it was put"
+                );
             }
             Edit::Remove(rank) => {
-                let letter = letters::chosen(*rank, &self.view())?;
-                let place = self.letters.iter().position(|other| *other == letter).expect("there");
-                self.letters.remove(place).expect("within");
+                let character = characters::chosen(*rank, &self.view())?;
+                let position = self
+                    .characters
+                    .iter()
+                    .position(|other| *other == character)
+                    .expect("there");
+                self.characters.remove(position).expect("within");
             }
         }
-        Some(self.letters.delta(&before))
+
+        Some(self.characters.delta(&before))
     }
 
     fn receive(&mut self, delta: &Self::Delta) {
-        self.letters.apply_delta(delta);
+        self.characters.apply_delta(delta);
     }
 
     fn pull(&mut self, other: &Self) {
-        self.letters.merge(&other.letters);
+        self.characters.merge(&other.characters);
     }
 
     fn view(&self) -> BTreeSet<char> {
-        self.letters.iter().copied().collect()
+        self.characters.iter().copied().collect()
     }
 
     fn specification(past: Past<'_, Edit>) -> BTreeSet<char> {
-        letters::specification(past)
+        characters::specification(past)
     }
 
     fn same(&self, other: &Self) -> bool {
-        self.letters.to_vec() == other.letters.to_vec()
+        self.characters.to_vec() == other.characters.to_vec()
     }
 
     fn news_for(&self, other: &Self) -> Option<Self::Delta> {
-        DELTAS.then(|| self.letters.delta(&other.letters))
+        DELTAS.then(|| self.characters.delta(&other.characters))
     }
 
     fn picture(&self) -> String {
-        format!("{:?}", self.letters.iter().collect::<String>())
+        format!("{:?}", self.characters.iter().collect::<String>())
     }
 }

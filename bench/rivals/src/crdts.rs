@@ -28,7 +28,10 @@ impl<const MERGES: bool> Subject for Orswot<MERGES> {
     const PULLS: bool = MERGES;
 
     fn new(replica: Replica) -> Self {
-        Self { actor: replica.number(), set: orswot::Orswot::new() }
+        Self {
+            actor: replica.number(),
+            set: orswot::Orswot::new(),
+        }
     }
 
     fn alphabet() -> Vec<SetEdit> {
@@ -41,7 +44,9 @@ impl<const MERGES: bool> Subject for Orswot<MERGES> {
 
     fn edit(&mut self, operation: &SetEdit) -> Option<Self::Delta> {
         let operation = match operation {
-            SetEdit::Add(member) => self.set.add(*member, self.set.read_ctx().derive_add_ctx(self.actor)),
+            SetEdit::Add(member) => self
+                .set
+                .add(*member, self.set.read_ctx().derive_add_ctx(self.actor)),
             SetEdit::Remove(member) => {
                 let read = self.set.contains(member);
                 if !read.val {
@@ -50,6 +55,7 @@ impl<const MERGES: bool> Subject for Orswot<MERGES> {
                 self.set.rm(*member, read.derive_rm_ctx())
             }
         };
+
         self.set.apply(operation.clone());
         Some(operation)
     }
@@ -68,7 +74,9 @@ impl<const MERGES: bool> Subject for Orswot<MERGES> {
 
     fn specification(past: Past<'_, SetEdit>) -> BTreeSet<u8> {
         let standing = past.iter().filter_map(|(id, record)| {
-            let SetEdit::Add(member) = record.operation else { return None };
+            let SetEdit::Add(member) = record.operation else {
+                return None;
+            };
             (!past.seen_by(id, |later| *later == SetEdit::Remove(member))).then_some(member)
         });
         standing.collect()
@@ -113,7 +121,10 @@ impl<const MERGES: bool> Subject for Map<MERGES> {
     const PULLS: bool = MERGES;
 
     fn new(replica: Replica) -> Self {
-        Self { actor: replica.number(), map: map::Map::new() }
+        Self {
+            actor: replica.number(),
+            map: map::Map::new(),
+        }
     }
 
     fn alphabet() -> Vec<MapEdit> {
@@ -128,7 +139,9 @@ impl<const MERGES: bool> Subject for Map<MERGES> {
         let operation = match *operation {
             MapEdit::Put(key, value) => {
                 let context = self.map.read_ctx().derive_add_ctx(self.actor);
-                self.map.update(key, context, |register, context| register.write(value, context))
+                self.map.update(key, context, |register, context| {
+                    register.write(value, context)
+                })
             }
             MapEdit::Remove(key) => {
                 let read = self.map.get(&key);
@@ -136,6 +149,7 @@ impl<const MERGES: bool> Subject for Map<MERGES> {
                 self.map.rm(key, read.derive_rm_ctx())
             }
         };
+
         self.map.apply(operation.clone());
         Some(operation)
     }
@@ -154,7 +168,10 @@ impl<const MERGES: bool> Subject for Map<MERGES> {
             values.sort_unstable();
             values
         };
-        self.map.iter().map(|entry| (*entry.val.0, values(entry.val.1))).collect()
+        self.map
+            .iter()
+            .map(|entry| (*entry.val.0, values(entry.val.1)))
+            .collect()
     }
 
     /// Returns the values under each key whose writes no later write or removal of that key had seen.
@@ -167,6 +184,8 @@ impl<const MERGES: bool> Subject for Map<MERGES> {
                 view.entry(key).or_default().push(value);
             }
         }
+
         view.values_mut().for_each(|values| values.sort_unstable());
         view
-    }}
+    }
+}

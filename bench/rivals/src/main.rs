@@ -8,9 +8,9 @@
 //! cargo run --manifest-path bench/rivals/Cargo.toml
 //! ```
 
+mod characters;
 mod crdt_kit;
 mod crdts;
-mod letters;
 mod texts;
 
 use std::process::ExitCode;
@@ -36,11 +36,16 @@ enum Expected {
 fn main() -> ExitCode {
     let cases = cases();
     for case in &cases {
-        tell(case);
+        print_case(case);
     }
+
     let right = cases.iter().filter(|case| as_expected(case)).count();
     println!("{right} of {} as expected", cases.len());
-    if right == cases.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if right == cases.len() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 fn cases() -> Vec<Case> {
@@ -74,18 +79,37 @@ fn cases() -> Vec<Case> {
             "what arrives as a delta is in another order",
             news(),
         ),
-        bug::<texts::YOcto>("y-octo 0.1.1 Text, updates", "replicas diverge, or panic", pulls()),
+        bug::<texts::YOcto>(
+            "y-octo 0.1.1 Text, updates",
+            "replicas diverge, or panic",
+            pulls(),
+        ),
         clean::<texts::Abyo>("abyo-crdt 0.4.0-alpha.1 Text, merge and operations", both()),
     ]
 }
 
 /// Returns weights for edits alone. Each case adds the kind of exchange that is documented for its type.
 fn edits() -> Weights {
-    Weights { edit: 8, pull: 0, deliver: 0, group: 0, news: 0, recode: 0, restart: 0, restore: 0, rewind: 0, copy: 0, partition: 1 }
+    Weights {
+        edit: 8,
+        pull: 0,
+        deliver: 0,
+        group: 0,
+        news: 0,
+        recode: 0,
+        restart: 0,
+        restore: 0,
+        rewind: 0,
+        copy: 0,
+        partition: 1,
+    }
 }
 
 fn deliveries() -> Weights {
-    Weights { deliver: 12, ..edits() }
+    Weights {
+        deliver: 12,
+        ..edits()
+    }
 }
 
 fn pulls() -> Weights {
@@ -97,34 +121,63 @@ fn news() -> Weights {
 }
 
 fn both() -> Weights {
-    Weights { pull: 4, deliver: 8, ..edits() }
+    Weights {
+        pull: 4,
+        deliver: 8,
+        ..edits()
+    }
 }
 
 fn clean<S: Subject>(name: &'static str, weights: Weights) -> Case {
-    let outcome = check::<S>(&Settings { weights, ..Settings::default() });
-    Case { name, expected: Expected::Clean, outcome, search: None }
+    let outcome = check::<S>(&Settings {
+        weights,
+        ..Settings::default()
+    });
+    Case {
+        name,
+        expected: Expected::Clean,
+        outcome,
+        search: None,
+    }
 }
 
 fn bug<S: Subject>(name: &'static str, text: &'static str, weights: Weights) -> Case {
-    let outcome = check::<S>(&Settings { weights, ..Settings::default() });
-    Case { name, expected: Expected::Bug(text), outcome, search: exhaust::<S>(Bounds::new(3, 3)).err() }
+    let outcome = check::<S>(&Settings {
+        weights,
+        ..Settings::default()
+    });
+    Case {
+        name,
+        expected: Expected::Bug(text),
+        outcome,
+        search: exhaust::<S>(Bounds::new(3, 3)).err(),
+    }
 }
 
 fn as_expected(case: &Case) -> bool {
-    matches!((&case.expected, &case.outcome), (Expected::Clean, Ok(_)) | (Expected::Bug(_), Err(_)))
+    matches!(
+        (&case.expected, &case.outcome),
+        (Expected::Clean, Ok(_)) | (Expected::Bug(_), Err(_))
+    )
 }
 
-fn tell(case: &Case) {
-    let verdict = if as_expected(case) { "as expected" } else { "NOT AS EXPECTED" };
+fn print_case(case: &Case) {
+    let verdict = if as_expected(case) {
+        "as expected"
+    } else {
+        "NOT AS EXPECTED"
+    };
     let known = match case.expected {
         Expected::Clean => "nothing",
         Expected::Bug(text) => text,
     };
+
     println!("== {}: {verdict}\n   known: {known}", case.name);
     match &case.outcome {
         Ok(report) => println!("   found: nothing; {report}"),
-        Err(failure) => tell_failure(failure),
+        Err(failure) => print_failure(failure),
     }
+
     if let Some(search) = &case.search {
         let steps = search.story.len();
         println!(
@@ -135,11 +188,21 @@ fn tell(case: &Case) {
     println!();
 }
 
-fn tell_failure(failure: &Failure) {
-    let Failure { law, detail, story, found_after, steps_when_found, .. } = failure;
+fn print_failure(failure: &Failure) {
+    let Failure {
+        law,
+        detail,
+        story,
+        found_after,
+        steps_when_found,
+        ..
+    } = failure;
     println!("   found: by execution {found_after}, broken: {law}");
     println!("   {detail}");
-    println!("   the shortest way there ({} steps, from {steps_when_found}):", story.len());
+    println!(
+        "   the shortest way there ({} steps, from {steps_when_found}):",
+        story.len()
+    );
     for (number, line) in story.iter().enumerate() {
         println!("     {}. {line}", number + 1);
     }

@@ -6,7 +6,7 @@ use abyo_crdt::TextOp;
 use quipu_laws::{Delivery, Past, Replica, Subject};
 use y_octo::{Doc, Text};
 
-use crate::letters::{self, Edit};
+use crate::characters::{self, Edit};
 
 /// A document of `y-octo` with one text.
 pub(crate) struct YOcto {
@@ -21,14 +21,19 @@ impl YOcto {
     }
 
     fn update(&mut self, update: &[u8]) {
-        self.document.apply_update_from_binary_v1(update).expect("an update that it wrote itself");
+        self.document
+            .apply_update_from_binary_v1(update)
+            .expect("an update that it wrote itself");
     }
 }
 
 impl Clone for YOcto {
     /// Copies the document by encoding and decoding it, because `Doc::clone` returns a second handle.
     fn clone(&self) -> Self {
-        let mut copy = Self { inserted: self.inserted, ..Self::new(self.replica) };
+        let mut copy = Self {
+            inserted: self.inserted,
+            ..Self::new(self.replica)
+        };
         copy.update(&self.document.encode_update_v1().expect("encodes"));
         copy
     }
@@ -42,36 +47,53 @@ impl Subject for YOcto {
     const DELIVERY: Delivery = Delivery::CausalOnce;
 
     fn new(replica: Replica) -> Self {
-        Self { replica, inserted: 0, document: Doc::with_client(replica.number()) }
+        Self {
+            replica,
+            inserted: 0,
+            document: Doc::with_client(replica.number()),
+        }
     }
 
     fn alphabet() -> Vec<Edit> {
-        letters::alphabet()
+        characters::alphabet()
     }
 
     fn further() -> Vec<Edit> {
-        letters::further()
+        characters::further()
     }
 
     fn edit(&mut self, edit: &Edit) -> Option<Vec<u8>> {
         let before = self.document.get_state_vector();
         let mut text = self.text();
         let shown = text.to_string();
+
         match edit {
-            Edit::Insert(place) => {
-                let letter = letters::letter(self.replica, self.inserted);
-                let place = place % (shown.chars().count() + 1);
-                text.insert(place as u64, letter).expect("within");
+            Edit::Insert(position) => {
+                let character = characters::character(self.replica, self.inserted);
+                let position = position % (shown.chars().count() + 1);
+                text.insert(position as u64, character).expect("within");
                 self.inserted += 1;
-                assert_eq!(self.text().to_string().chars().nth(place), Some(letter), "where it was put");
+                assert_eq!(
+                    self.text().to_string().chars().nth(position),
+                    Some(character),
+                    "where it was put"
+                );
             }
             Edit::Remove(rank) => {
-                let letter = letters::chosen(*rank, &shown.chars().collect())?;
-                let place = shown.chars().position(|other| other == letter).expect("there");
-                text.remove(place as u64, 1).expect("within");
+                let character = characters::chosen(*rank, &shown.chars().collect())?;
+                let position = shown
+                    .chars()
+                    .position(|other| other == character)
+                    .expect("there");
+                text.remove(position as u64, 1).expect("within");
             }
         }
-        Some(self.document.encode_state_as_update_v1(&before).expect("encodes"))
+
+        Some(
+            self.document
+                .encode_state_as_update_v1(&before)
+                .expect("encodes"),
+        )
     }
 
     fn receive(&mut self, delta: &Vec<u8>) {
@@ -80,7 +102,10 @@ impl Subject for YOcto {
 
     fn pull(&mut self, other: &Self) {
         let known = self.document.get_state_vector();
-        let update = other.document.encode_state_as_update_v1(&known).expect("encodes");
+        let update = other
+            .document
+            .encode_state_as_update_v1(&known)
+            .expect("encodes");
         self.update(&update);
     }
 
@@ -89,7 +114,7 @@ impl Subject for YOcto {
     }
 
     fn specification(past: Past<'_, Edit>) -> BTreeSet<char> {
-        letters::specification(past)
+        characters::specification(past)
     }
 
     fn same(&self, other: &Self) -> bool {
@@ -117,32 +142,44 @@ impl Subject for Abyo {
     const DELIVERY: Delivery = Delivery::Causal;
 
     fn new(replica: Replica) -> Self {
-        Self { replica, inserted: 0, text: abyo_crdt::Text::new(replica.number()) }
+        Self {
+            replica,
+            inserted: 0,
+            text: abyo_crdt::Text::new(replica.number()),
+        }
     }
 
     fn alphabet() -> Vec<Edit> {
-        letters::alphabet()
+        characters::alphabet()
     }
 
     fn further() -> Vec<Edit> {
-        letters::further()
+        characters::further()
     }
 
     fn edit(&mut self, edit: &Edit) -> Option<TextOp> {
         let shown = self.text.as_string();
+
         match edit {
-            Edit::Insert(place) => {
-                let letter = letters::letter(self.replica, self.inserted);
-                let place = place % (shown.chars().count() + 1);
-                let operation = self.text.insert(place, letter);
+            Edit::Insert(position) => {
+                let character = characters::character(self.replica, self.inserted);
+                let position = position % (shown.chars().count() + 1);
+                let operation = self.text.insert(position, character);
                 self.inserted += 1;
-                assert_eq!(self.text.as_string().chars().nth(place), Some(letter), "where it was put");
+                assert_eq!(
+                    self.text.as_string().chars().nth(position),
+                    Some(character),
+                    "where it was put"
+                );
                 Some(operation)
             }
             Edit::Remove(rank) => {
-                let letter = letters::chosen(*rank, &shown.chars().collect())?;
-                let place = shown.chars().position(|other| other == letter).expect("there");
-                Some(self.text.delete(place))
+                let character = characters::chosen(*rank, &shown.chars().collect())?;
+                let position = shown
+                    .chars()
+                    .position(|other| other == character)
+                    .expect("there");
+                Some(self.text.delete(position))
             }
         }
     }
@@ -160,7 +197,7 @@ impl Subject for Abyo {
     }
 
     fn specification(past: Past<'_, Edit>) -> BTreeSet<char> {
-        letters::specification(past)
+        characters::specification(past)
     }
 
     fn same(&self, other: &Self) -> bool {

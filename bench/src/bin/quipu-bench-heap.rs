@@ -20,14 +20,15 @@ fn main() -> ExitCode {
         );
         return ExitCode::from(2);
     };
+
     let counter = Counter {
         now: || ALLOCATOR.current_usage(),
-        most: || ALLOCATOR.peak_usage(),
+        peak: || ALLOCATOR.peak_usage(),
         reset: || ALLOCATOR.reset_peak_usage(),
     };
     match count(library, session, counter) {
-        Ok(figures) => {
-            println!("{figures}");
+        Ok(results) => {
+            println!("{results}");
             ExitCode::SUCCESS
         }
         Err(message) => {

@@ -103,7 +103,8 @@ fn sum(sides: [usize; 2]) -> u64 {
 fn increment(work: &str, among: usize) -> Row {
     Row::new(G_COUNTER, work, Unit::Time)
         .ours(move || {
-            let (counter, me) = (ours(among, 0)?, replica(among / 2));
+            let counter = ours(among, 0)?;
+            let me = replica(among / 2);
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
@@ -115,7 +116,8 @@ fn increment(work: &str, among: usize) -> Row {
             })
         })
         .peer("crdts", move || {
-            let (counter, me) = (crdts_counter(among, 0), numbers(among)[among / 2]);
+            let counter = crdts_counter(among, 0);
+            let me = numbers(among)[among / 2];
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
@@ -208,18 +210,22 @@ fn join() -> Row {
         Unit::Time,
     )
     .ours(move || {
-        let (left, right) = (ours(MANY, 0)?, ours(MANY, 1)?);
+        let left = ours(MANY, 0)?;
+        let right = ours(MANY, 1)?;
         ensure(
             left.clone().joined(&right).value() == u128::from(sum([0, 1])),
             "value after the join",
         )?;
+
         sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
     })
     .peer("crdts", move || {
-        let (left, right) = (crdts_counter(MANY, 0), crdts_counter(MANY, 1));
+        let left = crdts_counter(MANY, 0);
+        let right = crdts_counter(MANY, 1);
         let mut both = left.clone();
         both.merge(right.clone());
         ensure(both.read() == sum([0, 1]).into(), "value after the join")?;
+
         sampler(move |meter| {
             let make = || (left.clone(), Some(right.clone()));
             Ok(meter.time(inputs, make, |(left, right)| {
@@ -228,14 +234,17 @@ fn join() -> Row {
         })
     })
     .peer("crdt-kit", move || {
-        let (left, right) = (kit_counter(MANY, 0), kit_counter(MANY, 1));
+        let left = kit_counter(MANY, 0);
+        let right = kit_counter(MANY, 1);
         let mut both = left.clone();
         both.merge(&right);
         ensure(both.value() == sum([0, 1]), "value after the join")?;
+
         sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
     })
     .floor(FLOOR, move || {
-        let (left, right) = (slots(MANY, replica, 0), slots(MANY, replica, 1));
+        let left = slots(MANY, replica, 0);
+        let right = slots(MANY, replica, 1);
         sampler(move |meter| {
             Ok(meter.time(
                 inputs,
@@ -246,10 +255,8 @@ fn join() -> Row {
     })
     .floor(FLOOR_SMALL, move || {
         let ids = numbers(MANY);
-        let (left, right) = (
-            slots(MANY, |index| ids[index], 0),
-            slots(MANY, |index| ids[index], 1),
-        );
+        let left = slots(MANY, |index| ids[index], 0);
+        let right = slots(MANY, |index| ids[index], 1);
         sampler(move |meter| {
             Ok(meter.time(
                 inputs,
@@ -288,11 +295,14 @@ fn join_of_strangers() -> Row {
             }
             Ok(counter)
         };
-        let (left, right) = (of(0)?, of(1)?);
+
+        let left = of(0)?;
+        let right = of(1)?;
         ensure(
             left.clone().joined(&right).value() == 10 * MANY as u128,
             "value after the join",
         )?;
+
         sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
     })
     .peer("crdts", move || {
@@ -302,7 +312,9 @@ fn join_of_strangers() -> Row {
             half(side).for_each(|index| counter.apply(counter.inc_many(ids[index], 5)));
             counter
         };
-        let (left, right) = (of(0), of(1));
+
+        let left = of(0);
+        let right = of(1);
         sampler(move |meter| {
             let make = || (left.clone(), Some(right.clone()));
             Ok(meter.time(inputs, make, |(left, right)| {
@@ -321,7 +333,9 @@ fn join_of_strangers() -> Row {
             }
             counter
         };
-        let (left, right) = (of(0), of(1));
+
+        let left = of(0);
+        let right = of(1);
         sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
     })
     .floor(FLOOR, move || {
@@ -330,7 +344,9 @@ fn join_of_strangers() -> Row {
             slots.sort_unstable();
             slots
         };
-        let (left, right) = (of(0), of(1));
+
+        let left = of(0);
+        let right = of(1);
         sampler(move |meter| {
             Ok(meter.time(
                 inputs,
@@ -463,16 +479,19 @@ fn pn_join() -> Row {
         Unit::Time,
     )
     .ours(move || {
-        let (left, right) = (pn_ours(0)?, pn_ours(1)?);
+        let left = pn_ours(0)?;
+        let right = pn_ours(1)?;
         let value = i128::from(sum([0, 1])) - 3 * MANY as i128;
         ensure(
             left.clone().joined(&right).value() == value,
             "value after the join",
         )?;
+
         sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
     })
     .peer("crdts", move || {
-        let (left, right) = (pn_crdts(0), pn_crdts(1));
+        let left = pn_crdts(0);
+        let right = pn_crdts(1);
         sampler(move |meter| {
             let make = || (left.clone(), Some(right.clone()));
             Ok(meter.time(inputs, make, |(left, right)| {
@@ -481,7 +500,8 @@ fn pn_join() -> Row {
         })
     })
     .peer("crdt-kit", move || {
-        let (left, right) = (pn_kit(0), pn_kit(1));
+        let left = pn_kit(0);
+        let right = pn_kit(1);
         sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
     })
 }

@@ -8,9 +8,12 @@ pub(crate) fn merged<K: Ord + Copy, V: Ord + Copy>(
     other: &[(K, V)],
 ) -> Vec<(K, V)> {
     let mut all = Vec::with_capacity(one.len() + other.len());
-    let (mut at_one, mut at_other) = (0, 0);
+    let mut at_one = 0;
+    let mut at_other = 0;
+
     while at_one < one.len() && at_other < other.len() {
-        let (left, right) = (one[at_one], other[at_other]);
+        let left = one[at_one];
+        let right = other[at_other];
         match left.0.cmp(&right.0) {
             Ordering::Less => {
                 all.push(left);
@@ -27,6 +30,7 @@ pub(crate) fn merged<K: Ord + Copy, V: Ord + Copy>(
             }
         }
     }
+
     all.extend_from_slice(&one[at_one..]);
     all.extend_from_slice(&other[at_other..]);
     all
@@ -36,9 +40,12 @@ pub(crate) fn merged<K: Ord + Copy, V: Ord + Copy>(
 /// have, and those that one has and the other has not seen.
 pub(crate) fn joined(ours: &FlatSet, theirs: &FlatSet) -> FlatSet {
     let mut elements = Vec::with_capacity(ours.elements.len() + theirs.elements.len());
-    let (mut at_ours, mut at_theirs) = (0, 0);
+    let mut at_ours = 0;
+    let mut at_theirs = 0;
+
     while at_ours < ours.elements.len() && at_theirs < theirs.elements.len() {
-        let (left, right) = (ours.elements[at_ours], theirs.elements[at_theirs]);
+        let left = ours.elements[at_ours];
+        let right = theirs.elements[at_theirs];
         match left.cmp(&right) {
             Ordering::Equal => {
                 elements.push(left);
@@ -46,15 +53,20 @@ pub(crate) fn joined(ours: &FlatSet, theirs: &FlatSet) -> FlatSet {
                 at_theirs += 1;
             }
             Ordering::Less => {
-                elements.extend((!theirs.has_seen(left)).then_some(left));
+                if !theirs.has_seen(left) {
+                    elements.push(left);
+                }
                 at_ours += 1;
             }
             Ordering::Greater => {
-                elements.extend((!ours.has_seen(right)).then_some(right));
+                if !ours.has_seen(right) {
+                    elements.push(right);
+                }
                 at_theirs += 1;
             }
         }
     }
+
     elements.extend(
         ours.elements[at_ours..]
             .iter()
@@ -67,6 +79,7 @@ pub(crate) fn joined(ours: &FlatSet, theirs: &FlatSet) -> FlatSet {
             .copied()
             .filter(|right| !ours.has_seen(*right)),
     );
+
     let seen = ours
         .seen
         .iter()
@@ -113,6 +126,7 @@ mod tests {
             elements: vec![(20, 0, 2), (30, 1, 1)],
             seen: vec![2, 1],
         };
+
         let both = joined(&ours, &theirs);
         assert_eq!(both.elements, [(20, 0, 2), (30, 1, 1)]);
         assert_eq!(both.seen, [2, 1]);

@@ -20,7 +20,7 @@ trait List: Sized + 'static {
     fn new(author: usize) -> Result<Self, String>;
 
     /// Inserts an item and returns the message for other replicas.
-    fn insert(&mut self, at: usize, value: i64) -> Result<Vec<u8>, String>;
+    fn insert(&mut self, index: usize, value: i64) -> Result<Vec<u8>, String>;
 
     fn receive(&mut self, change: &[u8]) -> Result<(), String>;
 
@@ -39,8 +39,8 @@ impl List for Ours {
         Ok(Self(document, replica(author)))
     }
 
-    fn insert(&mut self, at: usize, value: i64) -> Result<Vec<u8>, String> {
-        let delta = self.0.insert(self.1, &path!["list", at], value);
+    fn insert(&mut self, index: usize, value: i64) -> Result<Vec<u8>, String> {
+        let delta = self.0.insert(self.1, &path!["list", index], value);
         Ok(wire::encode(&delta.map_err(|error| error.to_string())?))
     }
 
@@ -64,11 +64,11 @@ impl List for Yrs {
         Ok(Self(document, list))
     }
 
-    fn insert(&mut self, at: usize, value: i64) -> Result<Vec<u8>, String> {
+    fn insert(&mut self, index: usize, value: i64) -> Result<Vec<u8>, String> {
         let mut transaction = self.0.transact_mut();
         self.1.insert(
             &mut transaction,
-            u32::try_from(at).map_err(|error| error.to_string())?,
+            u32::try_from(index).map_err(|error| error.to_string())?,
             value,
         );
         Ok(transaction.encode_update_v1())
@@ -101,6 +101,7 @@ pub(crate) fn rows() -> Vec<Row> {
             .ours(move || largest::<Ours>(authors))
             .peer("yrs", move || largest::<Yrs>(authors))
     };
+
     vec![
         time(3).target(Target::AtMost(1e9)),
         time(10),
@@ -130,6 +131,7 @@ fn fill<L: List>(authors: usize) -> Result<usize, String> {
     let mut replicas = (0..authors)
         .map(L::new)
         .collect::<Result<Vec<L>, String>>()?;
+
     let mut largest = 0;
     for (number, value) in (0..ITEMS).zip(0..) {
         let change = replicas[number % authors].insert(number / 2, value)?;
@@ -138,6 +140,7 @@ fn fill<L: List>(authors: usize) -> Result<usize, String> {
             replicas[other].receive(&change)?;
         }
     }
+
     ensure(
         replicas.iter().all(|replica| replica.len() == ITEMS),
         "the number of items",

@@ -44,7 +44,8 @@ fn ours(writers: std::ops::Range<usize>) -> Result<Ours, String> {
 }
 
 fn crdts_register(writers: std::ops::Range<usize>) -> MVReg<u64, u64> {
-    let (actors, mut register) = (numbers(writers.end), MVReg::new());
+    let actors = numbers(writers.end);
+    let mut register = MVReg::new();
     for index in writers {
         let empty = MVReg::new();
         register.apply(empty.write(index as u64, empty.read_ctx().derive_add_ctx(actors[index])));
@@ -66,7 +67,8 @@ fn kit_register(writers: std::ops::Range<usize>) -> Kit {
 fn write() -> Row {
     Row::new(MV_REGISTER, "write", Unit::Time)
         .ours(|| {
-            let (start, me) = (ours(0..1)?, replica(0));
+            let start = ours(0..1)?;
+            let me = replica(0);
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
@@ -78,7 +80,8 @@ fn write() -> Row {
             })
         })
         .peer("crdts", || {
-            let (start, me) = (crdts_register(0..1), numbers(1)[0]);
+            let start = crdts_register(0..1);
+            let me = numbers(1)[0];
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
@@ -113,21 +116,22 @@ fn join(work: &str, siblings: usize, inputs: usize) -> Row {
     let batch = Batch::of_inputs(inputs);
     Row::new(MV_REGISTER, work, Unit::Time)
         .ours(move || {
-            let (left, right) = (ours(0..siblings)?, ours(siblings..2 * siblings)?);
+            let left = ours(0..siblings)?;
+            let right = ours(siblings..2 * siblings)?;
             ensure(
                 left.clone().joined(&right).len() == 2 * siblings,
                 "the join",
             )?;
+
             sampler(move |meter| Ok(meter.time(batch, || left.clone(), |left| left.join(&right))))
         })
         .peer("crdts", move || {
-            let (left, right) = (
-                crdts_register(0..siblings),
-                crdts_register(siblings..2 * siblings),
-            );
+            let left = crdts_register(0..siblings);
+            let right = crdts_register(siblings..2 * siblings);
             let mut both = left.clone();
             both.merge(right.clone());
             ensure(both.read().val.len() == 2 * siblings, "the join")?;
+
             sampler(move |meter| {
                 let make = || (left.clone(), Some(right.clone()));
                 Ok(meter.time(batch, make, |(left, right)| {
@@ -136,13 +140,12 @@ fn join(work: &str, siblings: usize, inputs: usize) -> Row {
             })
         })
         .peer("crdt-kit", move || {
-            let (left, right) = (
-                kit_register(0..siblings),
-                kit_register(siblings..2 * siblings),
-            );
+            let left = kit_register(0..siblings);
+            let right = kit_register(siblings..2 * siblings);
             let mut both = left.clone();
             both.merge(&right);
             ensure(both.values().len() == 2 * siblings, "the join")?;
+
             sampler(move |meter| Ok(meter.time(batch, || left.clone(), |left| left.merge(&right))))
         })
         .target(Target::Fastest)

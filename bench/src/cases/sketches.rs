@@ -22,7 +22,7 @@ type with bias correction, \"pf\" the plain one, which has 32 bits of hash and n
 square over seeds 0 to 29: up to 1.4 standard errors is chance.";
 
 const PRECISION: u8 = 12;
-const ERROR_AT_MOST: f64 = 1.4 * 100.0 * Ours::STANDARD_ERROR;
+const MAX_ERROR: f64 = 1.4 * 100.0 * Ours::STANDARD_ERROR;
 
 /// A sketch of any of the libraries.
 trait Sketch: Clone + 'static {
@@ -140,7 +140,8 @@ pub(crate) fn rows() -> Vec<Row> {
             estimate::<Plain>,
         ),
     ];
-    for (size, words) in [
+
+    for (size, label) in [
         (10, "10"),
         (100, "100"),
         (1_000, "1,000"),
@@ -148,8 +149,8 @@ pub(crate) fn rows() -> Vec<Row> {
         (100_000, "100,000"),
         (1_000_000, "1,000,000"),
     ] {
-        let row = Row::new(HYPER_LOG_LOG, format!("error at {words}"), Unit::Percent)
-            .target(Target::AtMost(ERROR_AT_MOST));
+        let row = Row::new(HYPER_LOG_LOG, format!("error at {label}"), Unit::Percent)
+            .target(Target::AtMost(MAX_ERROR));
         let row = row
             .ours(move || error::<Ours>(size))
             .peer("cardinality-estimator", move || error::<Estimator>(size))
@@ -217,6 +218,7 @@ fn merge<S: Sketch>(size: u64) -> Result<Sampler, String> {
     both.merge(&right);
     let ratio = both.estimate() / (2 * size) as f64;
     ensure((0.9..1.1).contains(&ratio), "the estimate after the merge")?;
+
     sampler(move |meter| {
         Ok(meter.time(
             Batch::of_inputs(8),

@@ -38,12 +38,14 @@ fn graded(from: &str, to: &str) -> String {
     let scratch = Scratch::create().unwrap();
     let file = scratch.path().join("node.cjs");
     std::fs::write(&file, COUNTER.replace(from, to)).unwrap();
+
     let runtime = Runtime::prepare(
         Path::new("node"),
         &[file.display().to_string()],
         &mut |_| {},
     )
     .unwrap();
+
     let subject = Subject::program(Program::new(runtime, Duration::from_secs(30)));
     grade(&subject, &Rules::parse(TASK).unwrap(), 2, &mut |_| {
         ControlFlow::Continue(())

@@ -1,5 +1,5 @@
 //! Checks that lessons are repeatable, and that their stories have pictures. `cargo xtask test lessons` runs every lesson
-//! with all its seeds, and checks its parts, figures and claims.
+//! with all its seeds, and checks its parts, results and claims.
 
 use std::ops::ControlFlow;
 
@@ -37,6 +37,7 @@ fn stories_have_pictures_that_stand_alone() {
                 _ => None,
             })
             .collect();
+
         assert!(
             stories
                 .iter()

@@ -23,6 +23,7 @@ fn run(machine: &mut Machine, program: &str, steps: u64) -> String {
         Ok(program) => program,
         Err(error) => return error.to_string(),
     };
+
     machine.begin(&program, BYTES, 7);
     let end = loop {
         match machine.run(&mut NoHost, machine.steps() + 1) {
@@ -32,6 +33,7 @@ fn run(machine: &mut Machine, program: &str, steps: u64) -> String {
             Err(error) => break error.to_string(),
         }
     };
+
     machine.stop();
     end
 }
@@ -242,6 +244,7 @@ fn long_library_calls_pause() {
             8 * BYTES,
             7,
         );
+
         let mut longest = 0;
         loop {
             let before = machine.steps();
@@ -251,6 +254,7 @@ fn long_library_calls_pause() {
                 break;
             }
         }
+
         assert_eq!(format!("{:?}", machine.results()), end, "{program}");
         assert!(
             longest < machine.steps() * 2 / 3,
@@ -310,6 +314,7 @@ fn a_pattern_that_begins_with_a_repetition_takes_linear_time() {
         let program = format!("return ('x'):rep(1e5):match('{pattern}')");
         assert_eq!(run(&mut machine, &program, 2_000_000), "[nil]", "{pattern}");
     }
+
     assert_eq!(
         run(&mut machine, "return ('aaab aab'):find('(a*)b %1b')", SOME),
         r#"[2, 8, "aa"]"#
@@ -351,6 +356,7 @@ fn programs_leave_no_cycles() {
             assert_eq!(sizes[1], sizes[2], "{cycle} {end}");
         }
     }
+
     let program = "for i = 1, 1000 do local t = {} t.t = t end \
                    local before = collectgarbage('count') collectgarbage() return before - collectgarbage('count') > 50";
     assert_eq!(run(&mut machine, program, MANY), "[true]");
@@ -367,6 +373,7 @@ fn deep_values_are_dropped_without_a_deep_stack() {
     ] {
         assert_eq!(run(&mut machine, program, MANY), "[1]", "{program}");
     }
+
     let nested = |open: &str, close: &str, count| {
         format!("return {}1{}", open.repeat(count), close.repeat(count))
     };
@@ -396,20 +403,24 @@ fn corrupt_programs_end_with_an_error() {
         .iter()
         .flat_map(|program| program.split(' '))
         .collect();
-    let (mut machine, mut state) = (Machine::new(7), 1_usize);
+
+    let mut machine = Machine::new(7);
+    let mut state = 1_usize;
     let mut next = |bound: usize| {
         state = state
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % bound
     };
+
     for _ in 0..3000 {
-        let mut words: Vec<&str> = programs[next(programs.len())].split(' ').collect();
+        let mut tokens: Vec<&str> = programs[next(programs.len())].split(' ').collect();
         for _ in 0..=next(3) {
-            let at = next(words.len());
-            words[at] = parts[next(parts.len())];
+            let index = next(tokens.len());
+            tokens[index] = parts[next(parts.len())];
         }
-        let program = words.join(" ");
+
+        let program = tokens.join(" ");
         let compiled = machine.compile(program.as_bytes(), "test");
         if let Ok(compiled) = compiled {
             machine.begin(&compiled, BYTES, 7);
@@ -418,5 +429,6 @@ fn corrupt_programs_end_with_an_error() {
             machine.stop();
         }
     }
+
     assert_eq!(run(&mut machine, "return 1 + 1", SOME), "[2]");
 }

@@ -23,6 +23,7 @@ fn a_failed_run_marks_the_message_that_decided_it() {
     let lossy = built_in("lossy").unwrap();
     let failed = grade::many(&lossy, &options, 20, false).unwrap();
     assert!(failed.done == 20 && failed.failed > 0, "{failed:?}");
+
     let options = parse_options(
         &json!({ "rate": 20, "timeLimit": 3, "seed": failed.first_failure }).to_string(),
     );
@@ -55,6 +56,7 @@ fn a_cut_link_loses_messages_until_it_is_repaired() {
     let read = json!({ "at": 1900, "node": "n1", "request": { "type": "read" } });
     let actions = json!([{ "at": 5, "cut": ["n0", "n1"] }, add(10), { "at": 900, "heal": ["n1", "n0"] }, read]);
     let trace = play("gossip", 5, &actions).unwrap();
+
     let between =
         |message: &&Message| message.from == "n0" && message.to == "n1" && message.sent < 890.0;
     let missing: Vec<_> = trace.messages.iter().filter(between).collect();
@@ -62,6 +64,7 @@ fn a_cut_link_loses_messages_until_it_is_repaired() {
         !missing.is_empty() && missing.iter().all(|message| message.arrived.is_none()),
         "{missing:?}"
     );
+
     let last = trace.replies.last().unwrap();
     assert_eq!(
         (last.request, &last.body),
@@ -80,6 +83,7 @@ fn a_node_can_be_cut_off_from_the_stores() {
         add(1600, "n0"),
     ]);
     let trace = play("lossy", 5, &actions).unwrap();
+
     let arrived = |message: &&Message| message.to == "seq-kv" && message.arrived.is_some();
     let by: Vec<_> = trace
         .messages
@@ -98,6 +102,7 @@ fn a_node_can_be_cut_off_from_the_stores() {
 fn stores_and_crashes_are_states() {
     let add = json!({ "at": 10, "node": "n0", "request": { "type": "add", "delta": 4 } });
     let trace = play("lossy", 5, &json!([add, { "at": 500, "kill": "n0" }])).unwrap();
+
     let states: Vec<_> = trace
         .states
         .iter()

@@ -21,17 +21,20 @@ fn main() -> io::Result<()> {
             ));
         }
     };
+
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus");
     arguments.try_for_each(|target| change(&corpus.join(&target), &corpus.join(target + ".tar.gz")))
 }
 
-/// Replaces an archive by the files of a folder, which it then removes.
-fn pack(folder: &Path, archive: &Path) -> io::Result<()> {
-    let files = fs::read_dir(folder)?.map(|entry| fs::read(entry?.path()));
+/// Replaces an archive by the files of a directory, which it then removes.
+fn pack(dir: &Path, archive: &Path) -> io::Result<()> {
+    let files = fs::read_dir(dir)?.map(|entry| fs::read(entry?.path()));
     let mut inputs = files.collect::<io::Result<Vec<_>>>()?;
+
     // Similar neighbours compress well. Names that depend on the content would take most of the archive.
     inputs.sort_unstable();
     inputs.dedup();
+
     let mut packed = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::best()));
     for (number, input) in inputs.iter().enumerate() {
         let mut header = tar::Header::new_ustar();
@@ -39,16 +42,17 @@ fn pack(folder: &Path, archive: &Path) -> io::Result<()> {
         header.set_size(input.len() as u64);
         packed.append_data(&mut header, format!("{number:04}"), &input[..])?;
     }
+
     fs::write(archive, packed.into_inner()?.finish()?)?;
-    fs::remove_dir_all(folder)
+    fs::remove_dir_all(dir)
 }
 
-/// Adds the inputs of an archive to a folder.
-fn unpack(folder: &Path, archive: &Path) -> io::Result<()> {
-    fs::create_dir_all(folder)?;
+/// Adds the inputs of an archive to a directory.
+fn unpack(dir: &Path, archive: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
     // A new target has no archive yet.
     if archive.exists() {
-        tar::Archive::new(GzDecoder::new(File::open(archive)?)).unpack(folder)
+        tar::Archive::new(GzDecoder::new(File::open(archive)?)).unpack(dir)
     } else {
         Ok(())
     }

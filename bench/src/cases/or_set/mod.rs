@@ -71,7 +71,9 @@ fn add(work: &str, count: usize, among: usize) -> Row {
     let batch = Batch::of_calls(count);
     Row::new(OR_SET, work, Unit::Time)
         .ours(move || {
-            let (start, new, me) = (states::started_ours(among)?, elements(count), replica(0));
+            let start = states::started_ours(among)?;
+            let new = elements(count);
+            let me = replica(0);
             sampler(move |meter| {
                 Ok(meter.time(
                     batch,
@@ -83,7 +85,9 @@ fn add(work: &str, count: usize, among: usize) -> Row {
             })
         })
         .peer("crdts", move || {
-            let (start, new, me) = (states::started_crdts(among), elements(count), numbers(1)[0]);
+            let start = states::started_crdts(among);
+            let new = elements(count);
+            let me = numbers(1)[0];
             sampler(move |meter| {
                 Ok(meter.time(
                     batch,
@@ -97,7 +101,8 @@ fn add(work: &str, count: usize, among: usize) -> Row {
             })
         })
         .peer("crdt-kit", move || {
-            let (start, new) = (states::started_kit(among), elements(count));
+            let start = states::started_kit(among);
+            let new = elements(count);
             sampler(move |meter| {
                 Ok(meter.time(
                     batch,
@@ -109,7 +114,8 @@ fn add(work: &str, count: usize, among: usize) -> Row {
             })
         })
         .peer("abyo-crdt", move || {
-            let (start, new) = (states::started_abyo(among), elements(count));
+            let start = states::started_abyo(among);
+            let new = elements(count);
             sampler(move |meter| {
                 Ok(meter.time(
                     batch,
@@ -133,6 +139,7 @@ fn full_join(work: &str, count: usize) -> Row {
                 base.clone().joined(&delta) == changed,
                 "the join of the delta",
             )?;
+
             sampler(move |meter| {
                 Ok(meter.time(Batch::ONE, || base.clone(), |set| set.join(&changed)))
             })
@@ -143,6 +150,7 @@ fn full_join(work: &str, count: usize) -> Row {
             let mut both = base.clone();
             both.merge(changed.clone());
             ensure(both == changed, "the full join")?;
+
             sampler(move |meter| {
                 let make = || (base.clone(), Some(changed.clone()));
                 Ok(meter.time(Batch::ONE, make, |(set, other)| {
@@ -173,6 +181,7 @@ fn full_join(work: &str, count: usize) -> Row {
             let mut both = base.clone();
             both.merge(&changed);
             ensure(both.len() == count, "the full join")?;
+
             sampler(move |meter| {
                 Ok(meter.time(Batch::ONE, || base.clone(), |set| set.merge(&changed)))
             })
@@ -184,6 +193,7 @@ fn full_join(work: &str, count: usize) -> Row {
                 joined(&base, &changed).elements == changed.elements,
                 "the full join",
             )?;
+
             sampler(move |meter| Ok(meter.time(Batch::ONE, || (), |()| joined(&base, &changed))))
         })
         .target(Target::Fastest)
@@ -192,11 +202,13 @@ fn full_join(work: &str, count: usize) -> Row {
 fn identical(work: &str, count: usize) -> Row {
     Row::new(OR_SET, work, Unit::Time)
         .ours(move || {
-            let (base, same) = (states::ours(count)?, states::ours(count)?);
+            let base = states::ours(count)?;
+            let same = states::ours(count)?;
             sampler(move |meter| Ok(meter.time(Batch::ONE, || base.clone(), |set| set.join(&same))))
         })
         .peer("crdts", move || {
-            let (base, same) = (states::crdts_set(count), states::crdts_set(count));
+            let base = states::crdts_set(count);
+            let same = states::crdts_set(count);
             sampler(move |meter| {
                 let make = || (base.clone(), Some(same.clone()));
                 Ok(meter.time(Batch::ONE, make, |(set, other)| {
@@ -205,19 +217,22 @@ fn identical(work: &str, count: usize) -> Row {
             })
         })
         .peer("crdt-kit", move || {
-            let (base, same) = (states::kit_set(count), states::kit_set(count));
+            let base = states::kit_set(count);
+            let same = states::kit_set(count);
             sampler(move |meter| {
                 Ok(meter.time(Batch::ONE, || base.clone(), |set| set.merge(&same)))
             })
         })
         .peer("abyo-crdt", move || {
-            let (base, same) = (states::abyo_set(count), states::abyo_set(count));
+            let base = states::abyo_set(count);
+            let same = states::abyo_set(count);
             sampler(move |meter| {
                 Ok(meter.time(Batch::ONE, || base.clone(), |set| set.merge(&same)))
             })
         })
         .floor(FLOOR, move || {
-            let (base, same) = (states::flat_set(count), states::flat_set(count));
+            let base = states::flat_set(count);
+            let same = states::flat_set(count);
             sampler(move |meter| Ok(meter.time(Batch::ONE, || (), |()| joined(&base, &same))))
         })
         .target(Target::Fastest)
@@ -232,6 +247,7 @@ fn delta_join(work: &str, count: usize) -> Row {
                 base.clone().joined(&delta) == changed,
                 "the join of the delta",
             )?;
+
             sampler(move |meter| {
                 Ok(meter.time(Batch::ONE, || base.clone(), |set| set.join(&delta)))
             })
@@ -244,6 +260,7 @@ fn delta_join(work: &str, count: usize) -> Row {
                 .iter()
                 .for_each(|operation| both.apply(operation.clone()));
             ensure(both == changed, "the operations")?;
+
             sampler(move |meter| {
                 let make = || (base.clone(), operations.clone());
                 Ok(meter.time(Batch::ONE, make, |(set, operations)| {
@@ -276,35 +293,37 @@ fn delta_join(work: &str, count: usize) -> Row {
         .target(Target::Fastest)
 }
 
-const QUESTIONS: usize = 1_000;
+const LOOKUPS: usize = 1_000;
 
 /// Returns the elements to look up, half of which are in the set.
-fn questions() -> Vec<u64> {
-    let mut questions = elements(QUESTIONS / 2);
-    questions.extend((0..QUESTIONS as u64 / 2).map(|index| index * 0x9E37_79B9_7F4A_7C15));
-    fastrand::Rng::with_seed(3).shuffle(&mut questions);
-    questions
+fn lookups() -> Vec<u64> {
+    let mut lookups = elements(LOOKUPS / 2);
+    lookups.extend((0..LOOKUPS as u64 / 2).map(|index| index * 0x9E37_79B9_7F4A_7C15));
+    fastrand::Rng::with_seed(3).shuffle(&mut lookups);
+    lookups
 }
 
 /// Prepares a sampler that looks up elements in a set. `$contains` is a closure from set and element to the answer.
-macro_rules! asking {
+macro_rules! looking_up {
     ($make:expr, $contains:expr) => {
         || {
-            let (set, questions) = ($make, questions());
+            let set = $make;
+            let lookups = lookups();
             let contains = $contains;
-            let found = questions
+            let found = lookups
                 .iter()
-                .filter(|question| contains(&set, **question))
+                .filter(|element| contains(&set, **element))
                 .count();
-            ensure(found == QUESTIONS / 2, "contains")?;
+            ensure(found == LOOKUPS / 2, "contains")?;
+
             sampler(move |meter| {
                 Ok(meter.time(
-                    Batch::of_calls(QUESTIONS),
+                    Batch::of_calls(LOOKUPS),
                     || (),
                     |()| {
-                        questions
+                        lookups
                             .iter()
-                            .filter(|question| contains(&set, **question))
+                            .filter(|element| contains(&set, **element))
                             .count()
                     },
                 ))
@@ -315,25 +334,25 @@ macro_rules! asking {
 
 fn contains() -> Row {
     Row::new(OR_SET, "contains, 100,000 elements", Unit::Time)
-        .ours(asking!(
+        .ours(looking_up!(
             states::ours(HUNDRED)?,
             |set: &Ours, element: u64| set.contains(&element)
         ))
         .peer(
             "crdts",
-            asking!(
+            looking_up!(
                 states::crdts_set(HUNDRED),
                 |set: &Orswot<u64, u64>, element: u64| set.contains(&element).val
             ),
         )
         .peer(
             "crdt-kit",
-            asking!(states::kit_set(HUNDRED), |set: &Kit, element: u64| set
+            looking_up!(states::kit_set(HUNDRED), |set: &Kit, element: u64| set
                 .contains(&element)),
         )
         .peer(
             "abyo-crdt",
-            asking!(states::abyo_set(HUNDRED), |set: &Abyo, element: u64| set
+            looking_up!(states::abyo_set(HUNDRED), |set: &Abyo, element: u64| set
                 .contains(&element)),
         )
         .target(Target::Fastest)
@@ -363,6 +382,7 @@ fn overhead() -> Row {
         let overhead = (bytes.len() as f64 - payload as f64) / HUNDRED as f64;
         sampler(move |_| Ok(overhead))
     };
+
     Row::new(
         OR_SET,
         "bytes per element beside the payload, 100,000 elements",
@@ -414,6 +434,7 @@ fn decode() -> Row {
             let set = states::ours(HUNDRED)?;
             let bytes = super::encode_ours(&set);
             ensure(wire::decode(&bytes) == Ok(set), "decoded")?;
+
             sampler(move |meter| {
                 Ok(meter.time_of(1, || {
                     wire::decode::<Ours>(std::hint::black_box(&bytes)).is_ok()
@@ -441,6 +462,7 @@ where
     let bytes = super::encode(set)?;
     let back: S = postcard::from_bytes(&bytes).map_err(|error| error.to_string())?;
     ensure(is_equal(set, &back), "decoded")?;
+
     sampler(move |meter| {
         Ok(meter.time_of(1, || {
             postcard::from_bytes::<S>(std::hint::black_box(&bytes)).is_ok()

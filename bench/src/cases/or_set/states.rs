@@ -82,8 +82,10 @@ fn changes(count: usize) -> (Vec<u64>, Vec<u64>) {
 }
 
 pub(super) fn changed_ours(set: &Ours) -> Result<(Ours, Ours), String> {
-    let (mut set, mut delta) = (set.clone(), Ours::default());
+    let mut set = set.clone();
+    let mut delta = Ours::default();
     let (new, gone) = changes(set.len());
+
     for element in new {
         delta.join(
             &set.add(replica(0), element)
@@ -97,7 +99,8 @@ pub(super) fn changed_ours(set: &Ours) -> Result<(Ours, Ours), String> {
 }
 
 pub(super) fn crdts_set(count: usize) -> Orswot<u64, u64> {
-    let (actors, mut set) = (numbers(BUILDERS), Orswot::new());
+    let actors = numbers(BUILDERS);
+    let mut set = Orswot::new();
     for (index, element) in elements(count).into_iter().enumerate() {
         let context = set.read_ctx().derive_add_ctx(actors[index % BUILDERS]);
         set.apply(set.add(element, context));
@@ -111,24 +114,23 @@ pub(super) fn changed_crdts(
     set: &Orswot<u64, u64>,
     count: usize,
 ) -> (Orswot<u64, u64>, Vec<CrdtsOp>) {
-    let (mut set, mut operations, me) = (set.clone(), Vec::new(), numbers(BUILDERS)[0]);
+    let mut set = set.clone();
+    let mut operations = Vec::new();
+    let me = numbers(BUILDERS)[0];
     let (new, gone) = changes(count);
+
     for element in new {
-        operations.push(set.add(element, set.read_ctx().derive_add_ctx(me)));
-        operations
-            .iter()
-            .last()
-            .into_iter()
-            .for_each(|add| set.apply(add.clone()));
+        let add = set.add(element, set.read_ctx().derive_add_ctx(me));
+        set.apply(add.clone());
+        operations.push(add);
     }
+
     for element in gone {
-        operations.push(set.rm(element, set.contains(&element).derive_rm_ctx()));
-        operations
-            .iter()
-            .last()
-            .into_iter()
-            .for_each(|remove| set.apply(remove.clone()));
+        let remove = set.rm(element, set.contains(&element).derive_rm_ctx());
+        set.apply(remove.clone());
+        operations.push(remove);
     }
+
     (set, operations)
 }
 
@@ -174,6 +176,7 @@ pub(super) fn flat_set(count: usize) -> FlatSet {
     let seen = (0..BUILDERS)
         .map(|builder| count_of(count, builder))
         .collect();
+
     let numbered = |(index, element): (usize, u64)| {
         (
             element,
@@ -193,6 +196,7 @@ pub(super) fn flat_set(count: usize) -> FlatSet {
 pub(super) fn changed_flat(set: &FlatSet, count: usize) -> FlatSet {
     let mut set = set.clone();
     let (new, gone) = changes(count);
+
     set.elements
         .retain(|(element, _, _)| !gone.contains(element));
     for element in new {

@@ -15,15 +15,17 @@ pub(crate) struct Document {
     text: ObjId,
 }
 
-fn words(error: impl std::fmt::Display) -> String {
+fn describe(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
 impl Document {
     fn of(mut doc: AutoCommit) -> Result<Self, String> {
-        let text = match doc.get(ROOT, "text").map_err(words)? {
+        let text = match doc.get(ROOT, "text").map_err(describe)? {
             Some((_, text)) => text,
-            None => doc.put_object(ROOT, "text", ObjType::Text).map_err(words)?,
+            None => doc
+                .put_object(ROOT, "text", ObjType::Text)
+                .map_err(describe)?,
         };
         doc.commit();
         Ok(Self {
@@ -36,7 +38,7 @@ impl Document {
 impl Library for Automerge {
     const NAME: &'static str = "automerge";
     const DROPS_DELETED: bool = false;
-    const REMOTE_AT_MOST: usize = 1_000;
+    const MAX_REMOTE_CHANGES: usize = 1_000;
     type Document = Document;
 
     /// All documents begin with the same change, which creates the text.
@@ -53,9 +55,9 @@ impl Library for Automerge {
     fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), String> {
         let doc = document.doc.get_mut();
         for Patch(position, deleted, inserted) in patches {
-            let deleted = isize::try_from(*deleted).map_err(words)?;
+            let deleted = isize::try_from(*deleted).map_err(describe)?;
             doc.splice_text(&document.text, *position, deleted, inserted)
-                .map_err(words)?;
+                .map_err(describe)?;
         }
         doc.commit();
         Ok(())
@@ -75,8 +77,12 @@ impl Library for Automerge {
         let changes = changes
             .iter()
             .map(|change| Change::from_bytes(change.to_vec()));
-        let changes = changes.collect::<Result<Vec<_>, _>>().map_err(words)?;
-        document.doc.get_mut().apply_changes(changes).map_err(words)
+        let changes = changes.collect::<Result<Vec<_>, _>>().map_err(describe)?;
+        document
+            .doc
+            .get_mut()
+            .apply_changes(changes)
+            .map_err(describe)
     }
 
     fn text(document: &Document) -> String {
@@ -92,6 +98,6 @@ impl Library for Automerge {
     }
 
     fn load(bytes: &[u8]) -> Result<Document, String> {
-        Document::of(AutoCommit::load(bytes).map_err(words)?)
+        Document::of(AutoCommit::load(bytes).map_err(describe)?)
     }
 }

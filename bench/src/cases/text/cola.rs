@@ -83,6 +83,7 @@ impl Library for Cola {
     fn receive(document: &mut Document, change: &[u8]) -> Result<(), String> {
         let messages: Vec<Message> =
             postcard::from_bytes(change).map_err(|error| error.to_string())?;
+
         for message in messages {
             match message {
                 Message::Insert(insertion, text) => {

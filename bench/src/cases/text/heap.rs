@@ -18,9 +18,9 @@ use super::yrs::Yrs;
 pub struct Counter {
     /// Returns the bytes that are allocated now.
     pub now: fn() -> usize,
-    /// Returns the most bytes since the last reset.
-    pub most: fn() -> usize,
-    /// Resets `most` to `now`.
+    /// Returns the peak of the allocated bytes since the last reset.
+    pub peak: fn() -> usize,
+    /// Resets `peak` to `now`.
     pub reset: fn(),
 }
 
@@ -29,15 +29,15 @@ pub struct Counter {
 pub struct Counted {
     /// Heap of the document after the session.
     pub live_after_edits: usize,
-    /// Most heap while the document is loaded from its stored form.
-    pub most_while_loading: usize,
+    /// Peak heap while the document is loaded from its stored encoding.
+    pub peak_while_loading: usize,
 }
 
-/// Does the work of the counting program, and returns both figures on one line.
+/// Does the work of the counting program, and returns both numbers on one line.
 pub fn count(library: &str, session: &str, counter: Counter) -> Result<String, String> {
     let Counted {
         live_after_edits,
-        most_while_loading,
+        peak_while_loading,
     } = match library {
         Quipu::NAME => counted::<Quipu>(session, counter),
         DiamondTypes::NAME => counted::<DiamondTypes>(session, counter),
@@ -47,7 +47,7 @@ pub fn count(library: &str, session: &str, counter: Counter) -> Result<String, S
         Automerge::NAME => counted::<Automerge>(session, counter),
         unknown => Err(format!("unknown library `{unknown}`")),
     }?;
-    Ok(format!("{live_after_edits} {most_while_loading}"))
+    Ok(format!("{live_after_edits} {peak_while_loading}"))
 }
 
 fn counted<L: Library>(session: &str, counter: Counter) -> Result<Counted, String> {
@@ -64,32 +64,34 @@ fn counted<L: Library>(session: &str, counter: Counter) -> Result<Counted, Strin
     } else {
         (0, L::save(&Recording::<L>::of(&session)?.document)?)
     };
+
     let before = (counter.now)();
     (counter.reset)();
     let loaded = L::load(&stored)?;
     black_box(&loaded);
-    let most_while_loading = (counter.most)().saturating_sub(before);
+    let peak_while_loading = (counter.peak)().saturating_sub(before);
     Ok(Counted {
         live_after_edits,
-        most_while_loading,
+        peak_while_loading,
     })
 }
 
-/// Runs the counting program, which is in the same folder as this one.
+/// Runs the counting program, which is in the same directory as this one.
 pub(crate) fn of_process(library: &str, session: &str) -> Result<Counted, String> {
     let here = std::env::current_exe().map_err(|error| error.to_string())?;
     let program = here.with_file_name("quipu-bench-heap");
     let output = Command::new(&program).args([library, session]).output();
     let output = output.map_err(|error| format!("cannot run {}: {error}", program.display()))?;
+
     let text = String::from_utf8_lossy(&output.stdout);
-    let figures: Vec<usize> = text
+    let results: Vec<usize> = text
         .split_whitespace()
         .filter_map(|word| word.parse().ok())
         .collect();
-    match figures.as_slice() {
-        [live_after_edits, most_while_loading] if output.status.success() => Ok(Counted {
+    match results.as_slice() {
+        [live_after_edits, peak_while_loading] if output.status.success() => Ok(Counted {
             live_after_edits: *live_after_edits,
-            most_while_loading: *most_while_loading,
+            peak_while_loading: *peak_while_loading,
         }),
         _ => Err(format!(
             "the heap was not counted: {}",

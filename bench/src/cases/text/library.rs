@@ -8,7 +8,7 @@ pub(crate) trait Library: 'static {
     const NAME: &'static str;
 
     /// Most remote changes that are received one by one. If there are more, the time is scaled up and is a lower bound.
-    const REMOTE_AT_MOST: usize = usize::MAX;
+    const MAX_REMOTE_CHANGES: usize = usize::MAX;
 
     /// True if the library keeps the whole history.
     const HAS_HISTORY: bool = true;
@@ -42,13 +42,13 @@ pub(crate) trait Library: 'static {
     /// Returns the text.
     fn text(document: &Self::Document) -> String;
 
-    /// Encodes the document in the form in which the library stores documents.
+    /// Encodes the document in the format in which the library stores documents.
     fn save(document: &Self::Document) -> Result<Vec<u8>, String>;
 
     /// Loads a document that was saved.
     fn load(bytes: &[u8]) -> Result<Self::Document, String>;
 
-    /// Encodes the whole history in the form in which replicas exchange it. By default, this is the stored form.
+    /// Encodes the whole history in the format in which replicas exchange it. By default, this is the stored format.
     fn history(document: &Self::Document) -> Result<Vec<u8>, String> {
         Self::save(document)
     }
@@ -58,12 +58,12 @@ pub(crate) trait Library: 'static {
         Self::load(bytes)
     }
 
-    /// Encodes every change and all text, including deleted text, in the smallest form.
+    /// Encodes every change and all text, including deleted text, in the smallest format.
     fn full(document: &Self::Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
         Self::save(document)
     }
 
-    /// Encodes the document without deleted text, in the smallest form that can still be edited and joined.
+    /// Encodes the document without deleted text, in the smallest format that can still be edited and joined.
     fn compact(_document: &Self::Document) -> Result<Vec<u8>, String> {
         Err(format!("{} cannot drop deleted text", Self::NAME))
     }
@@ -84,6 +84,7 @@ impl<L: Library> Recording<L> {
         for author in 0..session.authors() {
             replicas.push((L::new(author)?, vec![false; session.transactions.len()]));
         }
+
         let mut changes: Vec<Vec<u8>> = Vec::with_capacity(session.transactions.len());
         for (index, transaction) in session.transactions.iter().enumerate() {
             let (document, known) = &mut replicas[transaction.agent];
@@ -95,9 +96,11 @@ impl<L: Library> Recording<L> {
             if !unseen.is_empty() {
                 L::receive_all(document, &unseen)?;
             }
+
             changes.push(L::edit_for_others(document, &transaction.patches)?);
             known[index] = true;
         }
+
         let (mut document, known) = replicas.swap_remove(0);
         let rest: Vec<&[u8]> = (0..changes.len())
             .filter(|change| !known[*change])
@@ -106,6 +109,7 @@ impl<L: Library> Recording<L> {
         if !rest.is_empty() {
             L::receive_all(&mut document, &rest)?;
         }
+
         check::<L>(session, &document)?;
         Ok(Self { changes, document })
     }
@@ -113,7 +117,8 @@ impl<L: Library> Recording<L> {
 
 /// Returns the ancestors of a transaction that are not known yet, in the order of the session, and marks them as known.
 fn unseen(session: &Session, parents: &[usize], known: &mut [bool]) -> Vec<usize> {
-    let (mut unseen, mut open) = (Vec::new(), parents.to_vec());
+    let mut unseen = Vec::new();
+    let mut open = parents.to_vec();
     while let Some(change) = open.pop() {
         if !known[change] {
             known[change] = true;
@@ -162,6 +167,7 @@ mod tests {
             transactions,
             end: String::new(),
         };
+
         let mut known = vec![true, true, false, false];
         assert_eq!(unseen(&session, &[1, 2], &mut known), [2]);
         assert!(unseen(&session, &[1, 2], &mut known).is_empty());

@@ -8,7 +8,7 @@ use super::session::Patch;
 
 pub(crate) struct Loro;
 
-fn words(error: impl std::fmt::Display) -> String {
+fn describe(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
@@ -18,7 +18,7 @@ impl Library for Loro {
 
     fn new(author: usize) -> Result<LoroDoc, String> {
         let doc = LoroDoc::new();
-        doc.set_peer_id(ids::author(author, 64)).map_err(words)?;
+        doc.set_peer_id(ids::author(author, 64)).map_err(describe)?;
         Ok(doc)
     }
 
@@ -26,10 +26,10 @@ impl Library for Loro {
         let text = doc.get_text("text");
         for Patch(position, deleted, inserted) in patches {
             if *deleted > 0 {
-                text.delete(*position, *deleted).map_err(words)?;
+                text.delete(*position, *deleted).map_err(describe)?;
             }
             if !inserted.is_empty() {
-                text.insert(*position, inserted).map_err(words)?;
+                text.insert(*position, inserted).map_err(describe)?;
             }
         }
         doc.commit();
@@ -39,11 +39,11 @@ impl Library for Loro {
     fn edit_for_others(doc: &mut LoroDoc, patches: &[Patch]) -> Result<Vec<u8>, String> {
         let before = doc.oplog_vv();
         Self::edit(doc, patches)?;
-        doc.export(ExportMode::updates(&before)).map_err(words)
+        doc.export(ExportMode::updates(&before)).map_err(describe)
     }
 
     fn receive(doc: &mut LoroDoc, change: &[u8]) -> Result<(), String> {
-        doc.import(change).map(drop).map_err(words)
+        doc.import(change).map(drop).map_err(describe)
     }
 
     fn text(doc: &LoroDoc) -> String {
@@ -51,25 +51,26 @@ impl Library for Loro {
     }
 
     fn save(doc: &LoroDoc) -> Result<Vec<u8>, String> {
-        doc.export(ExportMode::Snapshot).map_err(words)
+        doc.export(ExportMode::Snapshot).map_err(describe)
     }
 
     fn load(bytes: &[u8]) -> Result<LoroDoc, String> {
-        LoroDoc::from_snapshot(bytes).map_err(words)
+        LoroDoc::from_snapshot(bytes).map_err(describe)
     }
 
     fn history(doc: &LoroDoc) -> Result<Vec<u8>, String> {
-        doc.export(ExportMode::all_updates()).map_err(words)
+        doc.export(ExportMode::all_updates()).map_err(describe)
     }
 
     fn replay(bytes: &[u8]) -> Result<LoroDoc, String> {
         let doc = LoroDoc::new();
-        doc.import(bytes).map_err(words)?;
+        doc.import(bytes).map_err(describe)?;
         Ok(doc)
     }
 
     fn full(doc: &LoroDoc, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
-        let (saved, history) = (Self::save(doc)?, Self::history(doc)?);
+        let saved = Self::save(doc)?;
+        let history = Self::history(doc)?;
         Ok(if saved.len() < history.len() {
             saved
         } else {
@@ -78,6 +79,6 @@ impl Library for Loro {
     }
 
     fn compact(doc: &LoroDoc) -> Result<Vec<u8>, String> {
-        doc.export(ExportMode::state_only(None)).map_err(words)
+        doc.export(ExportMode::state_only(None)).map_err(describe)
     }
 }

@@ -97,6 +97,7 @@ fn rows_of(name: &'static str, is_sequential: bool) -> Vec<Row> {
         contestant::<loro::Loro>(&session),
         contestant::<automerge::Automerge>(&session),
     ];
+
     let mut rows = Vec::new();
     for work in Work::ALL
         .into_iter()
@@ -108,13 +109,16 @@ fn rows_of(name: &'static str, is_sequential: bool) -> Vec<Row> {
             format!("{name} (concurrent)")
         };
         let mut row = Row::new(work.group(), described, work.unit());
+
         for contestant in &contestants {
             if let Some((role, prepare)) = (contestant.prepare)(work) {
                 row = row.entry(contestant.library, role, prepare);
             }
         }
+
         if work == Work::Local {
-            let (one, other) = (session.clone(), session.clone());
+            let one = session.clone();
+            let other = session.clone();
             row = row.floor("jumprope", move || ropes::jumprope(&one.get()?));
             row = row.floor("crop", move || ropes::crop(&other.get()?));
         }
@@ -156,6 +160,7 @@ impl Work {
                 .map(|peer| Target::TimesLess(times, peer))
                 .to_vec()
         };
+
         match self {
             Self::Local => below(10.0),
             Self::Remote => below(1.0),

@@ -55,6 +55,7 @@ impl Session {
         let reader = BufReader::new(File::open(&file).map_err(|error| cannot(&error))?);
         let recorded: Recorded = serde_json::from_reader(BufReader::new(GzDecoder::new(reader)))
             .map_err(|error| cannot(&error))?;
+
         let mut transactions = recorded.txns;
         for Patch(_, _, text) in transactions
             .iter_mut()
@@ -62,6 +63,7 @@ impl Session {
         {
             *text = ascii(text);
         }
+
         Ok(Self {
             transactions,
             end: ascii(&recorded.end_content),
@@ -80,24 +82,24 @@ impl Session {
 
 fn ascii(text: &str) -> String {
     text.chars()
-        .map(|letter| if letter.is_ascii() { letter } else { '_' })
+        .map(|ch| if ch.is_ascii() { ch } else { '_' })
         .collect()
 }
 
 fn find(name: &str) -> Result<PathBuf, String> {
-    let folder = std::env::var_os("QUIPU_TRACES").map_or_else(
+    let dir = std::env::var_os("QUIPU_TRACES").map_or_else(
         || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../crates/quipu-crdt/tests/traces"),
         PathBuf::from,
     );
-    let inside = ["", "sequential", "concurrent"]
-        .map(|part| folder.join(part).join(format!("{name}.json.gz")));
+    let inside =
+        ["", "sequential", "concurrent"].map(|part| dir.join(part).join(format!("{name}.json.gz")));
     inside
         .into_iter()
         .find(|path| path.exists())
         .ok_or_else(|| {
             format!(
-                "no recorded session {name} in {}; QUIPU_TRACES names the folder",
-                folder.display()
+                "no recorded session {name} in {}; QUIPU_TRACES names the directory",
+                dir.display()
             )
         })
 }

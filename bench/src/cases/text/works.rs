@@ -95,8 +95,10 @@ pub(crate) fn prepare<L: Library>(
     session: &SharedSession,
     recording: &SharedRecording<L>,
 ) -> Option<(Role, Prepare)> {
-    let (session, recording) = (session.clone(), recording.clone());
+    let session = session.clone();
+    let recording = recording.clone();
     let name = session.name;
+
     let prepare: Prepare = match work {
         Work::Local => Box::new(move || local::<L>(session.get()?)),
         Work::Remote => Box::new(move || remote(session.get()?, recording)),
@@ -124,11 +126,12 @@ pub(crate) fn prepare<L: Library>(
             Box::new(move || constant(heap::of_process(L::NAME, name)?.live_after_edits))
         }
         Work::HeapPeak => {
-            Box::new(move || constant(heap::of_process(L::NAME, name)?.most_while_loading))
+            Box::new(move || constant(heap::of_process(L::NAME, name)?.peak_while_loading))
         }
         Work::History | Work::Full | Work::Compact => return None,
     };
-    let is_part = work == Work::Remote && L::REMOTE_AT_MOST < usize::MAX;
+
+    let is_part = work == Work::Remote && L::MAX_REMOTE_CHANGES < usize::MAX;
     Some((
         if is_part {
             Role::AtLeast
@@ -162,7 +165,8 @@ fn remote<L: Library>(
     recording: SharedRecording<L>,
 ) -> Result<Sampler, String> {
     let count = recording.get()?.changes.len();
-    let received = count.min(L::REMOTE_AT_MOST);
+    let received = count.min(L::MAX_REMOTE_CHANGES);
+
     sampler(move |meter| {
         let changes = &recording.get()?.changes[..received];
         let took = meter.time_checked(
@@ -201,6 +205,7 @@ fn save<L: Library>(recording: &SharedRecording<L>) -> Result<Sampler, String> {
     } else {
         (L::save(document)?, L::load)
     };
+
     sampler(move |meter| {
         meter.time_checked(
             Batch::ONE,
@@ -224,6 +229,7 @@ fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, S
         L::edit(&mut document, &[Patch(0, 0, "x".to_owned())])?;
         Ok((L::text(&document), document))
     };
+
     sampler(move |meter| {
         meter.time_checked(
             Batch::ONE,

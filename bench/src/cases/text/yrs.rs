@@ -1,4 +1,4 @@
-//! `yrs`: a linked list of runs (YATA). Deleted text is dropped at once, but its place is kept.
+//! `yrs`: a linked list of runs (YATA). Deleted text is dropped at once, but its position is kept.
 
 use yrs::updates::decoder::Decode;
 use yrs::{

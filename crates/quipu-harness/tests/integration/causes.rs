@@ -1,6 +1,6 @@
 //! Causes found for nodes with a known mistake, over many seeds. A wrong cause is worse than none.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 use std::cmp::max_by_key;
 use std::collections::BTreeMap;
@@ -46,6 +46,7 @@ fn causes(make: &MakeNode, options: &Options) -> Vec<Vec<Cause>> {
             .unwrap()
             .1
     });
+
     let failed: Vec<_> = runs
         .filter(|checked| checked.verdict == Validity::Invalid)
         .collect();
@@ -58,6 +59,7 @@ fn all_are(make: &MakeNode, options: &Options, kind: CauseKind, lesson: &str) ->
     let found = causes(make, options);
     let first = |causes: Vec<Cause>| causes.into_iter().next().expect("a cause is found");
     let found: Vec<Cause> = found.into_iter().map(first).collect();
+
     for cause in &found {
         assert!(
             cause.sure && cause.kind == kind && cause.lesson == lesson,
@@ -80,11 +82,14 @@ fn a_read_of_an_old_state_is_named_with_what_it_lacked() {
             .iter()
             .all(|cause| cause.message.is_some() && cause.told_by.len() >= 4)
     );
+
     let identity = built_in(NodeKind::Cas, |settings| settings.fence = Fence::Identity);
     all_are(&identity, &counter(), CauseKind::StaleAnswer, "fences");
+
     let keys = built_in(NodeKind::Keys, |_| {});
     let found = all_are(&keys, &counter(), CauseKind::StaleAnswer, "key-per-node");
     assert!(found[0].sentence.contains(" for key total-n"), "{found:?}");
+
     // The answers for two concurrent reads are mixed in the trace.
     all_are(
         &keys,
@@ -95,6 +100,7 @@ fn a_read_of_an_old_state_is_named_with_what_it_lacked() {
         CauseKind::StaleAnswer,
         "key-per-node",
     );
+
     let adversary = Options {
         seq_kv: SeqKv::Adversary,
         ..counter()
@@ -138,6 +144,7 @@ impl Node for Maximum {
                 let count = self.0.entry(cx.me().clone()).or_default();
                 *count += i128::from(delta);
                 let content = Value::List([Value::Int(*count)].into());
+
                 for peer in cx.peers().cloned().collect::<Vec<_>>() {
                     cx.send(
                         &peer,
@@ -146,6 +153,7 @@ impl Node for Maximum {
                         },
                     );
                 }
+
                 cx.reply(from, Reply::AddOk);
             }
             Event::Request { from, .. } => cx.reply(from, Reply::Counter(self.0.values().sum())),
@@ -181,13 +189,14 @@ fn a_decrement_that_a_maximum_discards_is_named() {
 }
 
 #[test]
-fn a_merge_by_the_absolute_value_is_named_and_is_no_rounding_error() {
+fn a_merge_by_the_absolute_value_is_named_and_is_not_a_rounding_error() {
     let make: MakeNode = Arc::new(|| Box::new(Maximum(BTreeMap::new(), |count| count.abs())));
     let options = Options {
         workload: Workload::PnCounter,
         max_operations: Some(20),
         ..counter()
     };
+
     let found = causes(&make, &options).concat();
     assert!(
         found.iter().all(|cause| cause.kind != CauseKind::Rounding),
@@ -222,13 +231,14 @@ fn an_add_that_was_carried_out_twice_is_named_with_the_lost_answer() {
 }
 
 #[test]
-fn what_a_killed_node_had_told_nobody_is_named() {
+fn an_update_that_a_killed_node_had_not_sent_is_named() {
     let gossip = built_in(NodeKind::Gossip, |_| {});
     let kills = Options {
         nemesis: vec![NemesisKind::Kill],
         nemesis_interval: 1.0,
         ..counter()
     };
+
     let found: Vec<Cause> = causes(&gossip, &kills).into_iter().flatten().collect();
     assert!(
         found.iter().all(|cause| cause.kind == CauseKind::Forgotten),
@@ -238,6 +248,7 @@ fn what_a_killed_node_had_told_nobody_is_named() {
         found.iter().filter(|cause| cause.sure).count() >= 3,
         "{found:?}"
     );
+
     let ids = Options {
         workload: Workload::GSet,
         ..kills
@@ -252,6 +263,7 @@ fn what_a_killed_node_had_told_nobody_is_named() {
             .unwrap()
             .1
     });
+
     // A run in which no add succeeded fails too, but has lost nothing.
     for checked in runs.filter(|checked| checked.workload().validity == Validity::Invalid) {
         let kind = checked.causes.first().map(|cause| cause.kind);
@@ -283,7 +295,7 @@ impl Node for Alone {
 }
 
 #[test]
-fn a_node_that_is_never_told_anything_is_named() {
+fn a_node_that_receives_no_updates_is_named() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 0 }));
     let found = all_are(&make, &counter(), CauseKind::NeverTold, "g-counter");
     assert!(
@@ -295,7 +307,7 @@ fn a_node_that_is_never_told_anything_is_named() {
 }
 
 #[test]
-fn a_node_that_only_computes_wrongly_is_told_the_facts() {
+fn a_node_that_only_computes_wrongly_gets_an_unexplained_cause() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 1 }));
     let one_node = Options {
         node_count: 1,
@@ -333,14 +345,17 @@ impl Node for GivesUp {
             Event::Answer { question, result } => {
                 let (client, delta, swaps) = self.waiting.remove(&question).unwrap();
                 let is_swapped = matches!(result, Ok(Answer::Swapped));
+
                 let sum = match result {
                     Ok(Answer::Value(sum)) => Some(sum.as_int().unwrap()),
                     _ => (swaps == 0).then_some(0),
                 };
+
                 match (delta, sum) {
                     (None, sum) => return cx.reply(client, Reply::Counter(sum.unwrap())),
                     (Some(by), Some(sum)) => {
-                        let (from, to) = (Value::Int(sum), Value::Int(sum + i128::from(by)));
+                        let from = Value::Int(sum);
+                        let to = Value::Int(sum + i128::from(by));
                         let swap = KvRequest::CompareAndSwap {
                             key,
                             from,
@@ -355,6 +370,7 @@ impl Node for GivesUp {
             }
             _ => return,
         };
+
         self.waiting.insert(
             cx.ask(Service::LinKv, request, Duration::from_secs(1)),
             waiter,
@@ -372,6 +388,7 @@ fn giving_up_after_three_swaps_marks_the_acknowledgement() {
         time_limit: 1,
         ..counter()
     };
+
     let found = all_are(
         &make,
         &options,
@@ -446,6 +463,7 @@ fn anomalies_of_transactions_are_explained() {
         "transactions",
     );
     assert!(kept[0].sentence.contains("but did not undo it"), "{kept:?}");
+
     let options = Options {
         consistency_models: "strict-serializable".parse().unwrap(),
         ..options
@@ -494,6 +512,7 @@ impl Node for Scripted {
             }
             _ => return,
         };
+
         match (self.script)(cx.me().as_str(), &request, &values) {
             Break(reply) => cx.reply(client, reply),
             Continue(next) => {
@@ -549,6 +568,7 @@ fn a_transaction_that_stores_each_write_at_once_causes_dirty_reads() {
             },
             _ => step.clone(),
         };
+
         match steps.get(values.len()).cloned() {
             Some(MicroOperation {
                 kind: MicroKind::Read,
@@ -561,6 +581,7 @@ fn a_transaction_that_stores_each_write_at_once_causes_dirty_reads() {
             )),
         }
     });
+
     let options = Options {
         latency: 5,
         time_limit: 3,
@@ -604,13 +625,16 @@ fn a_commit_that_replaces_the_offsets_of_other_logs_is_named() {
         }
         _ => Break(Reply::Log(LogReply::OffsetsCommitted)),
     };
-    let (logs, commits) = (built_in(NodeKind::OwnedKafka, |_| {}), scripted(script));
+
+    let logs = built_in(NodeKind::OwnedKafka, |_| {});
+    let commits = scripted(script);
     let make: MakeNode = Arc::new(move || {
         Box::new(SeparateCommits {
             logs: logs(),
             commits: commits(),
         })
     });
+
     let options = Options {
         time_limit: 3,
         rate: 200.0,

@@ -68,13 +68,14 @@ fn action(text: &str) -> Action {
             at: parse(at),
             length: parse(length),
         },
-        _ => panic!("`{text}` is no operation"),
+        _ => panic!("`{text}` is not an operation"),
     }
 }
 
 impl Situation {
     fn of(script: &str) -> Self {
-        let (kind, settings) = (NodeKind::Echo, Settings::default());
+        let kind = NodeKind::Echo;
+        let settings = Settings::default();
         let options = Options {
             strict: true,
             ..Options::default()
@@ -86,6 +87,7 @@ impl Situation {
             script: Script::default(),
             search: None,
         };
+
         for line in script.lines() {
             match (line.split_once(" ms  "), line.split_once(": ")) {
                 (Some((at, event)), _) => situation.add(Duration::from_millis(parse(at)), event),
@@ -123,6 +125,7 @@ impl Situation {
             };
             return self.script.operations.push(operation);
         }
+
         let fault = match event.split_once(' ') {
             None if event == "heal" => Fault::Heal,
             Some(("isolate", name)) => {
@@ -130,12 +133,12 @@ impl Situation {
             }
             Some(("kill", name)) => Fault::Kill(vec![node(name)]),
             Some(("restart", name)) => Fault::Restart(vec![node(name)]),
-            _ => panic!("`{event}` is no fault"),
+            _ => panic!("`{event}` is not a fault"),
         };
         self.script.faults.push(TimedFault { at, fault });
     }
 
-    fn tell(self) -> String {
+    fn story(self) -> String {
         let Self {
             kind,
             settings,
@@ -143,9 +146,11 @@ impl Situation {
             script,
             search,
         } = self;
+
         if let Some(operations) = search {
             return counterexample(kind, &settings, options.node_count, operations);
         }
+
         let make: MakeNode = Arc::new(move || kind.build(&settings));
         let (run, checked) =
             simulate(&options, &Plan::Script(script), 3, &make, true).expect("it runs");
@@ -161,9 +166,11 @@ fn counterexample(kind: NodeKind, settings: &Settings, nodes: u16, operations: u
             ..settings.clone()
         })
     };
+
     // Swapping a sum for itself requires an existing sum.
     let held = (settings.fence == Fence::Identity).then_some(0);
-    let (rule, property) = (Rule::Definition, Property::CompleteReads);
+    let rule = Rule::Definition;
+    let property = Property::CompleteReads;
     let searched = Searched {
         make: &make,
         rule,
@@ -178,6 +185,7 @@ fn counterexample(kind: NodeKind, settings: &Settings, nodes: u16, operations: u
         timers: 2,
         states: 5_000_000,
     };
+
     match search(&searched, &bounds, &mut |_| ControlFlow::Continue(())) {
         Ok((Verdict::Wrong(found), _)) => found.to_string(),
         other => panic!("{kind} is not wrong: {other:?}"),
@@ -185,21 +193,23 @@ fn counterexample(kind: NodeKind, settings: &Settings, nodes: u16, operations: u
 }
 
 #[test]
-fn every_story_is_told_as_it_stands_in_its_file() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
+fn every_story_matches_its_golden_file() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
     let write = std::env::var_os("QUIPU_GOLDEN").is_some_and(|value| value == "write");
     let mut differing = Vec::new();
-    for file in fs::read_dir(folder).expect("the folder is there") {
-        let path = file.expect("the folder can be listed").path();
+
+    for file in fs::read_dir(dir).expect("the directory exists") {
+        let path = file.expect("the directory can be listed").path();
         let text = fs::read_to_string(&path).expect("a text file");
         let script = text.split(BORDER).next().unwrap_or_default();
-        let told = format!("{script}{BORDER}{}", Situation::of(script).tell());
+        let actual = format!("{script}{BORDER}{}", Situation::of(script).story());
         if write {
-            fs::write(&path, told).expect("the folder can be written");
-        } else if text != told {
-            differing.push(format!("{} is told otherwise now:\n{told}", path.display()));
+            fs::write(&path, actual).expect("the file can be written");
+        } else if text != actual {
+            differing.push(format!("{} has changed:\n{actual}", path.display()));
         }
     }
+
     assert!(
         differing.is_empty(),
         "{}\nQUIPU_GOLDEN=write cargo test -p quipu-harness --test integration golden writes the stories anew",

@@ -3,8 +3,8 @@
 mod causes;
 mod exploring;
 mod golden;
-mod judged;
 mod processes;
 mod recorded;
 mod runner;
 mod searching;
+mod verdicts;

@@ -18,7 +18,7 @@ struct Halting {
     steps: u64,
     arrivals: VecDeque<Arrival>,
     /// The nodes that received the topology, and the times.
-    told: Vec<(u16, Time)>,
+    topologies: Vec<(u16, Time)>,
 }
 
 impl World for Halting {
@@ -30,7 +30,7 @@ impl World for Halting {
         let reply = match request {
             Request::Echo(text) => Reply::Echo(text.clone()),
             Request::Topology(_) => {
-                self.told.push((node, self.now));
+                self.topologies.push((node, self.now));
                 Reply::TopologyOk
             }
             Request::Read => Reply::Messages([].into()),
@@ -78,7 +78,7 @@ impl World for Halting {
 /// Gaps are distributed uniformly from 0 to 20 ms, so 1.5 % are below 0.3 ms. If each operation were due relative to
 /// the due time of the last one, 20 of them would come at once after every delay.
 #[test]
-fn what_a_halt_has_kept_back_is_not_made_up_for() {
+fn operations_do_not_come_in_a_burst_after_a_delay() {
     let options = Options {
         workload: Workload::Echo,
         concurrency: 100,
@@ -86,6 +86,7 @@ fn what_a_halt_has_kept_back_is_not_made_up_for() {
         time_limit: 1000,
         ..Options::default()
     };
+
     let run = run(
         &options,
         &Plan::Random,
@@ -93,6 +94,7 @@ fn what_a_halt_has_kept_back_is_not_made_up_for() {
         &mut |_| ControlFlow::Continue(()),
     )
     .unwrap();
+
     let gaps = run
         .history
         .windows(2)
@@ -108,7 +110,7 @@ fn what_a_halt_has_kept_back_is_not_made_up_for() {
 
 /// A killed process does not remember its neighbours.
 #[test]
-fn a_node_that_starts_again_is_told_the_topology_again() {
+fn a_node_that_starts_again_gets_the_topology_again() {
     let options = Options {
         workload: Workload::Broadcast,
         node_count: 3,
@@ -124,18 +126,21 @@ fn a_node_that_starts_again_is_told_the_topology_again() {
         fault(2, Fault::Restart(vec![0, 1, 2])),
         fault(3, Fault::Restart(vec![0, 1, 2])),
     ];
+
     let plan = Plan::Script(Script {
         faults: faults.into(),
         ..Script::default()
     });
+
     let mut world = Halting::default();
     run(&options, &plan, &mut world, &mut |_| {
         ControlFlow::Continue(())
     })
     .unwrap();
+
     let began = Time::ZERO;
     assert_eq!(
-        world.told,
+        world.topologies,
         [
             (0, began),
             (1, began),

@@ -32,9 +32,9 @@ fn fenced(fence: Fence) -> Settings {
     }
 }
 
-fn without(remedy: Remedy) -> Settings {
+fn without(safeguard: Remedy) -> Settings {
     Settings {
-        without: Some(remedy),
+        without: Some(safeguard),
         ..settings()
     }
 }
@@ -50,6 +50,7 @@ fn try_search(
     } else {
         Property::CompleteReads
     };
+
     let make = || kind.build(settings);
     let seeds = [1, unlucky_seed()];
     let seeds = if settings.fence == Fence::Random {
@@ -59,6 +60,7 @@ fn try_search(
     };
     // Swapping a sum for itself requires an existing sum.
     let held = (settings.fence == Fence::Identity).then_some(0);
+
     search(
         &Searched {
             make: &make,
@@ -79,18 +81,15 @@ fn searched(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> 
 /// Checks that all executions are right, and that there were enough of them.
 #[track_caller]
 fn assert_right(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> Census {
-    let (verdict, census) = searched(kind, settings, rule, bounds);
+    let (verdict, stats) = searched(kind, settings, rule, bounds);
     assert_eq!(verdict, Verdict::Right, "{kind} by {rule}");
-    assert!(census.executions > 100 && census.reads > 10, "{census:?}");
+    assert!(stats.executions > 100 && stats.reads > 10, "{stats:?}");
     assert!(
-        census.cut < census.executions,
-        "not all of them were cut: {census:?}"
+        stats.cut < stats.executions,
+        "not all of them were cut: {stats:?}"
     );
-    assert_eq!(
-        census.unanswered, 0,
-        "every request is answered: {census:?}"
-    );
-    census
+    assert_eq!(stats.unanswered, 0, "every request is answered: {stats:?}");
+    stats
 }
 
 #[track_caller]
@@ -102,7 +101,7 @@ fn counterexample(
 ) -> Counterexample {
     match searched(kind, settings, rule, bounds) {
         (Verdict::Wrong(found), _) => found,
-        (verdict, census) => panic!("{kind} by {rule} is {verdict:?}: {census:?}"),
+        (verdict, stats) => panic!("{kind} by {rule} is {verdict:?}: {stats:?}"),
     }
 }
 
@@ -134,13 +133,13 @@ fn chain_is_linearizable_on_every_sequentially_consistent_store() {
     for rule in [Rule::Definition, Rule::Maelstrom] {
         assert_right(NodeKind::Chain, &settings(), rule, chain_bounds());
         // Each node swaps for itself, so their swaps obstruct each other.
-        let census = assert_right(
+        let stats = assert_right(
             NodeKind::Chain,
             &without(Remedy::Helping),
             rule,
             chain_bounds(),
         );
-        assert!(census.states > 4000, "{census:?}");
+        assert!(stats.states > 4000, "{stats:?}");
     }
 }
 
@@ -200,6 +199,7 @@ fn versioned_is_linearizable_on_every_sequentially_consistent_store() {
             ..settings()
         })
     };
+
     for rule in [Rule::Definition, Rule::Maelstrom] {
         for bounds in [
             BOUNDS,
@@ -216,10 +216,11 @@ fn versioned_is_linearizable_on_every_sequentially_consistent_store() {
                 held: None,
                 seeds: &[1],
             };
-            let (verdict, census) =
+
+            let (verdict, stats) =
                 search(&searched, &bounds, &mut |_| ControlFlow::Continue(())).unwrap();
             assert_eq!(verdict, Verdict::Right, "by {rule} with {bounds}");
-            assert!(census.reads > 10 && census.unanswered == 0, "{census:?}");
+            assert!(stats.reads > 10 && stats.unanswered == 0, "{stats:?}");
         }
     }
 }
@@ -250,6 +251,7 @@ fn slots_and_fenced_locks_are_right_on_maelstroms_store_when_an_answer_is_lost()
         Rule::Maelstrom,
         bounds,
     );
+
     // A lock takes ten messages, so its executions are long.
     let kinds = if is_long() {
         &[NodeKind::Slots, NodeKind::Locked][..]
@@ -285,6 +287,7 @@ fn what_a_lost_answer_does_to_those_that_write_blindly() {
             .any(|sentence| sentence.contains("late: ")),
         "{keys:#?}"
     );
+
     let blind = Settings {
         blind_retry: true,
         ..fenced(Fence::Fresh)
@@ -371,7 +374,8 @@ fn what_cannot_be_searched_is_refused() {
         ),
         Unsearchable::Bounds
     );
-    let (verdict, census) = searched(
+
+    let (verdict, stats) = searched(
         NodeKind::Chain,
         &settings(),
         Rule::Definition,
@@ -380,5 +384,5 @@ fn what_cannot_be_searched_is_refused() {
             ..BOUNDS
         },
     );
-    assert_eq!((verdict, census.states), (Verdict::GivenUp, 1000));
+    assert_eq!((verdict, stats.states), (Verdict::GivenUp, 1000));
 }

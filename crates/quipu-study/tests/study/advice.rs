@@ -34,6 +34,7 @@ fn each_invariant_gets_the_cheapest_mechanism_that_keeps_it() {
             Some(mechanism),
             "{invariant}"
         );
+
         assert_eq!(
             (advice.refutation.is_some(), advice.confirmation.is_some()),
             (is_refuted, is_refuted)

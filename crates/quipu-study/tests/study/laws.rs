@@ -12,10 +12,11 @@ fn the_time_of_gossip_is_the_known_one() {
         (2, 1, 0.0, 100.0),
         (2, 1, 0.5, 200.0),
         (5, 1, 0.0, one_peer_a_round),
-        // A node that tells everybody needs one round.
+        // A node that sends to all peers needs one round.
         (5, 4, 0.0, 100.0),
     ] {
-        let (round_trip, hop) = (Duration::ZERO, Duration::ZERO);
+        let round_trip = Duration::ZERO;
+        let hop = Duration::ZERO;
         let gossip_interval = Duration::from_millis(100);
         let setup = Setup {
             replicas,

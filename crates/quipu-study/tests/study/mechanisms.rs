@@ -82,12 +82,14 @@ fn reads_of_the_linearizable_are_fresh_wherever_the_user_goes_and_those_of_the_c
         roaming: true,
         ..sticky.clone()
     };
+
     for mechanism in LINEARIZABLE {
         let counted = counted(mechanism, &Setup::default(), &roaming);
         assert!(counted.reads > 300, "{mechanism}");
         let anomalies = (counted.stale, counted.backwards, counted.own_adds_missed);
         assert_eq!(anomalies, (0, 0, 0), "{mechanism}");
     }
+
     for mechanism in [Mechanism::CrdtFull, Mechanism::CrdtDelta, Mechanism::Escrow] {
         let moving = counted(mechanism, &Setup::default(), &roaming);
         assert!(
@@ -165,6 +167,7 @@ fn pauses() -> Load {
             },
         ]
     };
+
     let faults = (0..10).flat_map(pause).collect();
     let duration = Duration::from_secs(21);
     Load {
@@ -183,6 +186,7 @@ fn a_holder_that_slept_through_its_lease_overwrites_others_unless_there_is_a_fen
         lease: Duration::from_millis(200),
         ..Setup::default()
     };
+
     let history = plan(Mechanism::LockUnfenced, setup.clone(), pauses()).run();
     assert!(
         history.tally.expiries > 0 && history.tally.overwrites > 0,
@@ -190,6 +194,7 @@ fn a_holder_that_slept_through_its_lease_overwrites_others_unless_there_is_a_fen
         history.tally
     );
     assert!(history.counted.lost > 0, "{:?}", history.counted);
+
     let history = plan(Mechanism::LockFenced, setup, pauses()).run();
     assert!(
         history.tally.expiries > 0 && history.tally.fenced > 0,
@@ -257,15 +262,18 @@ fn the_side_without_the_home_is_served_by_replicated_counters_alone() {
         timeout: Duration::from_secs(1),
         ..Setup::default()
     };
+
     for mechanism in Mechanism::ALL {
         let history = plan(mechanism, setup.clone(), load.clone()).run();
-        let (from, to) = (Duration::from_secs(4), Duration::from_secs(10));
+        let from = Duration::from_secs(4);
+        let to = Duration::from_secs(10);
         let cut_off = history.operations.iter().filter(|op| {
             let after = op.invoked.since(history.began);
             op.node >= 3 && after > from && after < to
         });
         let (served, refused): (Vec<&Operation>, Vec<&Operation>) =
             cut_off.partition(|op| op.is_ok());
+
         assert_eq!(
             served.is_empty(),
             !mechanism.is_local(),

@@ -20,6 +20,7 @@ fn the_report_is_complete_and_without_scripts_or_links_to_elsewhere() {
         html.find("id=\"answer\"").unwrap() < html.find("<h2>").unwrap(),
         "the answer comes first"
     );
+
     let markdown = fs::read_to_string(directory.join("README.md")).unwrap();
     assert!(
         !markdown.contains("NaN") && !markdown.contains("not measured"),
@@ -40,10 +41,12 @@ fn an_interrupted_study_reports_the_sections_that_were_finished() {
             ControlFlow::Continue(())
         }
     };
+
     let study = run_all(true, 1, &mut until_durability);
     let ids: Vec<_> = study.sections.iter().map(|section| section.id).collect();
     assert_eq!(ids, ["latency"]);
     assert!(study.checks.iter().all(|check| check.section == "latency"));
+
     assert!(
         files(&study, true)[1]
             .1
@@ -84,6 +87,7 @@ fn no_curve_hides_another() {
         &[line("a", 100.0), line("b", 100.0), line("c", 0.0)],
     )
     .svg;
+
     assert!(
         svg.contains(">a = b<"),
         "equal curves are drawn as one: {svg}"

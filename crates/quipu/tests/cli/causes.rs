@@ -2,31 +2,33 @@
 
 use std::fs;
 
-use crate::Folder;
+use crate::TempDir;
 
 #[test]
 #[ignore = "needs python3"]
-fn a_counter_that_reads_old_states_is_told_which_answer_was_old() {
-    let folder = Folder::new();
+fn a_counter_that_reads_old_states_gets_the_stale_read_as_its_cause() {
+    let dir = TempDir::new();
     let program = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../examples/nodes/swap_counter.py"
     );
     let options =
         "-w g-counter --node-count 3 --rate 50 --time-limit 1 --quiet-time 0.5 --seq-kv adversary";
-    let ended = folder.quipu(&format!("test {options} --out run --bin {program}"));
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    let cause = ended.line("cause");
-    assert!(cause.contains("Stale read: seq-kv "), "{ended:?}");
-    assert_eq!(ended.line("lesson"), "quipu learn stale-reads");
-    let page = folder.read("run/index.html");
+    let outcome = dir.quipu(&format!("test {options} --out run --bin {program}"));
+
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    let cause = outcome.line("cause");
+    assert!(cause.contains("Stale read: seq-kv "), "{outcome:?}");
+    assert_eq!(outcome.line("lesson"), "quipu learn stale-reads");
+
+    let page = dir.read("run/index.html");
     assert!(page.contains("Why it failed") && page.contains("class='message stale decisive'"));
 
-    let again = folder.quipu("replay run --story");
+    let again = dir.quipu("replay run --story");
     assert_eq!(again.code, Some(1), "{again:?}");
     assert!(
         again.stdout.contains("from an old state"),
-        "the story is told from what was saved: {again:?}"
+        "the story is built from the saved run: {again:?}"
     );
     assert!(
         again.stdout.contains(&format!("Cause: {cause}.")),
@@ -39,30 +41,32 @@ fn a_counter_that_reads_old_states_is_told_which_answer_was_old() {
 }
 
 /// Runs `mistaken_counter.py` with a mistake, and returns the sentence of its first cause.
-fn cause_of(folder: &Folder, mistake: &str, options: &str) -> String {
+fn cause_of(dir: &TempDir, mistake: &str, options: &str) -> String {
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/mistaken_counter.py");
     let load = "-w g-counter --rate 100 --time-limit 1 --quiet-time 1 --latency 20 --seed 1";
     let checks = "--strict --node-availability 0.95";
-    let ended = folder.quipu(&format!(
+    let outcome = dir.quipu(&format!(
         "test {load} {checks} {options} --out run --bin python3 -- {program} {mistake}"
     ));
-    assert_eq!(ended.code, Some(1), "{mistake}: {ended:?}");
-    let cause = ended.line("cause").to_owned();
+    assert_eq!(outcome.code, Some(1), "{mistake}: {outcome:?}");
+    let cause = outcome.line("cause").to_owned();
 
     // The log is that of a node in the sentence, and the page has it too.
-    let node = ended
+    let node = outcome
         .line("stderr")
         .trim_start_matches("the last lines of ")
         .trim_end_matches("'s log:");
     assert!(
-        cause.contains(node) && ended.stdout.contains(&format!("    {node} got ")),
-        "{mistake}: {ended:?}"
+        cause.contains(node) && outcome.stdout.contains(&format!("    {node} got ")),
+        "{mistake}: {outcome:?}"
     );
+
     assert!(
-        ended.stdout.contains("  1. ") && ended.stdout.contains(" asks n"),
-        "{mistake}: {ended:?}"
+        outcome.stdout.contains("  1. ") && outcome.stdout.contains(" asks n"),
+        "{mistake}: {outcome:?}"
     );
-    let page = folder.read("run/index.html");
+
+    let page = dir.read("run/index.html");
     assert!(
         page.contains("Why it failed") && page.contains(&format!("{node} got ")),
         "{mistake}"
@@ -73,7 +77,7 @@ fn cause_of(folder: &Folder, mistake: &str, options: &str) -> String {
 #[test]
 #[ignore = "needs python3"]
 fn common_mistakes_are_named_in_virtual_time() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     for (mistake, expected) in [
         ("ignores", "Failed compare-and-swap ignored: "),
         ("gives-up", "Gave up too early: "),
@@ -90,26 +94,23 @@ fn common_mistakes_are_named_in_virtual_time() {
         ("floats", "Rounding error: "),
         ("slow", "gossips too slowly"),
     ] {
-        let cause = cause_of(&folder, mistake, "--virtual --node-count 3");
+        let cause = cause_of(&dir, mistake, "--virtual --node-count 3");
         assert!(cause.contains(expected), "{mistake}: {cause}");
     }
-    let cause = cause_of(
-        &folder,
-        "overlaps",
-        "--virtual --node-count 1 --concurrency 3",
-    );
+
+    let cause = cause_of(&dir, "overlaps", "--virtual --node-count 1 --concurrency 3");
     assert!(cause.starts_with("Overlapping swaps: "), "{cause}");
 }
 
 #[test]
 #[ignore = "needs python3"]
 fn common_mistakes_are_named_in_real_time() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     for (mistake, expected) in [
         ("ignores", "Failed compare-and-swap ignored: "),
         ("blocks", "Blocked read loop: "),
     ] {
-        let cause = cause_of(&folder, mistake, "--node-count 3");
+        let cause = cause_of(&dir, mistake, "--node-count 3");
         assert!(cause.starts_with(expected), "{mistake}: {cause}");
     }
 }
@@ -117,34 +118,30 @@ fn common_mistakes_are_named_in_real_time() {
 #[test]
 #[ignore = "needs python3"]
 fn a_second_init_ok_is_named() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/mistaken_counter.py");
     let options = "-w g-counter --node-count 1 --time-limit 1 --virtual";
-    let ended = folder.quipu(&format!(
+    let outcome = dir.quipu(&format!(
         "test {options} --bin python3 -- {program} init-twice"
     ));
     assert!(
-        ended
+        outcome
             .line("mistake")
             .starts_with("n0 answered init twice: "),
-        "{ended:?}"
+        "{outcome:?}"
     );
 }
 
 #[test]
 fn the_page_and_the_list_name_the_challenge_and_the_page_has_its_goals() {
-    let folder = Folder::new();
-    let ended = folder.quipu("challenge 1 --seed 1");
-    let page = folder.read(ended.line("page"));
+    let dir = TempDir::new();
+    let outcome = dir.quipu("challenge 1 --seed 1");
+    let page = dir.read(outcome.line("page"));
     assert!(
         page.contains("<h1>Challenge 1: Echo") && page.contains(">Goals</h2>"),
-        "{ended:?}"
+        "{outcome:?}"
     );
-    assert!(
-        folder
-            .read("store/index.html")
-            .contains(">Challenge 1: Echo")
-    );
+    assert!(dir.read("store/index.html").contains(">Challenge 1: Echo"));
 }
 
 /// Keeps each log in the memory of the node that was asked.
@@ -174,19 +171,23 @@ for line in sys.stdin:
 #[test]
 #[ignore = "needs python3"]
 fn logs_in_the_memory_of_each_node_are_named() {
-    let folder = Folder::new();
-    fs::write(folder.path("logs.py"), LOGS).unwrap();
+    let dir = TempDir::new();
+    fs::write(dir.path("logs.py"), LOGS).unwrap();
+
     let options =
         "-w kafka --node-count 2 --concurrency 2n --rate 100 --time-limit 2 --quiet-time 0.5";
-    let ended = folder.quipu(&format!(
+    let outcome = dir.quipu(&format!(
         "test {options} --out run --bin python3 -- logs.py"
     ));
-    assert_eq!(ended.code, Some(1), "{ended:?}");
+
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
-        ended.line("cause").contains(" had kept its data to itself"),
-        "{ended:?}"
+        outcome
+            .line("cause")
+            .contains(" had kept its data to itself"),
+        "{outcome:?}"
     );
-    assert_eq!(ended.line("lesson"), "quipu learn logs");
+    assert_eq!(outcome.line("lesson"), "quipu learn logs");
 }
 
 /// The harness contains names of lessons, but does not depend on the lessons.

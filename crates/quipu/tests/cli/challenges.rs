@@ -2,17 +2,17 @@
 
 use std::fs;
 
-use crate::Folder;
+use crate::TempDir;
 
 /// The tests of `quipu-harness` run the solutions of all challenges, with a shorter load.
 #[test]
 fn the_solution_runs_by_default_and_passes() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     for number in ["1", "3c", "4"] {
-        let ended = folder.quipu(&format!("challenge {number} --seed 1 --json"));
-        let report = ended.json();
+        let outcome = dir.quipu(&format!("challenge {number} --seed 1 --json"));
+        let report = outcome.json();
         assert_eq!(
-            (ended.code, &report["result"]),
+            (outcome.code, &report["result"]),
             (Some(0), &"passed".into()),
             "{report:#}"
         );
@@ -29,55 +29,57 @@ fn the_solution_runs_by_default_and_passes() {
 
 #[test]
 fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     assert_eq!(
-        folder.quipu("challenge").line("3b"),
+        dir.quipu("challenge").line("3b"),
         "Multi-node broadcast           not run"
     );
 
-    let ended =
-        folder.quipu("challenge 3b --node broadcast --flush 6000 --gossip-interval 7000 --seed 1");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    let missed = ended.line("missed");
+    let outcome =
+        dir.quipu("challenge 3b --node broadcast --flush 6000 --gossip-interval 7000 --seed 1");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    let missed = outcome.line("missed");
     assert!(
         missed.starts_with("maximum latency below 5000 ms") && missed.ends_with("Quipu only"),
         "{missed}"
     );
     assert_eq!(
-        ended.line("note"),
+        outcome.line("note"),
         "Maelstrom's own checks would call this run valid"
     );
+
     assert!(
-        ended.line("Maelstrom").starts_with("valid") && ended.line("Quipu").starts_with("invalid")
+        outcome.line("Maelstrom").starts_with("valid")
+            && outcome.line("Quipu").starts_with("invalid")
     );
     assert!(
-        ended
+        outcome
             .line("not met")
             .starts_with("the goal \"maximum latency below 5000 ms\""),
-        "{ended:?}"
+        "{outcome:?}"
     );
-    assert!(ended.stdout.ends_with("Challenge 3b failed.\n"));
+    assert!(outcome.stdout.ends_with("Challenge 3b failed.\n"));
+
     assert!(
-        folder
-            .read("store/broadcast/latest/results.edn")
+        dir.read("store/broadcast/latest/results.edn")
             .ends_with("\n :valid? false}\n")
     );
 
     assert!(
-        folder
-            .quipu("challenge")
+        dir.quipu("challenge")
             .line("3b")
             .contains("failed   built-in node broadcast --flush 6000")
     );
     assert_eq!(
-        folder.quipu("challenge --json").json()[3]["last"]["result"],
+        dir.quipu("challenge --json").json()[3]["last"]["result"],
         "failed"
     );
-    let again = ended.line("again").strip_prefix("quipu").unwrap();
-    assert_eq!(folder.quipu(again).stdout, ended.stdout);
+
+    let again = outcome.line("again").strip_prefix("quipu").unwrap();
+    assert_eq!(dir.quipu(again).stdout, outcome.stdout);
     for command in ["analyze store/latest", "replay store/latest"] {
         assert_eq!(
-            folder.quipu(command).line("missed").split("  ").next(),
+            dir.quipu(command).line("missed").split("  ").next(),
             missed.split("  ").next(),
             "{command}"
         );
@@ -86,25 +88,24 @@ fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
 
 #[test]
 fn a_program_that_does_not_start_replaces_an_earlier_success() {
-    let folder = Folder::new();
-    assert_eq!(folder.quipu("challenge 1").code, Some(0));
-    assert_eq!(folder.quipu("challenge 1 --bin false").code, Some(255));
+    let dir = TempDir::new();
+    assert_eq!(dir.quipu("challenge 1").code, Some(0));
+    assert_eq!(dir.quipu("challenge 1 --bin false").code, Some(255));
     assert!(
-        folder
-            .quipu("challenge")
+        dir.quipu("challenge")
             .line("1 ")
             .contains("crashed  false, seed ")
     );
 
-    assert_eq!(folder.quipu("challenge 1").code, Some(0));
-    let listed = folder.quipu("challenge");
+    assert_eq!(dir.quipu("challenge 1").code, Some(0));
+    let listed = dir.quipu("challenge");
     assert!(
         listed.line("1 ").contains("crashed  false"),
         "Quipu's solution leaves it there: {listed:?}"
     );
 
-    fs::write(folder.path("store/challenges/1.json"), "{").unwrap();
-    let listed = folder.quipu("challenge");
+    fs::write(dir.path("store/challenges/1.json"), "{").unwrap();
+    let listed = dir.quipu("challenge");
     assert!(
         listed.code == Some(0) && listed.stderr.contains("1.json"),
         "{listed:?}"
@@ -113,22 +114,21 @@ fn a_program_that_does_not_start_replaces_an_earlier_success() {
 
 #[test]
 fn many_seeds_keep_the_goals_and_name_a_command_that_repeats_the_failure() {
-    let folder = Folder::new();
-    let ended = folder
-        .quipu("challenge 3b --flush 6000 --gossip-interval 7000 --seed 1 --seeds 3 --strict");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
+    let dir = TempDir::new();
+    let outcome =
+        dir.quipu("challenge 3b --flush 6000 --gossip-interval 7000 --seed 1 --seeds 3 --strict");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert_eq!(
-        ended.line("seeds"),
+        outcome.line("seeds"),
         "0 of 3 seeds passed; Maelstrom's own checks pass 1"
     );
 
-    let again = folder.quipu(ended.line("again").strip_prefix("quipu").unwrap());
+    let again = dir.quipu(outcome.line("again").strip_prefix("quipu").unwrap());
     for label in ["operations", "missed", "again"] {
-        assert_eq!(again.line(label), ended.line(label));
+        assert_eq!(again.line(label), outcome.line(label));
     }
-    let report = folder
-        .quipu("challenge 3b --seeds 2 --strict --json")
-        .json();
+
+    let report = dir.quipu("challenge 3b --seeds 2 --strict --json").json();
     assert_eq!(report["seeds"]["passed"], 2, "{report:#}");
     assert_eq!(
         report["runs"][0]["options"]["concurrency"], 10,
@@ -138,13 +138,14 @@ fn many_seeds_keep_the_goals_and_name_a_command_that_repeats_the_failure() {
 
 #[test]
 fn the_rounds_of_challenge_4_replay() {
-    let folder = Folder::new();
-    let ended = folder.quipu("challenge 4 --node gossip --seed 1 --out run");
+    let dir = TempDir::new();
+    let outcome = dir.quipu("challenge 4 --node gossip --seed 1 --out run");
     assert_eq!(
-        (ended.code, ended.line("Maelstrom").split(',').next()),
+        (outcome.code, outcome.line("Maelstrom").split(',').next()),
         (Some(1), Some("valid"))
     );
-    let replayed = folder.quipu("replay run/restarts");
+
+    let replayed = dir.quipu("replay run/restarts");
     assert_eq!(replayed.code, Some(1), "{replayed:?}");
     assert!(
         replayed.line("missed").starts_with("nodes are stateless"),
@@ -154,18 +155,19 @@ fn the_rounds_of_challenge_4_replay() {
 
 #[test]
 fn a_write_cycle_fails_only_where_quipu_is_stricter_than_maelstrom() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let history = "\
 {:type :invoke, :f :txn, :value [[:w 7 1] [:r 7 nil] [:w 8 1]], :process 0, :time 10, :index 0}
 {:type :invoke, :f :txn, :value [[:w 8 2] [:w 7 2] [:r 8 nil]], :process 1, :time 20, :index 1}
 {:type :ok, :f :txn, :value [[:w 7 1] [:r 7 2] [:w 8 1]], :process 0, :time 30, :index 2}
 {:type :ok, :f :txn, :value [[:w 8 2] [:w 7 2] [:r 8 1]], :process 1, :time 40, :index 3}
 ";
-    fs::write(folder.path("history.edn"), history).unwrap();
+    fs::write(dir.path("history.edn"), history).unwrap();
+
     let command =
         "analyze history.edn -w txn-rw-register --consistency-models read-uncommitted --out out";
-    assert_eq!(folder.quipu(command).code, Some(0));
-    let strict = folder.quipu(&format!("{command} --strict"));
+    assert_eq!(dir.quipu(command).code, Some(0));
+    let strict = dir.quipu(&format!("{command} --strict"));
     assert!(
         strict.code == Some(1) && strict.stdout.contains("G0"),
         "{strict:?}"
@@ -174,46 +176,44 @@ fn a_write_cycle_fails_only_where_quipu_is_stricter_than_maelstrom() {
 
 #[test]
 fn the_short_help_fits_one_screen() {
-    let help = Folder::new().quipu("challenge -h").stdout;
+    let help = TempDir::new().quipu("challenge -h").stdout;
     assert!(help.lines().count() <= 24, "{help}");
 }
 
 #[test]
 fn a_missing_or_ambiguous_number_is_a_usage_error() {
-    let folder = Folder::new();
-    for (command, cure) in [
+    let dir = TempDir::new();
+    for (command, hint) in [
         ("challenge 3", "3a, 3b, 3c, 3d, 3e"),
         ("challenge --bin false", "1, 2, 3a"),
     ] {
-        let ended = folder.quipu(command);
+        let outcome = dir.quipu(command);
         assert!(
-            ended.code == Some(254) && ended.stderr.contains(cure),
-            "{ended:?}"
+            outcome.code == Some(254) && outcome.stderr.contains(hint),
+            "{outcome:?}"
         );
     }
 }
 
 #[test]
 fn the_summary_admits_that_no_link_was_cut_and_strict_cuts_one() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let command = "test --node gossip --node-count 3 --time-limit 4 --nemesis partition --seed 5";
     assert!(
-        folder
-            .quipu(command)
+        dir.quipu(command)
             .line("faults")
             .starts_with("no link was cut")
     );
     assert!(
-        folder
-            .quipu(&format!("{command} --strict"))
+        dir.quipu(&format!("{command} --strict"))
             .line("faults")
             .starts_with("1 partition, for ")
     );
 }
 
 #[test]
-fn a_program_without_bin_is_refused_with_the_right_form() {
-    let ended = Folder::new().quipu("challenge 1 ./echo.py");
-    assert_eq!(ended.code, Some(254));
-    assert!(ended.stderr.contains("--bin ./echo.py"), "{ended:?}");
+fn a_program_without_bin_is_refused_with_the_right_syntax() {
+    let outcome = TempDir::new().quipu("challenge 1 ./echo.py");
+    assert_eq!(outcome.code, Some(254));
+    assert!(outcome.stderr.contains("--bin ./echo.py"), "{outcome:?}");
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value as Json;
 
 /// Time limit of every wait.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Lets one demo run at a time. All prefer the same ports, and one could take that of another's stopped site.
 fn lock_ports() -> File {
@@ -33,6 +33,7 @@ impl Demo {
             .args(["demo", "--sites", "--no-open", "--port", "0"])
             .stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
+
         let mut line = String::new();
         BufReader::new(child.stdout.as_mut().unwrap())
             .read_line(&mut line)
@@ -41,6 +42,7 @@ impl Demo {
             .split_once("http://")
             .unwrap_or_else(|| panic!("no address in {line:?}"))
             .1;
+
         Self {
             host: address.trim_end().trim_end_matches('/').to_owned(),
             child,
@@ -51,13 +53,15 @@ impl Demo {
     /// Sends a request with the headers of another page or of the own one, and returns the status.
     fn request(&self, method: &str, path: &str, body: &str, host: &str, origin: &str) -> u16 {
         let mut stream = TcpStream::connect(&self.host).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+
         let length = body.len();
         write!(
             stream,
             "{method} {path} HTTP/1.1\r\nHost: {host}\r\nOrigin: {origin}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
         )
         .unwrap();
+
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
         answer.split(' ').nth(1).unwrap().parse().unwrap()
@@ -74,16 +78,17 @@ impl Demo {
         assert_eq!(status, 204, "{path} {body}");
     }
 
-    /// Waits until the page is told what is wanted.
+    /// Reads the page's event stream until a state satisfies `is_wanted`, and returns that state.
     fn until(&self, what: &str, is_wanted: impl Fn(&Json) -> bool) -> Json {
         let mut stream = TcpStream::connect(&self.host).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         write!(
             stream,
             "GET /events HTTP/1.1\r\nHost: {}\r\n\r\n",
             self.host
         )
         .unwrap();
+
         let mut last = Json::Null;
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
             if let Some(data) = line.strip_prefix("data: ") {
@@ -107,20 +112,20 @@ impl Demo {
         );
     }
 
-    /// Checks that the servers and their folder are gone soon.
+    /// Checks that the servers and their directory are gone soon.
     #[expect(clippy::disallowed_methods, reason = "processes run in real time")]
     fn leaves_nothing(&self, ports: &[u16]) {
-        let folder = std::env::temp_dir().join(format!("quipu-demo-{}", self.child.id()));
+        let dir = std::env::temp_dir().join(format!("quipu-demo-{}", self.child.id()));
         let begin = Instant::now();
-        while folder.exists()
+        while dir.exists()
             || ports
                 .iter()
                 .any(|port| TcpStream::connect(("127.0.0.1", *port)).is_ok())
         {
             assert!(
-                begin.elapsed() < PATIENCE,
+                begin.elapsed() < TIMEOUT,
                 "a server or {} is left",
-                folder.display()
+                dir.display()
             );
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -138,7 +143,7 @@ impl Drop for Demo {
 /// Returns the number of commands that a site has run.
 fn commands(port: u16) -> u64 {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(b"INFO stats\r\n").unwrap();
     let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
     lines
@@ -180,6 +185,7 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
         [4, 3, 3].map(Some),
         "{first:#}"
     );
+
     for site in [0, 0, 1, 1] {
         demo.post(&format!("/sites/{site}/commands"), "INCR likes");
     }
@@ -187,6 +193,7 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
     demo.until("Tokyo has lost the home", |state| {
         state["sites"][1]["home"] == ""
     });
+
     demo.post("/sites/1/commands", "SET lock Tokyo NX PX 30000");
     let refused = demo.until("the lock is refused", |state| {
         state["story"][0]["detail"].is_string()
@@ -198,6 +205,7 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
             .contains("home"),
         "{refused:#}"
     );
+
     // Tokyo has three of the ten lamps.
     for _ in 0..4 {
         demo.post("/sites/1/commands", "QUIPU.STOCK TAKE lamps 1");
@@ -207,14 +215,15 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
             .as_str()
             .is_some_and(|error| error.starts_with("UNREACHABLE"))
     });
+
     demo.post("/links/0/1/healed", "");
     demo.post("/links/2/1/healed", "");
     let state = demo.until("all agree", |state| {
         likes(state) == [4, 4, 4] && state["story"][0]["detail"].is_null()
     });
-    let told = &state["story"][0]["text"];
+    let summary = &state["story"][0]["text"];
     assert_eq!(
-        told,
+        summary,
         "Paris and Tokyo each counted 2 likes during the partition: all three now show 4. No lamp was sold twice, and 7 lamps are left."
     );
 
@@ -227,7 +236,7 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
         state["sites"][0]["phase"] == "running" && likes(state) == [4, 4, 4]
     });
 
-    // Nobody looks at the page now, and so nobody asks the sites.
+    // No page is open now, so the demo must stop polling the sites.
     let port = ports(&state)[0];
     let begin = Instant::now();
     while {
@@ -236,7 +245,7 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
         commands(port) > before + 1
     } {
         assert!(
-            begin.elapsed() < PATIENCE,
+            begin.elapsed() < TIMEOUT,
             "the site is asked although no page is open"
         );
     }
@@ -256,15 +265,18 @@ fn a_lock_and_its_token_survive_the_kill_of_the_home() {
             .parse::<u64>()
             .unwrap()
     };
+
     demo.post("/sites/2/commands", "SET lock Oslo NX PX 300000");
     let before = demo.until("Oslo has a token", |state| {
         state["fence"]["holder"] == "Oslo"
     });
+
     let home = before["home"].as_u64().unwrap();
     demo.post(&format!("/sites/{home}/kill"), "");
     let after = demo.until("another site is the home", |state| {
         state["home"].as_u64().is_some_and(|new| new != home) && state["failover"].is_number()
     });
+
     let new = usize::try_from(after["home"].as_u64().unwrap()).unwrap();
     assert_eq!(after["sites"][new]["lock"]["holder"], "Oslo", "{after:#}");
     assert!(
@@ -278,6 +290,7 @@ fn a_lock_and_its_token_survive_the_kill_of_the_home() {
     demo.until("the lock is refused", |state| {
         state["story"].to_string().contains("because Oslo has it")
     });
+
     demo.post(&commands, "FCALL release 1 lock Oslo");
     demo.post(&commands, "SET lock Tokyo NX PX 300000");
     let next = demo.until("Tokyo has a token", |state| {
@@ -289,7 +302,8 @@ fn a_lock_and_its_token_survive_the_kill_of_the_home() {
 #[test]
 fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
     let mut demo = Demo::start();
-    let (host, own) = (demo.host.clone(), format!("http://{}", demo.host));
+    let host = demo.host.clone();
+    let own = format!("http://{}", demo.host);
     let port = host.rsplit(':').next().unwrap();
     for (host, origin) in [
         (&*host, "http://example.org"),
@@ -311,6 +325,7 @@ fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
             "{host} {origin}"
         );
     }
+
     for (path, body, status) in [
         ("/", "", 405),
         ("/sites/0/commands", "FLUSHALL", 400),
@@ -325,6 +340,7 @@ fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
             "{path} {body}"
         );
     }
+
     let state = demo.until("nothing was counted", |state| likes(state) == [0, 0, 0]);
     demo.signal("-KILL");
     demo.child.wait().unwrap();

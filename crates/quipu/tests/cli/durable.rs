@@ -5,7 +5,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use serde_json::{Value as Json, json};
 
-use crate::Folder;
+use crate::TempDir;
 
 /// A single node process. It is killed at the end.
 struct Process {
@@ -15,21 +15,23 @@ struct Process {
 }
 
 impl Process {
-    /// Starts the node in the folder and initialises it.
-    fn start(folder: &Folder, words: &[&str]) -> Self {
+    /// Starts the node in the directory and initialises it.
+    fn start(dir: &TempDir, args: &[&str]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_maelstrom-counter"));
         command
-            .args(words)
-            .current_dir(&folder.0)
+            .args(args)
+            .current_dir(&dir.0)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
-        let (input, output) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
+        let input = child.stdin.take().unwrap();
+        let output = child.stdout.take().unwrap();
         let mut process = Self {
             child,
             input,
             output: BufReader::new(output).lines(),
         };
+
         let init = json!({"type": "init", "node_id": "n0", "node_ids": ["n0"]});
         assert_eq!(process.ask(init)["type"], "init_ok");
         process
@@ -70,19 +72,19 @@ impl Drop for Process {
 
 #[test]
 fn a_durable_counter_keeps_acknowledged_adds_when_it_is_killed() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     for (delta, sum) in [(5, 5), (7, 12), (0, 12)] {
-        let mut node = Process::start(&folder, &["gossip", "--durable"]);
+        let mut node = Process::start(&dir, &["gossip", "--durable"]);
         node.add(delta);
         assert_eq!(node.read(), sum);
     }
-    assert!(folder.path("n0.records").exists());
+    assert!(dir.path("n0.records").exists());
 }
 
 #[test]
 fn a_counter_that_is_not_durable_leaves_no_file_and_starts_from_zero() {
-    let folder = Folder::new();
-    Process::start(&folder, &["gossip"]).add(5);
-    assert_eq!(Process::start(&folder, &["gossip"]).read(), 0);
-    assert_eq!(std::fs::read_dir(&folder.0).unwrap().count(), 0);
+    let dir = TempDir::new();
+    Process::start(&dir, &["gossip"]).add(5);
+    assert_eq!(Process::start(&dir, &["gossip"]).read(), 0);
+    assert_eq!(std::fs::read_dir(&dir.0).unwrap().count(), 0);
 }

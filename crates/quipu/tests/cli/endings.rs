@@ -1,30 +1,30 @@
-//! Commands that end early: after Ctrl-C, on a full disk, on a closed pipe, or for a folder with other files.
+//! Commands that end early: after Ctrl-C, on a full disk, on a closed pipe, or for a directory with other files.
 
 #[cfg(target_os = "linux")]
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, Stdio};
 
-use crate::{Ended, Folder};
+use crate::{Outcome, TempDir};
 
 /// Starts `quipu`, interrupts it after its first progress line, and waits for its end.
-fn interrupted(folder: &Folder, words: &str) -> Ended {
+fn interrupted(dir: &TempDir, args: &str) -> Outcome {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command
-        .args(words.split_whitespace())
-        .current_dir(&folder.0);
+    command.args(args.split_whitespace()).current_dir(&dir.0);
     let mut child = command
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut told = BufReader::new(child.stderr.take().unwrap());
+
+    let mut reader = BufReader::new(child.stderr.take().unwrap());
     let mut stderr = String::new();
-    told.read_line(&mut stderr).unwrap();
+    reader.read_line(&mut stderr).unwrap();
     interrupt(&child);
-    told.read_to_string(&mut stderr).unwrap();
+    reader.read_to_string(&mut stderr).unwrap();
+
     let output = child.wait_with_output().unwrap();
-    Ended {
+    Outcome {
         code: output.status.code(),
         stdout: String::from_utf8(output.stdout).unwrap(),
         stderr,
@@ -43,56 +43,60 @@ fn interrupt(child: &Child) {
 
 #[test]
 fn an_interrupted_exploration_gives_the_rate_so_far() {
-    let folder = Folder::new();
-    let ended = interrupted(
-        &folder,
+    let dir = TempDir::new();
+    let outcome = interrupted(
+        &dir,
         "explore --node cas --seeds 1000000 --time-limit 2 --jobs 1",
     );
-    assert_eq!(ended.code, Some(130), "{ended:?}");
-    assert!(ended.line("failed").contains(" = "), "{ended:?}");
+    assert_eq!(outcome.code, Some(130), "{outcome:?}");
+    assert!(outcome.line("failed").contains(" = "), "{outcome:?}");
     assert!(
-        !ended.stdout.contains("The shortest failing run"),
-        "nothing is shrunk any more: {ended:?}"
+        !outcome.stdout.contains("The shortest failing run"),
+        "nothing is shrunk any more: {outcome:?}"
     );
 }
 
 #[test]
 #[ignore = "needs python3"]
 fn an_interrupted_test_reports_its_history_and_ends_its_nodes() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let program = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../examples/nodes/gossip_counter.py"
     );
     let test = "test -w g-counter --node-count 2 --rate 50 --time-limit 600 --out run --bin";
-    let ended = interrupted(&folder, &format!("{test} {program}"));
-    assert_eq!(ended.code, Some(130), "{ended:?}");
-    assert!(ended.line("interrupted").starts_with("after "), "{ended:?}");
+    let outcome = interrupted(&dir, &format!("{test} {program}"));
+
+    assert_eq!(outcome.code, Some(130), "{outcome:?}");
     assert!(
-        ended
+        outcome.line("interrupted").starts_with("after "),
+        "{outcome:?}"
+    );
+    assert!(
+        outcome
             .stdout
             .trim_end()
             .ends_with("An unfinished run has no verdict."),
-        "{ended:?}"
+        "{outcome:?}"
     );
-    let results: serde_json::Value =
-        serde_json::from_str(&folder.read("run/results.json")).unwrap();
+
+    let results: serde_json::Value = serde_json::from_str(&dir.read("run/results.json")).unwrap();
     assert_eq!(
         (&results["valid?"], &results["interrupted?"]),
         (&"unknown".into(), &true.into())
     );
-    assert!(folder.read("run/history.jsonl").lines().count() > 100);
+    assert!(dir.read("run/history.jsonl").lines().count() > 100);
 }
 
 #[cfg(target_os = "linux")]
 #[test]
-fn output_that_cannot_be_written_is_an_error_and_a_closed_pipe_is_none_to_speak_of() {
-    let folder = Folder::new();
-    let run = |words: &str, stdout: Stdio| {
+fn output_that_cannot_be_written_is_an_error_and_a_closed_pipe_is_silent() {
+    let dir = TempDir::new();
+    let run = |args: &str, stdout: Stdio| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
         command
-            .args(words.split_whitespace())
-            .current_dir(&folder.0)
+            .args(args.split_whitespace())
+            .current_dir(&dir.0)
             .stdout(stdout);
         let output = command
             .stderr(Stdio::piped())
@@ -105,34 +109,37 @@ fn output_that_cannot_be_written_is_an_error_and_a_closed_pipe_is_none_to_speak_
             String::from_utf8(output.stderr).unwrap(),
         )
     };
-    for words in [
+
+    for args in [
         "test -w echo --time-limit 1 --json",
         "learn --no-progress",
         "--help",
     ] {
         let full = File::options().write(true).open("/dev/full").unwrap();
-        let (code, stderr) = run(words, full.into());
-        assert_eq!(code, Some(255), "quipu {words}: {stderr}");
+        let (code, stderr) = run(args, full.into());
+        assert_eq!(code, Some(255), "quipu {args}: {stderr}");
         assert!(
             stderr.starts_with("error: cannot write to stdout: "),
-            "quipu {words}: {stderr}"
+            "quipu {args}: {stderr}"
         );
+
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         assert_eq!(
-            run(words, writer.into()),
+            run(args, writer.into()),
             (Some(141), String::new()),
-            "quipu {words}"
+            "quipu {args}"
         );
     }
 }
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_folder_of_somebody_else_is_refused_before_any_work() {
-    let folder = Folder::new();
-    fs::create_dir(folder.path("photos")).unwrap();
-    fs::write(folder.path("photos/index.html"), "mine").unwrap();
+fn a_directory_with_other_files_is_refused_before_any_work() {
+    let dir = TempDir::new();
+    fs::create_dir(dir.path("photos")).unwrap();
+    fs::write(dir.path("photos/index.html"), "mine").unwrap();
+
     for command in [
         "test --time-limit 1 --out",
         "explore --out",
@@ -140,29 +147,31 @@ fn a_folder_of_somebody_else_is_refused_before_any_work() {
         "learn --pages",
         "compare --out",
     ] {
-        let ended = folder.quipu(&format!("{command} photos"));
+        let outcome = dir.quipu(&format!("{command} photos"));
         assert_eq!(
-            (ended.code, &*ended.stdout),
+            (outcome.code, &*outcome.stdout),
             (Some(254), ""),
-            "quipu {command}: {ended:?}"
+            "quipu {command}: {outcome:?}"
         );
         assert!(
-            ended
+            outcome
                 .stderr
                 .contains("photos: the directory contains other files"),
-            "quipu {command}: {ended:?}"
+            "quipu {command}: {outcome:?}"
         );
-        let ended = folder.quipu(&format!("{command} /proc/no-such-folder"));
-        assert_eq!(ended.code, Some(254), "quipu {command}: {ended:?}");
+
+        let outcome = dir.quipu(&format!("{command} /proc/no-such-folder"));
+        assert_eq!(outcome.code, Some(254), "quipu {command}: {outcome:?}");
     }
-    assert_eq!(folder.read("photos/index.html"), "mine");
-    assert_eq!(fs::read_dir(folder.path("photos")).unwrap().count(), 1);
+
+    assert_eq!(dir.read("photos/index.html"), "mine");
+    assert_eq!(fs::read_dir(dir.path("photos")).unwrap().count(), 1);
     for _ in 0..2 {
-        let ended = folder.quipu("test -w echo --time-limit 1 --out run");
+        let outcome = dir.quipu("test -w echo --time-limit 1 --out run");
         assert_eq!(
-            ended.code,
+            outcome.code,
             Some(0),
-            "the folder of an earlier run is used again: {ended:?}"
+            "the directory of an earlier run is used again: {outcome:?}"
         );
     }
 }

@@ -1,6 +1,6 @@
 //! `quipu compare --engine` on the engine in memory: output and usage errors.
 
-use crate::Folder;
+use crate::TempDir;
 
 const MECHANISMS: [&str; 7] = [
     "read-modify-write",
@@ -14,12 +14,13 @@ const MECHANISMS: [&str; 7] = [
 
 #[test]
 fn each_mechanism_has_a_row_and_a_right_count_where_it_promises_one() {
-    let folder = Folder::new();
-    let ended = folder.quipu("compare --engine memory --clients 1,3 --seconds 0.05 --json");
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    let json = ended.json();
+    let dir = TempDir::new();
+    let outcome = dir.quipu("compare --engine memory --clients 1,3 --seconds 0.05 --json");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+
+    let json = outcome.json();
     let rows = json["rows"].as_array().unwrap();
-    assert_eq!(rows.len(), 2 * MECHANISMS.len(), "{ended:?}");
+    assert_eq!(rows.len(), 2 * MECHANISMS.len(), "{outcome:?}");
     for row in rows {
         assert!(
             MECHANISMS.contains(&row["mechanism"].as_str().unwrap()),
@@ -35,40 +36,41 @@ fn each_mechanism_has_a_row_and_a_right_count_where_it_promises_one() {
 
 #[test]
 fn rows_as_csv_have_one_line_each_below_their_names() {
-    let folder = Folder::new();
-    let ended = folder.quipu("compare --engine memory --clients 2 --seconds 0.05 --csv");
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    let lines: Vec<_> = ended
+    let dir = TempDir::new();
+    let outcome = dir.quipu("compare --engine memory --clients 2 --seconds 0.05 --csv");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    let lines: Vec<_> = outcome
         .stdout
         .lines()
         .map(|line| line.split(',').collect::<Vec<_>>())
         .collect();
-    assert_eq!(lines.len(), 1 + MECHANISMS.len(), "{ended:?}");
+    assert_eq!(lines.len(), 1 + MECHANISMS.len(), "{outcome:?}");
     assert!(
         lines.iter().all(|line| line.len() == lines[0].len()),
-        "{ended:?}"
+        "{outcome:?}"
     );
     assert_eq!(lines[0][..4], ["engine", "fsync", "mechanism", "clients"]);
 }
 
 #[test]
-fn the_page_has_its_figures_and_its_picture_beside_it() {
-    let folder = Folder::new();
-    let ended =
-        folder.quipu("compare --engine memory --clients 2 --seconds 0.05 --rounds 2 --out page");
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    let page = folder.read("page/engines.md");
+fn the_page_has_its_results_and_its_picture_beside_it() {
+    let dir = TempDir::new();
+    let outcome =
+        dir.quipu("compare --engine memory --clients 2 --seconds 0.05 --rounds 2 --out page");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+
+    let page = dir.read("page/engines.md");
     for link in ["csv/engines.csv", "svg/engines.svg"] {
         assert!(page.contains(link), "{page}");
-        assert!(!folder.read(&format!("page/{link}")).is_empty());
+        assert!(!dir.read(&format!("page/{link}")).is_empty());
     }
     assert!(page.contains("| key-per-writer | 2 |"), "{page}");
 }
 
 #[test]
-fn what_is_no_engine_or_cannot_be_reached_is_said_so() {
-    let folder = Folder::new();
-    for (words, code, says) in [
+fn an_unknown_or_unreachable_engine_is_reported() {
+    let dir = TempDir::new();
+    for (args, code, message) in [
         ("compare --engine mysql", 254, "unknown engine `mysql`"),
         (
             "compare --engine mysql://127.0.0.1:1",
@@ -98,8 +100,8 @@ fn what_is_no_engine_or_cannot_be_reached_is_said_so() {
             "refused",
         ),
     ] {
-        let ended = folder.quipu(words);
-        assert_eq!(ended.code, Some(code), "{words}: {ended:?}");
-        assert!(ended.stderr.contains(says), "{words}: {ended:?}");
+        let outcome = dir.quipu(args);
+        assert_eq!(outcome.code, Some(code), "{args}: {outcome:?}");
+        assert!(outcome.stderr.contains(message), "{args}: {outcome:?}");
     }
 }

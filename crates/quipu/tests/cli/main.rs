@@ -1,6 +1,6 @@
 //! Tests of the `quipu` program: exit codes, stdout, stderr and written files.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod causes;
 mod challenges;
@@ -36,10 +36,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::Value as Json;
 
-/// A temporary folder in which the commands of a test run. It is removed at the end.
-struct Folder(PathBuf);
+/// A temporary directory in which the commands of a test run. It is removed at the end.
+struct TempDir(PathBuf);
 
-impl Folder {
+impl TempDir {
     fn new() -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
@@ -53,9 +53,9 @@ impl Folder {
     }
 
     /// Runs `quipu` with these arguments, separated by spaces.
-    fn quipu(&self, words: &str) -> Ended {
-        let words: Vec<_> = words.split_whitespace().collect();
-        run(env!("CARGO_BIN_EXE_quipu"), &words, &self.0)
+    fn quipu(&self, args: &str) -> Outcome {
+        let args: Vec<_> = args.split_whitespace().collect();
+        run(env!("CARGO_BIN_EXE_quipu"), &args, &self.0)
     }
 
     fn read(&self, name: &str) -> String {
@@ -63,22 +63,22 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
-        // A folder that cannot be removed does no harm.
+        // A directory that cannot be removed does no harm.
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
 /// The result of a command.
 #[derive(Debug)]
-struct Ended {
+struct Outcome {
     code: Option<i32>,
     stdout: String,
     stderr: String,
 }
 
-impl Ended {
+impl Outcome {
     /// Parses stdout as one JSON document.
     fn json(&self) -> Json {
         serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error} in {self:?}"))
@@ -94,13 +94,13 @@ impl Ended {
     }
 }
 
-fn run(program: &str, words: &[&str], directory: &Path) -> Ended {
+fn run(program: &str, args: &[&str], directory: &Path) -> Outcome {
     let output = Command::new(program)
-        .args(words)
+        .args(args)
         .current_dir(directory)
         .output()
         .unwrap();
-    Ended {
+    Outcome {
         code: output.status.code(),
         stdout: String::from_utf8(output.stdout).unwrap(),
         stderr: String::from_utf8(output.stderr).unwrap(),

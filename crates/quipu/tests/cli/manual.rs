@@ -25,28 +25,33 @@ fn pages(directory: &Path) -> Vec<PathBuf> {
 
 /// The arguments of the first command in a line of shell code. Quotes group words.
 fn arguments(line: &str) -> Vec<String> {
-    let (mut words, mut quote) = (vec![String::new()], None);
-    for letter in line.chars() {
-        match (letter, quote) {
-            ('"' | '\'', None) => quote = Some(letter),
-            (_, Some(open)) if letter == open => quote = None,
+    let mut args = vec![String::new()];
+    let mut quote = None;
+
+    for ch in line.chars() {
+        match (ch, quote) {
+            ('"' | '\'', None) => quote = Some(ch),
+            (_, Some(open)) if ch == open => quote = None,
             ('#' | '&' | '|' | ';' | '>' | '<', None) => break,
-            (' ', None) => words.push(String::new()),
-            _ => words.last_mut().unwrap().push(letter),
+            (' ', None) => args.push(String::new()),
+            _ => args.last_mut().unwrap().push(ch),
         }
     }
+
     // A redirection of stderr leaves its number.
-    if line.contains(" 2>") && words.last().is_some_and(|word| word == "2") {
-        words.pop();
+    if line.contains(" 2>") && args.last().is_some_and(|word| word == "2") {
+        args.pop();
     }
-    words.retain(|word| !word.is_empty());
-    words
+    args.retain(|word| !word.is_empty());
+    args
 }
 
 #[test]
 fn every_quipu_command_in_a_shell_block_is_accepted() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let (mut count, mut refused) = (0, Vec::new());
+    let mut count = 0;
+    let mut rejected = Vec::new();
+
     for page in pages(&root.join("docs"))
         .into_iter()
         .chain([root.join("README.md")])
@@ -56,6 +61,7 @@ fn every_quipu_command_in_a_shell_block_is_accepted() {
             .split("```sh\n")
             .skip(1)
             .filter_map(|rest| rest.split("```").next());
+
         // The values of shell variables are unknown here.
         for line in blocks
             .flat_map(str::lines)
@@ -67,12 +73,13 @@ fn every_quipu_command_in_a_shell_block_is_accepted() {
                     if ![ErrorKind::DisplayHelp, ErrorKind::DisplayVersion]
                         .contains(&error.kind()) =>
                 {
-                    refused.push(format!("{}: {line}\n{error}", page.display()));
+                    rejected.push(format!("{}: {line}\n{error}", page.display()));
                 }
                 _ => {}
             }
         }
     }
-    assert!(refused.is_empty(), "{}", refused.join("\n"));
+
+    assert!(rejected.is_empty(), "{}", rejected.join("\n"));
     assert!(count > 50, "only {count} commands were found");
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 #[cfg(target_os = "linux")]
 use std::process::{Command, Stdio};
 
-use crate::{Ended, Folder, run};
+use crate::{Outcome, TempDir, run};
 
 /// A counter that gossips its own sum. The first argument selects an error.
 const COUNTER: &str = r#"#!/usr/bin/env python3
@@ -42,35 +42,36 @@ for line in sys.stdin:
         shares[client] = body["share"]
 "#;
 
-fn write_counter(folder: &Folder) {
-    let program = folder.path("counter.py");
+fn write_counter(dir: &TempDir) {
+    let program = dir.path("counter.py");
     fs::write(&program, COUNTER).unwrap();
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-fn tested(folder: &Folder, words: &str) -> Ended {
-    write_counter(folder);
+fn tested(dir: &TempDir, args: &str) -> Outcome {
+    write_counter(dir);
     let test =
         "test -w pn-counter --node-count 2 --rate 50 --time-limit 1 --quiet-time 1 --out run";
-    folder.quipu(&format!("{test} {words}"))
+    dir.quipu(&format!("{test} {args}"))
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn a_program_in_another_language_is_judged() {
-    let folder = Folder::new();
-    let ended = tested(&folder, "--json --bin ./counter.py");
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    let results = ended.json();
+fn a_program_in_another_language_is_checked() {
+    let dir = TempDir::new();
+    let outcome = tested(&dir, "--json --bin ./counter.py");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+
+    let results = outcome.json();
     assert_eq!(
         (&results["valid?"], &results["node"]),
         (&true.into(), &"counter.py".into())
     );
     assert_eq!(results["mistakes"], serde_json::json!([]));
-    assert!(folder.path("run/node-logs/n1.log").exists());
+    assert!(dir.path("run/node-logs/n1.log").exists());
     assert!(
-        !folder.path("run/run.json").exists(),
-        "a run in real time cannot be had again"
+        !dir.path("run/run.json").exists(),
+        "a run in real time cannot be replayed"
     );
 }
 
@@ -78,47 +79,51 @@ fn a_program_in_another_language_is_judged() {
 #[test]
 #[ignore = "needs python3"]
 fn garbage_on_stdout_makes_the_run_invalid_and_the_last_line_says_why() {
-    let folder = Folder::new();
-    let ended = tested(&folder, "--bin ./counter.py -- garbage");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
+    let dir = TempDir::new();
+    let outcome = tested(&dir, "--bin ./counter.py -- garbage");
+
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
-        ended
+        outcome
             .stdout
             .contains("mistake      n0 printed a line on stdout that is not a JSON object")
     );
     assert!(
-        ended
+        outcome
             .stdout
             .contains("of its stdout: not JSON at column 1: expected value: adding"),
-        "{ended:?}"
+        "{outcome:?}"
     );
     assert!(
-        !ended.line("final reads").contains("no answer"),
-        "{ended:?}"
+        !outcome.line("final reads").contains("no answer"),
+        "{outcome:?}"
     );
-    let last = ended.stdout.lines().last().unwrap();
+
+    let last = outcome.stdout.lines().last().unwrap();
     let why = "n0, n1 printed a line on stdout that is not a JSON object; Maelstrom ignores all later messages of such a node.";
     assert!(
         last.starts_with("Analysis invalid!") && last.ends_with(why),
         "{last}"
     );
     assert!(
-        ended
+        outcome
             .line("again")
             .ends_with("--bin ./counter.py -- garbage"),
-        "{ended:?}"
+        "{outcome:?}"
     );
 }
 
 #[test]
 #[ignore = "needs python3"]
 fn an_interpreter_on_the_path_gets_the_script_that_lies_here() {
-    let folder = Folder::new();
-    let ended = tested(&folder, "--bin python3 -- counter.py");
-    assert_eq!(ended.code, Some(0), "{ended:?}");
+    let dir = TempDir::new();
+    let outcome = tested(&dir, "--bin python3 -- counter.py");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
     assert!(
-        ended.line("again").ends_with("--bin python3 -- counter.py"),
-        "{ended:?}"
+        outcome
+            .line("again")
+            .ends_with("--bin python3 -- counter.py"),
+        "{outcome:?}"
     );
 }
 
@@ -128,24 +133,29 @@ fn an_interpreter_on_the_path_gets_the_script_that_lies_here() {
 fn like_maelstrom_a_run_without_final_reads_is_unknown_and_invalid_if_strict() {
     let deaf = "--seed 1 --like-maelstrom --bin ./counter.py -- garbage";
     // Both runs mostly wait for client timeouts.
-    let other = std::thread::spawn(move || tested(&Folder::new(), &format!("--strict {deaf}")));
-    let ended = tested(&Folder::new(), deaf);
-    assert_eq!(ended.code, Some(2), "{ended:?}");
+    let other = std::thread::spawn(move || tested(&TempDir::new(), &format!("--strict {deaf}")));
+    let outcome = tested(&TempDir::new(), deaf);
+
+    assert_eq!(outcome.code, Some(2), "{outcome:?}");
     assert!(
-        ended.line("note").ends_with("would call this run valid"),
-        "{ended:?}"
+        outcome.line("note").ends_with("would call this run valid"),
+        "{outcome:?}"
     );
-    assert!(ended.line("final reads").contains("no answer"), "{ended:?}");
     assert!(
-        ended
+        outcome.line("final reads").contains("no answer"),
+        "{outcome:?}"
+    );
+    assert!(
+        outcome
             .line("every read")
             .starts_with("final-reads-present: "),
-        "{ended:?}"
+        "{outcome:?}"
     );
     assert!(
-        ended.line("again").contains("--like-maelstrom"),
-        "{ended:?}"
+        outcome.line("again").contains("--like-maelstrom"),
+        "{outcome:?}"
     );
+
     let strict = other.join().unwrap();
     assert_eq!(strict.code, Some(1), "{strict:?}");
 }
@@ -153,20 +163,21 @@ fn like_maelstrom_a_run_without_final_reads_is_unknown_and_invalid_if_strict() {
 #[test]
 #[ignore = "needs python3"]
 fn a_node_that_exits_makes_the_run_a_crash() {
-    let folder = Folder::new();
-    let ended = tested(&folder, "--bin ./counter.py -- exit");
-    assert_eq!(ended.code, Some(255), "{ended:?}");
+    let dir = TempDir::new();
+    let outcome = tested(&dir, "--bin ./counter.py -- exit");
+    assert_eq!(outcome.code, Some(255), "{outcome:?}");
     assert!(
-        ended
+        outcome
             .stdout
             .contains("n0 exited by itself: exit status: 1 after"),
-        "{ended:?}"
+        "{outcome:?}"
     );
     assert!(
-        ended.stdout.contains("    tired"),
-        "its last words are told: {ended:?}"
+        outcome.stdout.contains("    tired"),
+        "its last output is shown: {outcome:?}"
     );
-    let last = ended.stdout.lines().last().unwrap();
+
+    let last = outcome.stdout.lines().last().unwrap();
     assert!(
         last.starts_with("Crashed: n0"),
         "the verdict of the checks is not the last word: {last}"
@@ -175,16 +186,16 @@ fn a_node_that_exits_makes_the_run_a_crash() {
 
 #[test]
 fn the_reason_of_a_crash_is_shown_before_its_long_trace() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let script = "read -r init; echo 'panic: no coffee' >&2; seq -f '  frame %g' 30 >&2; exit 2\n";
-    fs::write(folder.path("panic.sh"), script).unwrap();
-    let ended =
-        folder.quipu("test -w echo --node-count 1 --time-limit 1 --out run --bin sh -- panic.sh");
-    assert_eq!(ended.code, Some(255), "{ended:?}");
+    fs::write(dir.path("panic.sh"), script).unwrap();
+    let outcome =
+        dir.quipu("test -w echo --node-count 1 --time-limit 1 --out run --bin sh -- panic.sh");
+    assert_eq!(outcome.code, Some(255), "{outcome:?}");
     for line in ["panic: no coffee", "frame 1", "frame 30"] {
         assert!(
-            ended.stderr.lines().any(|told| told.trim() == line),
-            "{line}: {ended:?}"
+            outcome.stderr.lines().any(|logged| logged.trim() == line),
+            "{line}: {outcome:?}"
         );
     }
 }
@@ -192,33 +203,40 @@ fn the_reason_of_a_crash_is_shown_before_its_long_trace() {
 #[test]
 #[ignore = "needs python3"]
 fn a_node_that_does_not_answer_init_ends_the_test_at_once() {
-    let folder = Folder::new();
-    let ended = tested(&folder, "--bin ./counter.py -- mute");
-    assert_eq!((ended.code, &*ended.stdout), (Some(255), ""), "{ended:?}");
-    let first = ended.stderr.lines().next().unwrap();
+    let dir = TempDir::new();
+    let outcome = tested(&dir, "--bin ./counter.py -- mute");
+    assert_eq!(
+        (outcome.code, &*outcome.stdout),
+        (Some(255), ""),
+        "{outcome:?}"
+    );
+    let first = outcome.stderr.lines().next().unwrap();
     assert!(
         first.starts_with("error: n") && first.contains("exited by itself: exit status: 1"),
         "{first}"
     );
-    assert!(ended.stderr.contains("    no idea what to do"), "{ended:?}");
     assert!(
-        ended.stderr.contains("run/node-logs"),
-        "it says where the logs are: {ended:?}"
+        outcome.stderr.contains("    no idea what to do"),
+        "{outcome:?}"
+    );
+    assert!(
+        outcome.stderr.contains("run/node-logs"),
+        "it says where the logs are: {outcome:?}"
     );
 }
 
 #[test]
 #[ignore = "needs python3"]
 fn what_a_node_wrote_last_on_stderr_stands_in_the_summary_of_a_run_that_failed() {
-    let ended = tested(&Folder::new(), "--seed 1 --bin ./counter.py -- traceback");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
+    let outcome = tested(&TempDir::new(), "--seed 1 --bin ./counter.py -- traceback");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
-        ended.line("stderr").starts_with("the last lines of n"),
-        "{ended:?}"
+        outcome.line("stderr").starts_with("the last lines of n"),
+        "{outcome:?}"
     );
     assert!(
-        ended.stdout.contains("\n    \\u{1b}[2JKeyError: 'sum'\n"),
-        "no control characters: {ended:?}"
+        outcome.stdout.contains("\n    \\u{1b}[2JKeyError: 'sum'\n"),
+        "no control characters: {outcome:?}"
     );
 }
 
@@ -226,31 +244,34 @@ fn what_a_node_wrote_last_on_stderr_stands_in_the_summary_of_a_run_that_failed()
 #[cfg(target_os = "linux")]
 #[test]
 fn nothing_is_left_running_when_the_harness_is_killed() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     fs::write(
-        folder.path("wrapper"),
+        dir.path("wrapper"),
         "sh -c 'echo $$ >&2; exec sleep 1000'\n",
     )
     .unwrap();
-    let mut words = vec!["test", "-w", "echo", "--node-count", "1", "--out", "run"];
-    words.extend(["--bin", "sh", "--", "./wrapper"]);
+
+    let mut args = vec!["test", "-w", "echo", "--node-count", "1", "--out", "run"];
+    args.extend(["--bin", "sh", "--", "./wrapper"]);
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     let mut harness = command
-        .args(words)
-        .current_dir(&folder.0)
+        .args(args)
+        .current_dir(&dir.0)
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let started = || fs::read_to_string(folder.path("run/node-logs/n0.log")).unwrap_or_default();
-    settle(|| started().ends_with('\n'));
+
+    let started = || fs::read_to_string(dir.path("run/node-logs/n0.log")).unwrap_or_default();
+    wait_until(|| started().ends_with('\n'));
     harness.kill().unwrap();
     harness.wait().unwrap();
+
     let stat = format!("/proc/{}/stat", started().trim());
-    settle(|| !fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z ")));
+    wait_until(|| !fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z ")));
 }
 
 #[cfg(target_os = "linux")]
-fn settle(done: impl Fn() -> bool) {
+fn wait_until(done: impl Fn() -> bool) {
     while !done() {
         std::thread::yield_now();
     }
@@ -258,7 +279,7 @@ fn settle(done: impl Fn() -> bool) {
 
 #[test]
 fn our_own_programs_pass_their_own_test() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let counter = env!("CARGO_BIN_EXE_maelstrom-counter");
     let quipu = env!("CARGO_BIN_EXE_quipu");
     let short = "--node-count 3 --rate 50 --time-limit 1 --nemesis partition --strict";
@@ -272,56 +293,61 @@ fn our_own_programs_pass_their_own_test() {
         ("unique-ids", 0.5, format!("{quipu} -- node unique-ids")),
         ("echo", 0.5, format!("{quipu} -- node echo")),
     ] {
-        let ended = folder.quipu(&format!(
+        let outcome = dir.quipu(&format!(
             "test -w {workload} --quiet-time {quiet} {short} --bin {program}"
         ));
-        assert_eq!(ended.code, Some(0), "{workload}: {ended:?}");
-        assert!(!ended.stdout.contains("mistake"), "{workload}: {ended:?}");
+        assert_eq!(outcome.code, Some(0), "{workload}: {outcome:?}");
+        assert!(
+            !outcome.stdout.contains("mistake"),
+            "{workload}: {outcome:?}"
+        );
     }
 }
 
 #[test]
 fn nodes_can_have_any_names() {
-    let folder = Folder::new();
-    fs::write(folder.path("names"), "alpha\n\nbeta\n").unwrap();
+    let dir = TempDir::new();
+    fs::write(dir.path("names"), "alpha\n\nbeta\n").unwrap();
     let node = format!("--bin {} -- node broadcast", env!("CARGO_BIN_EXE_quipu"));
     let test = "test -w broadcast --nodes-file names -n n0 --rate 50 --time-limit 1 --quiet-time 1 --out run";
-    let ended = folder.quipu(&format!("{test} {node}"));
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert_eq!(ended.line("nodes"), "n0 is alpha, n1 is beta, n2 is n0");
-    let messages = folder.read("run/messages.jsonl");
+
+    let outcome = dir.quipu(&format!("{test} {node}"));
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    assert_eq!(outcome.line("nodes"), "n0 is alpha, n1 is beta, n2 is n0");
+
+    let messages = dir.read("run/messages.jsonl");
     assert!(messages.contains(r#""node_ids":["alpha","beta","n0"]"#));
     assert!(
         messages.contains(r#""topology":{"alpha":["beta","n0"]"#),
         "{messages}"
     );
 
-    fs::write(folder.path("empty"), "\n").unwrap();
-    for (names, problem) in [
+    fs::write(dir.path("empty"), "\n").unwrap();
+    for (names, error) in [
         (["--nodes", "a, a"], "two nodes are called `a`"),
         (["--nodes-file", "empty"], "empty contains no node names"),
     ] {
-        let words: Vec<_> = ["test"]
+        let args: Vec<_> = ["test"]
             .into_iter()
             .chain(names)
             .chain(node.split(' '))
             .collect();
-        let ended = run(env!("CARGO_BIN_EXE_quipu"), &words, &folder.0);
+        let outcome = run(env!("CARGO_BIN_EXE_quipu"), &args, &dir.0);
         assert_eq!(
-            (ended.code, ended.stderr.trim()),
-            (Some(254), &*format!("error: {problem}"))
+            (outcome.code, outcome.stderr.trim()),
+            (Some(254), &*format!("error: {error}"))
         );
     }
 }
 
 #[test]
 fn an_exploration_of_a_program_is_a_flake_meter() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let counter = env!("CARGO_BIN_EXE_maelstrom-counter");
     let options = "-w g-counter --rate 50 --time-limit 1 --quiet-time 2 --seeds 2 --jobs 2 --json";
-    let ended = folder.quipu(&format!("explore {options} --bin {counter} -- gossip"));
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    let found = ended.json();
+    let outcome = dir.quipu(&format!("explore {options} --bin {counter} -- gossip"));
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    let found = outcome.json();
     assert_eq!(
         (&found["seeds"], &found["failures"]),
         (&2.into(), &0.into())
@@ -332,26 +358,27 @@ fn an_exploration_of_a_program_is_a_flake_meter() {
 #[test]
 #[ignore = "needs python3"]
 fn an_exploration_names_mistakes_and_leaves_the_page_of_each_run() {
-    let folder = Folder::new();
-    write_counter(&folder);
+    let dir = TempDir::new();
+    write_counter(&dir);
     let options =
         "-w pn-counter --node-count 1 --rate 50 --time-limit 1 --quiet-time 0.2 --seeds 2 --jobs 2";
-    let garbage = folder.quipu(&format!(
+    let garbage = dir.quipu(&format!(
         "explore {options} --bin ./counter.py --out runs -- garbage"
     ));
+
     assert_eq!(garbage.code, Some(1), "{garbage:?}");
     assert_eq!(
         garbage.line("mistake"),
         "in 2 runs a node printed a line on stdout that is not a JSON object"
     );
-    assert!(folder.read("runs/1/results.json").contains("adding"));
-    assert!(folder.path("runs/1/index.html").exists());
+    assert!(dir.read("runs/1/results.json").contains("adding"));
+    assert!(dir.path("runs/1/index.html").exists());
     assert!(
         garbage.line("page").contains("runs/0/index.html"),
         "{garbage:?}"
     );
 
-    let exit = folder.quipu(&format!(
+    let exit = dir.quipu(&format!(
         "explore {options} --bin ./counter.py --json -- exit"
     ));
     assert_eq!(exit.code, Some(255), "{exit:?}");

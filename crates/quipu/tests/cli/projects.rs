@@ -8,22 +8,22 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use crate::{Ended, Folder};
+use crate::{Outcome, TempDir};
 
-/// Returns a command whose progress stays in the folder.
-fn command(folder: &Folder, words: &str) -> Command {
+/// Returns a command whose progress stays in the directory.
+fn command(dir: &TempDir, args: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command
-        .args(words.split(' '))
-        .current_dir(&folder.0)
-        .env("XDG_STATE_HOME", folder.path("state"));
+        .args(args.split(' '))
+        .current_dir(&dir.0)
+        .env("XDG_STATE_HOME", dir.path("state"));
     command
 }
 
-fn quipu(folder: &Folder, words: &str) -> Ended {
-    let output = command(folder, words).output().unwrap();
+fn quipu(dir: &TempDir, args: &str) -> Outcome {
+    let output = command(dir, args).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    Ended {
+    Outcome {
         code: output.status.code(),
         stdout: text(output.stdout),
         stderr: text(output.stderr),
@@ -32,36 +32,34 @@ fn quipu(folder: &Folder, words: &str) -> Ended {
 
 #[test]
 fn new_changes_no_file_and_suggests_names() {
-    let folder = Folder::new();
-    assert_eq!(quipu(&folder, "new or-set --lang py").code, Some(0));
-    fs::write(folder.path("or-set-python/node.py"), "my work").unwrap();
+    let dir = TempDir::new();
+    assert_eq!(quipu(&dir, "new or-set --lang py").code, Some(0));
+    fs::write(dir.path("or-set-python/node.py"), "my work").unwrap();
     assert_eq!(
-        quipu(&folder, "new cart --lang python or-set-python").code,
+        quipu(&dir, "new cart --lang python or-set-python").code,
         Some(254)
     );
-    assert_eq!(folder.read("or-set-python/node.py"), "my work");
+    assert_eq!(dir.read("or-set-python/node.py"), "my work");
 
     assert!(
-        quipu(&folder, "check or-set-python/runtime --hint")
+        quipu(&dir, "check or-set-python/runtime --hint")
             .stdout
             .starts_with("Hint 1 of")
     );
     assert!(
-        quipu(&folder, "check or-set-python --hint")
+        quipu(&dir, "check or-set-python --hint")
             .stdout
             .contains("Hint 2 of")
     );
+
     assert!(
-        quipu(&folder, "new gosip --lang go")
+        quipu(&dir, "new gosip --lang go")
             .stderr
             .contains("did you mean `gossip`?")
     );
-    assert!(
-        quipu(&folder, "check")
-            .stderr
-            .contains("is not in a project")
-    );
-    let without_tools = command(&folder, "check or-set-python")
+    assert!(quipu(&dir, "check").stderr.contains("is not in a project"));
+
+    let without_tools = command(&dir, "check or-set-python")
         .env("PATH", "")
         .output()
         .unwrap();
@@ -70,23 +68,23 @@ fn new_changes_no_file_and_suggests_names() {
 
 #[test]
 fn hints_are_in_the_language_of_the_project() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     for (language, code) in [
         ("go", "map[string]int"),
         ("rust", "BTreeMap"),
         ("js", "Object.fromEntries"),
     ] {
         quipu(
-            &folder,
+            &dir,
             &format!("new shared-integer --lang {language} {language}"),
         );
         assert!(
-            !quipu(&folder, &format!("check {language} --hint"))
+            !quipu(&dir, &format!("check {language} --hint"))
                 .stdout
                 .contains(code)
         );
         assert!(
-            quipu(&folder, &format!("check {language} --hint"))
+            quipu(&dir, &format!("check {language} --hint"))
                 .stdout
                 .contains(code)
         );
@@ -96,54 +94,56 @@ fn hints_are_in_the_language_of_the_project() {
 #[test]
 #[ignore = "needs python3"]
 fn a_solved_exercise_is_recorded_and_leads_to_the_next() {
-    let folder = Folder::new();
-    quipu(&folder, "new 1 --lang python p");
+    let dir = TempDir::new();
+    quipu(&dir, "new 1 --lang python p");
     // An editor on Windows adds a byte order mark and carriage returns.
     let save = |name, text: &str| {
         fs::write(
-            folder.path(name),
+            dir.path(name),
             format!("\u{feff}{}", text.replace('\n', "\r\n")),
         )
         .unwrap();
     };
-    save("p/quipu.json", &folder.read("p/quipu.json"));
+
+    save("p/quipu.json", &dir.read("p/quipu.json"));
     save(
         "p/node.py",
-        &folder
-            .read("p/node.py")
+        &dir.read("p/node.py")
             .replace(r#""echo": """#, r#""echo": event["echo"]"#),
     );
 
-    let solved = quipu(&folder, "check p");
+    let solved = quipu(&dir, "check p");
     assert!(
         solved.code == Some(0) && solved.stdout.contains("1 of 14 challenges"),
         "{solved:?}"
     );
-    assert!(quipu(&folder, "new").stdout.contains("done  1 "));
-    assert_eq!(quipu(&folder, "check p --next").code, Some(0));
-    assert!(folder.path("challenge-2-python/node.py").exists());
+    assert!(quipu(&dir, "new").stdout.contains("done  1 "));
+    assert_eq!(quipu(&dir, "check p --next").code, Some(0));
+    assert!(dir.path("challenge-2-python/node.py").exists());
 }
 
 #[test]
 fn the_next_part_of_a_challenge_starts_with_the_learners_code() {
-    let folder = Folder::new();
-    quipu(&folder, "new 3a --lang go p");
-    fs::write(folder.path("p/main.go"), "my work").unwrap();
-    assert_eq!(quipu(&folder, "check p --next").code, Some(0));
-    assert_eq!(folder.read("challenge-3b-go/main.go"), "my work");
+    let dir = TempDir::new();
+    quipu(&dir, "new 3a --lang go p");
+    fs::write(dir.path("p/main.go"), "my work").unwrap();
+    assert_eq!(quipu(&dir, "check p --next").code, Some(0));
+    assert_eq!(dir.read("challenge-3b-go/main.go"), "my work");
 }
 
 #[test]
 #[ignore = "needs node"]
 fn watch_checks_again_after_a_save_by_renaming() {
-    let folder = Folder::new();
-    quipu(&folder, "new lost-update --lang js p");
-    fs::write(folder.path("p/node.js"), "first mistake").unwrap();
-    let mut watch = command(&folder, "check p --watch")
+    let dir = TempDir::new();
+    quipu(&dir, "new lost-update --lang js p");
+    fs::write(dir.path("p/node.js"), "first mistake").unwrap();
+
+    let mut watch = command(&dir, "check p --watch")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
+
     let (sender, lines) = mpsc::channel();
     let stdout = BufReader::new(watch.stdout.take().unwrap());
     std::thread::spawn(move || {
@@ -151,14 +151,15 @@ fn watch_checks_again_after_a_save_by_renaming() {
             .lines()
             .try_for_each(|line| sender.send(line.unwrap()))
     });
+
     let shows = |text| {
         std::iter::from_fn(|| lines.recv_timeout(Duration::from_mins(1)).ok())
             .any(|line| line == text)
     };
 
     let first = shows("first mistake");
-    fs::write(folder.path("p/draft"), "second mistake").unwrap();
-    fs::rename(folder.path("p/draft"), folder.path("p/node.js")).unwrap();
+    fs::write(dir.path("p/draft"), "second mistake").unwrap();
+    fs::rename(dir.path("p/draft"), dir.path("p/node.js")).unwrap();
     let second = shows("second mistake");
     watch.stdin.take().unwrap().write_all(b"q").unwrap();
     assert_eq!(
@@ -169,20 +170,20 @@ fn watch_checks_again_after_a_save_by_renaming() {
 
 #[test]
 #[ignore = "needs node"]
-fn a_program_that_cannot_start_gets_cause_and_cure() {
-    let folder = Folder::new();
-    quipu(&folder, "new lost-update --lang js p");
-    fs::write(folder.path("p/node.js"), "export function node() {}").unwrap();
-    let module = quipu(&folder, "check p --json").json();
+fn a_program_that_cannot_start_gets_a_cause_and_a_hint() {
+    let dir = TempDir::new();
+    quipu(&dir, "new lost-update --lang js p");
+    fs::write(dir.path("p/node.js"), "export function node() {}").unwrap();
+    let module = quipu(&dir, "check p --json").json();
     assert!(
         module["result"] == "does-not-build"
             && module["lines"].to_string().contains("plain script"),
         "{module}"
     );
 
-    fs::remove_file(folder.path("p/node.js")).unwrap();
+    fs::remove_file(dir.path("p/node.js")).unwrap();
     assert!(
-        quipu(&folder, "check p")
+        quipu(&dir, "check p")
             .stdout
             .contains("p/node.js is missing")
     );

@@ -1,4 +1,4 @@
-//! Runs that released versions saved. Every later release judges them and repeats them as then.
+//! Runs that released versions saved. Every later release checks and replays them with the same results.
 //!
 //! `tests/released/COMMIT` has a run of a program, and one that `quipu explore` shortened. A set never changes. This
 //! records the current program:
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
 
-use crate::{Folder, run};
+use crate::{TempDir, run};
 
 /// The files of a run that are kept. The others follow from them.
 const FILES: [&str; 3] = ["run.json", "history.jsonl", "results.json"];
@@ -29,23 +29,26 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn saved_runs_are_judged_and_repeated_as_then() {
+fn saved_runs_are_checked_and_replayed_with_their_recorded_results() {
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
         record();
     }
+
     let mut runs = 0;
     for set in fs::read_dir(sets()).unwrap().map(|set| set.unwrap().path()) {
         for name in ["failed", "program"] {
-            let folder = Folder::new();
-            copy(&set.join(name), &folder.path("run"));
-            let mut then: Json = serde_json::from_str(&folder.read("run/results.json")).unwrap();
-            correct(&mut then);
+            let dir = TempDir::new();
+            copy(&set.join(name), &dir.path("run"));
+            let mut recorded: Json = serde_json::from_str(&dir.read("run/results.json")).unwrap();
+            correct(&mut recorded);
+
             for command in ["analyze run --out again --json", "replay run --json"] {
-                let mut now = folder.quipu(command).json();
+                let mut current = dir.quipu(command).json();
                 // For a run in real time, `replay` prints the stored results as they are.
                 if name == "program" && command.starts_with("replay") {
-                    correct(&mut now);
+                    correct(&mut current);
                 }
+
                 for part in [
                     "valid?",
                     "workload",
@@ -55,17 +58,22 @@ fn saved_runs_are_judged_and_repeated_as_then() {
                     "faults",
                 ] {
                     assert_eq!(
-                        now[part],
-                        then[part],
+                        current[part],
+                        recorded[part],
                         "{part} of `{command}`: {}",
                         set.join(name).display()
                     );
                 }
+
                 // Later releases have more options.
-                for (option, value) in then["options"].as_object().unwrap() {
-                    assert_eq!(&now["options"][option], value, "{option} of `{command}`");
+                for (option, value) in recorded["options"].as_object().unwrap() {
+                    assert_eq!(
+                        &current["options"][option], value,
+                        "{option} of `{command}`"
+                    );
                 }
             }
+
             runs += 1;
         }
     }
@@ -86,25 +94,28 @@ fn correct(results: &mut Json) {
 }
 
 fn record() {
-    let folder = Folder::new();
-    let words = ["rev-parse", "--short=7", "HEAD"];
-    let commit = run("git", &words, Path::new(env!("CARGO_MANIFEST_DIR"))).stdout;
+    let dir = TempDir::new();
+    let args = ["rev-parse", "--short=7", "HEAD"];
+    let commit = run("git", &args, Path::new(env!("CARGO_MANIFEST_DIR"))).stdout;
     let set = sets().join(commit.trim());
     assert!(
         !set.exists(),
         "{} exists: a recorded set never changes",
         set.display()
     );
+
     let node = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../examples/nodes/swap_counter.py"
     );
-    fs::copy(node, folder.path("counter.py")).unwrap();
+    fs::copy(node, dir.path("counter.py")).unwrap();
+
     let load = "-w g-counter --node-count 2 --time-limit 1";
-    folder.quipu(&format!(
+    dir.quipu(&format!(
         "test --bin ./counter.py {load} --rate 10 --quiet-time 1 --out program"
     ));
-    folder.quipu(&format!("explore --node cas {load} --rate 60 --seeds 3000"));
-    copy(&folder.path("program"), &set.join("program"));
-    copy(&folder.path("store/g-counter/latest"), &set.join("failed"));
+    dir.quipu(&format!("explore --node cas {load} --rate 60 --seeds 3000"));
+
+    copy(&dir.path("program"), &set.join("program"));
+    copy(&dir.path("store/g-counter/latest"), &set.join("failed"));
 }

@@ -1,29 +1,31 @@
 //! `quipu search`: the table of all counters, one counterexample, and the JSON.
 
-use crate::Folder;
+use crate::TempDir;
 
 #[test]
 fn the_table_says_of_each_counter_what_is_claimed_of_it() {
-    let folder = Folder::new();
-    let ended = folder.quipu("search --operations 3");
-    assert_eq!(ended.code, Some(0), "{ended:?}");
+    let dir = TempDir::new();
+    let outcome = dir.quipu("search --operations 3");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
     assert!(
-        ended
+        outcome
             .stdout
             .starts_with("2 nodes, up to 3 client operations"),
-        "the bounds come first: {ended:?}"
+        "the bounds come first: {outcome:?}"
     );
+
     let row = |name: &str| {
-        ended
+        outcome
             .stdout
             .lines()
             .find(|line| line.contains(name))
             .unwrap()
     };
+
     assert_eq!(
         row("(chain)").matches("| right: all ").count(),
         2,
-        "{ended:?}"
+        "{outcome:?}"
     );
     for refuted in [
         "plain read |",
@@ -31,41 +33,44 @@ fn the_table_says_of_each_counter_what_is_claimed_of_it() {
         "constant written",
         "random 0..99",
     ] {
-        assert_eq!(row(refuted).matches("| wrong: ").count(), 2, "{ended:?}");
+        assert_eq!(row(refuted).matches("| wrong: ").count(), 2, "{outcome:?}");
     }
+
     for name in ["CAS loop, fresh value", "lock in the store |", "(slots)"] {
         assert!(
             row(name).contains("| wrong: 2 operations, ") && row(name).contains("| right: all "),
-            "{ended:?}"
+            "{outcome:?}"
         );
     }
 }
 
 #[test]
-fn a_counterexample_is_told_with_the_order_that_makes_it_lawful() {
-    let folder = Folder::new();
-    let ended = folder.quipu("search --node slots --store definition");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
+fn a_counterexample_is_shown_with_the_order_that_makes_it_legal() {
+    let dir = TempDir::new();
+    let outcome = dir.quipu("search --node slots --store definition");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
     for sentence in [
         "wrong        after 2 client operations, in 5 steps; nothing shorter is wrong",
         "  7. n0 answers c0: read_ok 0",
         "Result: the read, begun after every add was acknowledged, is wrong: n0 read 0; acceptable: 1.",
         "One order of the store's operations explains every answer:",
     ] {
-        assert!(ended.stdout.contains(sentence), "{ended:?}");
+        assert!(outcome.stdout.contains(sentence), "{outcome:?}");
     }
 }
 
 #[test]
 fn the_json_of_a_search_is_one_document() {
-    let folder = Folder::new();
-    let ended = folder.quipu("search --node cas --fence fresh --operations 2 --json");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    let document = ended.json();
+    let dir = TempDir::new();
+    let outcome = dir.quipu("search --node cas --fence fresh --operations 2 --json");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+
+    let document = outcome.json();
     assert_eq!(
         (&document["operations"], &document["lose"]),
         (&2.into(), &0.into())
     );
+
     let results = document["results"].as_array().unwrap();
     assert_eq!(results.len(), 2, "one for each store: {document}");
     assert_eq!(
@@ -81,9 +86,9 @@ fn the_json_of_a_search_is_one_document() {
 }
 
 #[test]
-fn more_states_than_allowed_are_no_verdict() {
-    let folder = Folder::new();
-    let ended = folder.quipu("search --node chain --store definition --states 1000");
-    assert_eq!(ended.code, Some(2), "{ended:?}");
-    assert!(ended.line("unknown").contains("--states"), "{ended:?}");
+fn more_states_than_allowed_give_no_verdict() {
+    let dir = TempDir::new();
+    let outcome = dir.quipu("search --node chain --store definition --states 1000");
+    assert_eq!(outcome.code, Some(2), "{outcome:?}");
+    assert!(outcome.line("unknown").contains("--states"), "{outcome:?}");
 }

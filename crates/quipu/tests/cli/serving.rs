@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::{Ended, Folder};
+use crate::{Outcome, TempDir};
 
 /// Counts with `INCRBY`. With the argument `forgetful`, it acknowledges every third change without making it, and with
 /// `full` it refuses these changes.
@@ -37,39 +37,40 @@ Server(("127.0.0.1", int(os.environ["QUIPU_PORT"])), Client).serve_forever()
 const LOAD: &str = "--rate 100 --time-limit 2 --nemesis-interval 0.5 --seed 1 --out run --json";
 
 /// Runs a test of the servers that `command` starts.
-fn tested(folder: &Folder, words: &str, command: &str) -> Ended {
-    fs::write(folder.path("counter.py"), COUNTER).unwrap();
-    let words = format!("test {words} {LOAD} --start");
-    let words: Vec<_> = words.split_whitespace().chain([command]).collect();
-    crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &folder.0)
+fn tested(dir: &TempDir, args: &str, command: &str) -> Outcome {
+    fs::write(dir.path("counter.py"), COUNTER).unwrap();
+    let args = format!("test {args} {LOAD} --start");
+    let args: Vec<_> = args.split_whitespace().chain([command]).collect();
+    crate::run(env!("CARGO_BIN_EXE_quipu"), &args, &dir.0)
 }
 
 #[test]
 fn three_sites_count_everything_while_links_are_cut_and_processes_killed() {
-    let ended = tested(
-        &Folder::new(),
+    let outcome = tested(
+        &TempDir::new(),
         "-w pn-counter --quiet-time 3 --nemesis partition,kill",
         "quipu serve",
     );
     // On a busy machine, the kills can leave so many adds undecided that the verdict is "unknown".
-    assert!(matches!(ended.code, Some(0 | 2)), "{ended:?}");
-    assert_eq!(ended.json()["mistakes"], serde_json::json!([]));
+    assert!(matches!(outcome.code, Some(0 | 2)), "{outcome:?}");
+    assert_eq!(outcome.json()["mistakes"], serde_json::json!([]));
 }
 
 #[test]
 fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
     for workload in ["queue", "lock"] {
-        let folder = Folder::new();
-        let ended = tested(
-            &folder,
+        let dir = TempDir::new();
+        let outcome = tested(
+            &dir,
             &format!("-w {workload} --node-count 2 --quiet-time 3 --strict"),
             "quipu serve",
         );
-        assert_eq!(ended.code, Some(0), "{ended:?}");
-        let again = folder.quipu("analyze run --json");
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+
+        let again = dir.quipu("analyze run --json");
         assert_eq!(
             again.json()["workload"],
-            ended.json()["workload"],
+            outcome.json()["workload"],
             "{again:?}"
         );
     }
@@ -79,46 +80,53 @@ fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
 fn a_script_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
     let test = |command: &str| {
         let load = "test -w queue --rate 100 --concurrency 3n --time-limit 13 --quiet-time 2 --out run --json";
-        let words: Vec<_> = load
+        let args: Vec<_> = load
             .split(' ')
             .chain(["--faults", "3:kill:n0", "--start", command])
             .collect();
-        crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &Folder::new().0)
+        crate::run(env!("CARGO_BIN_EXE_quipu"), &args, &TempDir::new().0)
     };
+
     let fixed = std::thread::spawn(move || test("quipu serve"));
     let elected = test("quipu serve --failover --consistency strong");
+
     // A valid verdict also needs the final reads of the dead site's clients.
     assert_eq!(elected.code, Some(0), "{elected:?}");
     let outage = &elected.json()["outage"];
     assert_eq!(outage["healthy-nodes"], serde_json::json!(["n1", "n2"]));
     assert_eq!(outage["recovered?"], true, "{elected:?}");
+
     let fixed = fixed.join().unwrap();
     assert_eq!(fixed.json()["outage"]["recovered?"], false, "{fixed:?}");
 }
 
 #[test]
 fn a_script_needs_servers_that_the_test_starts() {
-    let ended = Folder::new().quipu("test --faults 1:kill:n0");
-    assert_eq!((ended.code, &*ended.stdout), (Some(254), ""), "{ended:?}");
+    let outcome = TempDir::new().quipu("test --faults 1:kill:n0");
+    assert_eq!(
+        (outcome.code, &*outcome.stdout),
+        (Some(254), ""),
+        "{outcome:?}"
+    );
     assert!(
-        ended.stderr.contains("--faults requires --start"),
-        "{ended:?}"
+        outcome.stderr.contains("--faults requires --start"),
+        "{outcome:?}"
     );
 }
 
 /// Tests three sites at a distance and under faults, with two workloads that need a single order of operations.
-fn test_order(command: &str) -> [Ended; 2] {
+fn test_order(command: &str) -> [Outcome; 2] {
     // With this seed, the home is available for about half of the time.
     let load = "--rate 60 --concurrency 2n --time-limit 6 --quiet-time 0 --seed 8 --out run --json";
     let faults = "--latency 20 --nemesis partition,kill,pause --nemesis-interval 2";
+
     let test = |workload| {
-        let (words, folder) = (
-            format!("test -w {workload} {load} {faults} --start"),
-            Folder::new(),
-        );
-        let words: Vec<_> = words.split_whitespace().chain([command]).collect();
-        crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &folder.0)
+        let args = format!("test -w {workload} {load} {faults} --start");
+        let dir = TempDir::new();
+        let args: Vec<_> = args.split_whitespace().chain([command]).collect();
+        crate::run(env!("CARGO_BIN_EXE_quipu"), &args, &dir.0)
     };
+
     std::thread::scope(|scope| {
         let tests =
             ["lin-kv", "txn-list-append"].map(|workload| scope.spawn(move || test(workload)));
@@ -128,20 +136,20 @@ fn test_order(command: &str) -> [Ended; 2] {
 
 #[test]
 fn three_sites_in_strong_mode_are_linearizable() {
-    for ended in test_order("quipu serve --consistency strong") {
-        assert_eq!(ended.code, Some(0), "{ended:?}");
+    for outcome in test_order("quipu serve --consistency strong") {
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
         assert!(
-            ended.json()["stats"]["ok-count"].as_u64() >= Some(30),
-            "{ended:?}"
+            outcome.json()["stats"]["ok-count"].as_u64() >= Some(30),
+            "{outcome:?}"
         );
     }
 }
 
 #[test]
 fn three_sites_in_the_default_mode_are_not_linearizable() {
-    for ended in test_order("quipu serve") {
-        assert_eq!(ended.code, Some(1), "{ended:?}");
-        assert_eq!(ended.json()["workload"]["valid?"], false, "{ended:?}");
+    for outcome in test_order("quipu serve") {
+        assert_eq!(outcome.code, Some(1), "{outcome:?}");
+        assert_eq!(outcome.json()["workload"]["valid?"], false, "{outcome:?}");
     }
 }
 
@@ -150,8 +158,8 @@ fn three_sites_in_the_default_mode_are_not_linearizable() {
 fn a_server_that_forgets_acknowledged_changes_is_found_out() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
     let correct =
-        std::thread::spawn(move || tested(&Folder::new(), one, "python3 counter.py correct"));
-    let forgetful = tested(&Folder::new(), one, "python3 counter.py forgetful");
+        std::thread::spawn(move || tested(&TempDir::new(), one, "python3 counter.py correct"));
+    let forgetful = tested(&TempDir::new(), one, "python3 counter.py forgetful");
     assert_eq!(forgetful.code, Some(1), "{forgetful:?}");
     let correct = correct.join().unwrap();
     assert_eq!(correct.code, Some(0), "{correct:?}");
@@ -161,44 +169,52 @@ fn a_server_that_forgets_acknowledged_changes_is_found_out() {
 #[ignore = "needs python3"]
 fn a_refused_change_has_not_happened() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
-    let ended = tested(&Folder::new(), one, "python3 counter.py full");
-    let stats = &ended.json()["stats"];
+    let outcome = tested(&TempDir::new(), one, "python3 counter.py full");
+    let stats = &outcome.json()["stats"];
     assert_eq!(
-        (ended.code, &stats["info-count"]),
+        (outcome.code, &stats["info-count"]),
         (Some(0), &serde_json::json!(0)),
-        "{ended:?}"
+        "{outcome:?}"
     );
-    assert_ne!(stats["fail-count"], 0, "{ended:?}");
+    assert_ne!(stats["fail-count"], 0, "{outcome:?}");
 }
 
 #[test]
 fn servers_that_do_not_know_each_other_disagree() {
-    let folder = Folder::new();
-    let ended = tested(
-        &folder,
+    let dir = TempDir::new();
+    let outcome = tested(
+        &dir,
         "-w g-counter --node-count 2 --quiet-time 0",
         "unset QUIPU_PEER; quipu serve",
     );
-    assert_eq!(ended.code, Some(1), "{ended:?}");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
 }
 
 #[test]
-fn a_server_that_does_not_start_ends_the_test_with_its_last_words() {
-    let ended = tested(&Folder::new(), "-w g-counter", "echo no licence; exit 3");
-    assert_eq!((ended.code, &*ended.stdout), (Some(255), ""), "{ended:?}");
-    assert!(
-        ended.stderr.contains("n0 ended while it was starting"),
-        "{ended:?}"
+fn a_server_that_does_not_start_ends_the_test_with_its_last_output() {
+    let outcome = tested(&TempDir::new(), "-w g-counter", "echo no licence; exit 3");
+    assert_eq!(
+        (outcome.code, &*outcome.stdout),
+        (Some(255), ""),
+        "{outcome:?}"
     );
-    assert!(ended.stderr.contains("no licence"), "{ended:?}");
+    assert!(
+        outcome.stderr.contains("n0 ended while it was starting"),
+        "{outcome:?}"
+    );
+    assert!(outcome.stderr.contains("no licence"), "{outcome:?}");
 }
 
 #[test]
 fn an_unreachable_server_is_wrong_usage() {
-    let ended = Folder::new().quipu("test --redis 127.0.0.1:1");
-    assert_eq!((ended.code, &*ended.stdout), (Some(254), ""), "{ended:?}");
+    let outcome = TempDir::new().quipu("test --redis 127.0.0.1:1");
+    assert_eq!(
+        (outcome.code, &*outcome.stdout),
+        (Some(254), ""),
+        "{outcome:?}"
+    );
     assert!(
-        ended.stderr.contains("127.0.0.1:1 cannot be reached"),
-        "{ended:?}"
+        outcome.stderr.contains("127.0.0.1:1 cannot be reached"),
+        "{outcome:?}"
     );
 }

@@ -1,15 +1,15 @@
-//! Stored runs: judged again, listed, and their messages.
+//! Stored runs: checked again, listed, and their messages.
 
 use std::fs;
 use std::process::Command;
 
 use serde_json::Value as Json;
 
-use crate::Folder;
+use crate::TempDir;
 
 #[test]
-fn a_stored_run_is_judged_again_as_it_was() {
-    let folder = Folder::new();
+fn a_stored_run_is_checked_again_as_it_was() {
+    let dir = TempDir::new();
     let faults = "--node-count 3 --rate 50 --time-limit 5 --nemesis-interval 2 --strict";
     for (test, code) in [
         ("-w lin-kv --node stale-kv --nemesis partition --seed 1", 1),
@@ -23,11 +23,13 @@ fn a_stored_run_is_judged_again_as_it_was() {
         ),
         ("-w cart --nemesis partition,kill --seed 3", 0),
     ] {
-        let ran = folder.quipu(&format!("test {test} {faults} --json"));
+        let ran = dir.quipu(&format!("test {test} {faults} --json"));
         assert_eq!(ran.code, Some(code), "{ran:?}");
-        let again = folder.quipu("analyze store/latest --json");
+
+        let again = dir.quipu("analyze store/latest --json");
         assert_eq!(again.code, Some(code), "{again:?}");
-        let (ran, again) = (ran.json(), again.json());
+        let ran = ran.json();
+        let again = again.json();
         for part in [
             "valid?",
             "workload",
@@ -40,14 +42,15 @@ fn a_stored_run_is_judged_again_as_it_was() {
         ] {
             assert_eq!(again[part], ran[part], "{test}: {part}");
         }
+
         assert!(
-            folder
-                .read("store/latest/analysis/index.html")
+            dir.read("store/latest/analysis/index.html")
                 .contains("</html>")
         );
     }
+
     // The run itself must stay as it was.
-    let refused = folder.quipu("analyze store/latest --out store/cart/latest");
+    let refused = dir.quipu("analyze store/latest --out store/cart/latest");
     assert_eq!(refused.code, Some(254), "{refused:?}");
     assert!(
         refused.stderr.contains("is the run's own directory"),
@@ -56,24 +59,25 @@ fn a_stored_run_is_judged_again_as_it_was() {
 }
 
 #[test]
-fn a_history_of_maelstrom_is_judged_and_a_broken_one_explained() {
-    let folder = Folder::new();
+fn a_history_of_maelstrom_is_checked_and_a_broken_one_explained() {
+    let dir = TempDir::new();
     let events = r"{:type :invoke, :process 0, :f :generate, :time 1}
 {:type :ok, :process 0, :f :generate, :value 7, :time 2}
 {:type :invoke, :process 0, :f :generate, :time 3}
 {:type :ok, :process 0, :f :generate, :value 7, :time 4}";
-    fs::write(folder.path("history.edn"), events).unwrap();
-    let ended = folder.quipu("analyze history.edn");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert_eq!(ended.line("workload"), "1 duplicate id, e.g. 7 (2 times)");
+    fs::write(dir.path("history.edn"), events).unwrap();
+
+    let outcome = dir.quipu("analyze history.edn");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    assert_eq!(outcome.line("workload"), "1 duplicate id, e.g. 7 (2 times)");
     assert!(
-        ended
+        outcome
             .stdout
             .starts_with("Test of `history.edn` with the unique-ids workload\n"),
-        "{ended:?}"
+        "{outcome:?}"
     );
     assert!(
-        ended
+        outcome
             .stdout
             .lines()
             .last()
@@ -81,64 +85,67 @@ fn a_history_of_maelstrom_is_judged_and_a_broken_one_explained() {
             .starts_with("Analysis invalid!")
     );
 
-    fs::write(folder.path("history.edn"), format!("{events}\n{{:type")).unwrap();
-    let ended = folder.quipu("analyze history.edn");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
+    fs::write(dir.path("history.edn"), format!("{events}\n{{:type")).unwrap();
+    let outcome = dir.quipu("analyze history.edn");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert_eq!(
-        ended.stderr,
+        outcome.stderr,
         "warning: the history is truncated; skipping the incomplete line 5\n"
     );
 
-    fs::write(folder.path("history.edn"), format!("{events}\n{{:type]")).unwrap();
-    let ended = folder.quipu("analyze history.edn");
-    assert_eq!(ended.code, Some(254), "{ended:?}");
+    fs::write(dir.path("history.edn"), format!("{events}\n{{:type]")).unwrap();
+    let outcome = dir.quipu("analyze history.edn");
+    assert_eq!(outcome.code, Some(254), "{outcome:?}");
     assert_eq!(
-        ended.stderr,
+        outcome.stderr,
         "error: cannot analyze history.edn: line 5, column 7: `]` does not match\n"
     );
 }
 
 #[test]
 fn a_history_may_come_from_stdin() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let events = "0\t:invoke\t:txn\t[[:append 1 1]]\n0\t:ok\t:txn\t[[:append 1 1]]\n";
-    fs::write(folder.path("printed"), events).unwrap();
+    fs::write(dir.path("printed"), events).unwrap();
+
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    let stdin = fs::File::open(folder.path("printed")).unwrap();
+    let stdin = fs::File::open(dir.path("printed")).unwrap();
     let output = command
         .args(["analyze", "-"])
         .stdin(stdin)
-        .current_dir(&folder.0)
+        .current_dir(&dir.0)
         .output()
         .unwrap();
+
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let told = String::from_utf8(output.stdout).unwrap();
+    let stdout = String::from_utf8(output.stdout).unwrap();
     assert!(
-        told.starts_with("Test of `stdin` with the txn-list-append workload\n"),
-        "{told}"
+        stdout.starts_with("Test of `stdin` with the txn-list-append workload\n"),
+        "{stdout}"
     );
     assert!(
-        told.contains("\nmodel        strict-serializable (assumed, "),
-        "{told}"
+        stdout.contains("\nmodel        strict-serializable (assumed, "),
+        "{stdout}"
     );
-    assert!(folder.path("analysis/index.html").exists());
+    assert!(dir.path("analysis/index.html").exists());
 }
 
 #[test]
 fn the_store_lists_its_runs_and_links_to_the_newest() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     for test in [
         "-w echo --seed 1",
         "-w g-counter --seed 2",
         "-w echo --seed 3",
     ] {
         assert_eq!(
-            folder.quipu(&format!("test {test} --time-limit 1")).code,
+            dir.quipu(&format!("test {test} --time-limit 1")).code,
             Some(0)
         );
     }
+
     let link = |name: &str| {
-        fs::read_link(folder.path(name))
+        fs::read_link(dir.path(name))
             .unwrap()
             .to_str()
             .unwrap()
@@ -148,12 +155,13 @@ fn the_store_lists_its_runs_and_links_to_the_newest() {
     assert_eq!(link("store/current"), "echo/echo-3");
     assert_eq!(link("store/echo/latest"), "echo-3");
     assert_eq!(link("store/g-counter/latest"), "chain-2");
-    let page = folder.read("store/index.html");
-    let places = ["echo/echo-1", "echo/echo-3", "g-counter/chain-2"];
-    for place in places {
+
+    let page = dir.read("store/index.html");
+    let paths = ["echo/echo-1", "echo/echo-3", "g-counter/chain-2"];
+    for path in paths {
         assert!(
-            page.contains(&format!("href='{place}/index.html'")),
-            "{place}"
+            page.contains(&format!("href='{path}/index.html'")),
+            "{path}"
         );
     }
     assert!(page.contains("3 runs, 3 valid."));
@@ -161,16 +169,18 @@ fn the_store_lists_its_runs_and_links_to_the_newest() {
 
 #[test]
 fn every_message_is_recorded_with_its_fate() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let test = "test -w broadcast --node-count 3 --rate 50 --time-limit 5 --loss 0.2 --duplicate 0.2 --seed 1 --out run";
-    assert_eq!(folder.quipu(test).code, Some(0));
-    let results: Json = serde_json::from_str(&folder.read("run/results.json")).unwrap();
-    let messages = folder.read("run/messages.jsonl");
+    assert_eq!(dir.quipu(test).code, Some(0));
+
+    let results: Json = serde_json::from_str(&dir.read("run/results.json")).unwrap();
+    let messages = dir.read("run/messages.jsonl");
     let messages: Vec<Json> = messages
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
     assert_eq!(results["net"]["all"]["send-count"], messages.len());
+
     let of = |fate: &str| {
         messages
             .iter()
@@ -188,6 +198,7 @@ fn every_message_is_recorded_with_its_fate() {
             .all(|message| message["received"].as_array().unwrap().len() == 2)
     );
     assert!(!of("lost").is_empty() && !of("duplicated").is_empty() && !of("delivered").is_empty());
+
     let asked = messages
         .iter()
         .find(|message| message["body"]["type"] == "broadcast")
@@ -197,23 +208,25 @@ fn every_message_is_recorded_with_its_fate() {
 
 #[test]
 fn the_demonstration_passes_with_a_line_for_each_workload() {
-    let folder = Folder::new();
-    let ended = folder.quipu("demo");
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    let valid = ended
+    let dir = TempDir::new();
+    let outcome = dir.quipu("demo");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+
+    let valid = outcome
         .stdout
         .lines()
         .filter(|line| line.starts_with("valid "))
         .count();
-    assert!(valid >= 14, "{ended:?}");
+    assert!(valid >= 14, "{outcome:?}");
     assert!(
-        ended
+        outcome
             .stdout
             .contains(&format!("\n{valid} of {valid} workloads are valid: ")),
-        "{ended:?}"
+        "{outcome:?}"
     );
+
     assert_eq!(
-        fs::read_dir(&folder.0).unwrap().count(),
+        fs::read_dir(&dir.0).unwrap().count(),
         0,
         "it writes no files"
     );
@@ -222,12 +235,13 @@ fn the_demonstration_passes_with_a_line_for_each_workload() {
 /// Files of earlier versions lack newer options.
 #[test]
 fn a_saved_run_without_some_options_takes_their_defaults() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     assert_eq!(
-        folder.quipu("test --time-limit 1 --seed 4 --out run").code,
+        dir.quipu("test --time-limit 1 --seed 4 --out run").code,
         Some(0)
     );
-    let mut saved: Json = serde_json::from_str(&folder.read("run/run.json")).unwrap();
+
+    let mut saved: Json = serde_json::from_str(&dir.read("run/run.json")).unwrap();
     let options = saved["options"].as_object_mut().unwrap();
     let newer = [
         "key_count",
@@ -247,11 +261,12 @@ fn a_saved_run_without_some_options_takes_their_defaults() {
     {
         assert!(options.remove(name).is_some(), "{name}");
     }
-    fs::write(folder.path("old.json"), saved.to_string()).unwrap();
-    let ended = folder.quipu("replay old.json --out again");
-    assert_eq!(ended.code, Some(0), "{ended:?}");
+
+    fs::write(dir.path("old.json"), saved.to_string()).unwrap();
+    let outcome = dir.quipu("replay old.json --out again");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
     assert_eq!(
-        folder.read("again/history.jsonl"),
-        folder.read("run/history.jsonl")
+        dir.read("again/history.jsonl"),
+        dir.read("run/history.jsonl")
     );
 }

@@ -4,34 +4,35 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use crate::{Folder, run};
+use crate::{TempDir, run};
 
-/// Checks that the command ends with 254, prints `problem` on stderr, and does nothing else.
-fn refused(folder: &Folder, words: &str, problem: &str) {
-    let ended = folder.quipu(words);
-    assert_eq!(ended.code, Some(254), "quipu {words}: {ended:?}");
-    assert_eq!(ended.stdout, "", "quipu {words} printed results");
-    let first = ended.stderr.lines().next().unwrap_or_default();
+/// Checks that the command ends with 254, prints `error` on stderr, and does nothing else.
+fn refused(dir: &TempDir, args: &str, error: &str) {
+    let outcome = dir.quipu(args);
+    assert_eq!(outcome.code, Some(254), "quipu {args}: {outcome:?}");
+    assert_eq!(outcome.stdout, "", "quipu {args} printed results");
+
+    let first = outcome.stderr.lines().next().unwrap_or_default();
     assert!(
         first.starts_with("error: "),
-        "quipu {words}: {}",
-        ended.stderr
+        "quipu {args}: {}",
+        outcome.stderr
     );
     assert!(
-        ended.stderr.contains(problem),
-        "quipu {words}: `{problem}` is missing in {}",
-        ended.stderr
+        outcome.stderr.contains(error),
+        "quipu {args}: `{error}` is missing in {}",
+        outcome.stderr
     );
     assert!(
-        !folder.path("store").exists(),
-        "quipu {words} has written files"
+        !dir.path("store").exists(),
+        "quipu {args} has written files"
     );
 }
 
 #[test]
 fn options_that_cannot_work_are_refused() {
-    let folder = Folder::new();
-    for (words, problem) in [
+    let dir = TempDir::new();
+    for (args, error) in [
         ("test -w juggling", "'juggling'"),
         ("test --node-count 0", "--node-count: must be at least 1"),
         ("test --node-count -1", "-1 is not in"),
@@ -105,15 +106,15 @@ fn options_that_cannot_work_are_refused() {
         ("search --operations 1", "--operations"),
         ("juggle", "'juggle'"),
     ] {
-        refused(&folder, words, problem);
+        refused(&dir, args, error);
     }
 }
 
 #[cfg(feature = "server")]
 #[test]
 fn options_that_cannot_work_with_servers_are_refused() {
-    let folder = Folder::new();
-    for (words, problem) in [
+    let dir = TempDir::new();
+    for (args, error) in [
         ("test --redis localhost", "HOST:PORT"),
         ("test -w queue", "give `quipu test` --redis or --start"),
         (
@@ -138,14 +139,14 @@ fn options_that_cannot_work_with_servers_are_refused() {
             "servers support partition, kill and pause",
         ),
     ] {
-        refused(&folder, words, problem);
+        refused(&dir, args, error);
     }
 }
 
 #[test]
 fn nodes_that_do_not_fit_are_refused() {
-    let folder = Folder::new();
-    for (words, problem) in [
+    let dir = TempDir::new();
+    for (args, error) in [
         ("test --node nobody", "'nobody'"),
         (
             "test --node chain -w g-set",
@@ -158,60 +159,62 @@ fn nodes_that_do_not_fit_are_refused() {
         ("test --like-maelstrom", "--bin"),
         ("test -- argument", "--bin"),
     ] {
-        refused(&folder, words, problem);
+        refused(&dir, args, error);
     }
 }
 
 #[test]
 fn programs_that_cannot_be_started_are_refused() {
-    let folder = Folder::new();
-    fs::create_dir(folder.path("directory")).unwrap();
-    fs::write(folder.path("text"), "hello\n").unwrap();
+    let dir = TempDir::new();
+    fs::create_dir(dir.path("directory")).unwrap();
+    fs::write(dir.path("text"), "hello\n").unwrap();
     for (name, text) in [
         ("headless", "hello\n"),
         ("orphan", "#!/no/such/interpreter\n"),
     ] {
-        fs::write(folder.path(name), text).unwrap();
-        fs::set_permissions(folder.path(name), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::write(dir.path(name), text).unwrap();
+        fs::set_permissions(dir.path(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
+
     for command in ["test", "explore"] {
         refused(
-            &folder,
+            &dir,
             &format!("{command} --bin missing"),
             "program `missing` was not found in this directory or on the PATH",
         );
         refused(
-            &folder,
+            &dir,
             &format!("{command} --bin directory"),
             "`directory` is a directory",
         );
         refused(
-            &folder,
+            &dir,
             &format!("{command} --bin text"),
             "`text` is not executable (try: chmod +x text)",
         );
     }
-    let out = folder.path("out");
+
+    let out = dir.path("out");
     let out = out.display();
     refused(
-        &folder,
+        &dir,
         &format!("test --out {out} --bin headless"),
         "a script needs a first line",
     );
     refused(
-        &folder,
+        &dir,
         &format!("test --out {out} --bin orphan"),
         "the interpreter in its first line",
     );
 }
 
 #[test]
-fn a_folder_that_cannot_be_written_is_told_before_the_run() {
-    let folder = Folder::new();
-    fs::write(folder.path("file"), "").unwrap();
+fn a_directory_that_cannot_be_written_is_reported_before_the_run() {
+    let dir = TempDir::new();
+    fs::write(dir.path("file"), "").unwrap();
     for command in ["test", "explore --node cas --seeds 4", "replay --seed 1"] {
         refused(
-            &folder,
+            &dir,
             &format!("{command} --out file/below"),
             "cannot write to file/below",
         );
@@ -219,35 +222,36 @@ fn a_folder_that_cannot_be_written_is_told_before_the_run() {
 }
 
 #[test]
-fn an_exploration_without_failures_leaves_no_folder_behind() {
-    let folder = Folder::new();
-    let ended = folder.quipu("explore --node chain --seeds 2 --time-limit 1 --out new/below");
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert!(!folder.path("new").exists());
+fn an_exploration_without_failures_leaves_no_directory_behind() {
+    let dir = TempDir::new();
+    let outcome = dir.quipu("explore --node chain --seeds 2 --time-limit 1 --out new/below");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    assert!(!dir.path("new").exists());
 }
 
 #[test]
 fn saved_runs_that_make_no_sense_are_refused() {
-    let folder = Folder::new();
-    fs::create_dir(folder.path("empty")).unwrap();
-    fs::write(folder.path("garbage"), "hello").unwrap();
-    refused(&folder, "replay", "nothing to replay");
-    refused(&folder, "replay missing", "cannot replay missing");
+    let dir = TempDir::new();
+    fs::create_dir(dir.path("empty")).unwrap();
+    fs::write(dir.path("garbage"), "hello").unwrap();
+
+    refused(&dir, "replay", "nothing to replay");
+    refused(&dir, "replay missing", "cannot replay missing");
     refused(
-        &folder,
+        &dir,
         "replay empty",
         "cannot replay empty/run.json: the file does not exist",
     );
     refused(
-        &folder,
+        &dir,
         "replay garbage",
         "cannot replay garbage: expected value",
     );
 
-    let ended = folder.quipu("explore --node cas --seeds 20 --time-limit 5 --out shrunk");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    let saved = folder.read("shrunk/run.json");
-    for (from, to, problem) in [
+    let outcome = dir.quipu("explore --node cas --seeds 20 --time-limit 5 --out shrunk");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    let saved = dir.read("shrunk/run.json");
+    for (from, to, error) in [
         (
             r#""version": 1"#,
             r#""version": 99"#,
@@ -276,23 +280,24 @@ fn saved_runs_that_make_no_sense_are_refused() {
     ] {
         let edited = saved.replacen(from, to, 1);
         assert_ne!(edited, saved, "{from} is not in {saved}");
-        fs::write(folder.path("edited"), edited).unwrap();
-        refused(&folder, "replay edited", problem);
+        fs::write(dir.path("edited"), edited).unwrap();
+        refused(&dir, "replay edited", error);
     }
+
     refused(
-        &folder,
+        &dir,
         "replay shrunk --node gossip",
         "cannot be used with '--node",
     );
 }
 
 #[test]
-fn help_and_version_are_no_errors() {
-    let folder = Folder::new();
-    let version = folder.quipu("--version");
+fn help_and_version_are_not_errors() {
+    let dir = TempDir::new();
+    let version = dir.quipu("--version");
     assert_eq!(
         (version.code, &version.stdout),
-        (Some(0), &folder.quipu("-V").stdout)
+        (Some(0), &dir.quipu("-V").stdout)
     );
     assert!(
         version
@@ -307,19 +312,17 @@ fn help_and_version_are_no_errors() {
             .ends_with(&format!("storage format {})\n", quipu_server::FORMAT)),
         "{version:?}"
     );
+
     for command in ["", "test", "explore", "replay", "rates", "search", "node"] {
-        let ended = folder.quipu(&format!("{command} --help"));
-        assert_eq!(ended.code, Some(0));
+        let outcome = dir.quipu(&format!("{command} --help"));
+        assert_eq!(outcome.code, Some(0));
         assert!(
-            ended.stdout.contains("Examples:"),
+            outcome.stdout.contains("Examples:"),
             "quipu {command} --help shows no example"
         );
     }
-    let counter = run(
-        env!("CARGO_BIN_EXE_maelstrom-counter"),
-        &["--help"],
-        &folder.0,
-    );
+
+    let counter = run(env!("CARGO_BIN_EXE_maelstrom-counter"), &["--help"], &dir.0);
     assert_eq!(
         (counter.code, counter.stdout.contains("Examples:")),
         (Some(0), true)
@@ -346,13 +349,14 @@ fn the_overview_groups_the_commands_at_any_width() {
         }
         assert!(page.lines().all(|line| line.len() <= width), "{page}");
     }
-    refused(&Folder::new(), "serv", "'serve'");
+
+    refused(&TempDir::new(), "serv", "'serve'");
 }
 
 #[cfg(feature = "server")]
 #[test]
 fn every_flag_of_the_server_is_under_a_heading() {
-    let page = Folder::new().quipu("serve -h").stdout;
+    let page = TempDir::new().quipu("serve -h").stdout;
     let general = page
         .split("\n\n")
         .find(|section| section.starts_with("Options:"))
@@ -367,23 +371,11 @@ fn every_flag_of_the_server_is_under_a_heading() {
 #[cfg(feature = "server")]
 #[test]
 fn the_shared_log_has_two_names_in_a_configuration_file() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     for name in ["log", "shared-log"] {
-        fs::write(folder.path("quipu.conf"), format!("{name} nowhere\n")).unwrap();
-        refused(
-            &folder,
-            "serve --config quipu.conf",
-            "nats://HOST:PORT/NAME",
-        );
-        fs::write(
-            folder.path("quipu.conf"),
-            format!("{name}-credentials file\n"),
-        )
-        .unwrap();
-        refused(
-            &folder,
-            "serve --config quipu.conf",
-            "requires a shared log",
-        );
+        fs::write(dir.path("quipu.conf"), format!("{name} nowhere\n")).unwrap();
+        refused(&dir, "serve --config quipu.conf", "nats://HOST:PORT/NAME");
+        fs::write(dir.path("quipu.conf"), format!("{name}-credentials file\n")).unwrap();
+        refused(&dir, "serve --config quipu.conf", "requires a shared log");
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::{Ended, Folder};
+use crate::{Outcome, TempDir};
 
 /// A counter for one node with a thread per request. An add reads and writes the total under two separate locks.
 /// The macro `BEFORE_ADD` is a statement.
@@ -49,45 +49,50 @@ int main(void) {
 }
 "#;
 
-/// A folder with the program `counter`.
-fn compiled(before_add: &str) -> Folder {
-    let folder = Folder::new();
-    fs::write(folder.path("counter.c"), COUNTER).unwrap();
+/// Compiles [`COUNTER`], and returns the directory with the program `counter`.
+fn compiled(before_add: &str) -> TempDir {
+    let dir = TempDir::new();
+    fs::write(dir.path("counter.c"), COUNTER).unwrap();
+
     let define = format!("-DBEFORE_ADD={before_add}");
-    let ended = crate::run(
+    let outcome = crate::run(
         "cc",
         &["-pthread", "counter.c", "-o", "counter", &define],
-        &folder.0,
+        &dir.0,
     );
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    folder
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    dir
 }
 
-fn tested(folder: &Folder, step_timeout: u32) -> Ended {
+fn tested(dir: &TempDir, step_timeout: u32) -> Outcome {
     let options = format!("--node-count 1 --time-limit 3 --seed 1 --step-timeout {step_timeout}");
-    folder.quipu(&format!("test {options} --virtual --bin counter"))
+    dir.quipu(&format!("test {options} --virtual --bin counter"))
 }
 
 #[test]
 #[ignore = "needs cc"]
 fn a_race_between_native_threads_is_found_and_shrunk() {
-    let folder = compiled("usleep(5000)");
-    let ended = tested(&folder, 60);
-    assert_eq!(ended.code, Some(0), "one client causes no race: {ended:?}");
+    let dir = compiled("usleep(5000)");
+    let outcome = tested(&dir, 60);
+    assert_eq!(
+        outcome.code,
+        Some(0),
+        "one client causes no race: {outcome:?}"
+    );
 
     let options =
         "--node-count 1 --concurrency 4 --rate 400 --time-limit 1 --seeds 1 --shrink-runs 60";
-    let ended = folder.quipu(&format!("explore {options} --virtual --bin counter --json"));
-    assert_eq!(ended.code, Some(1), "{ended:?}");
+    let outcome = dir.quipu(&format!("explore {options} --virtual --bin counter --json"));
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
-        ended.json()["shortest"]["operations"].as_u64().unwrap() < 20,
-        "{ended:?}"
+        outcome.json()["shortest"]["operations"].as_u64().unwrap() < 20,
+        "{outcome:?}"
     );
 }
 
 #[test]
 #[ignore = "needs cc"]
-fn a_native_program_that_cannot_be_simulated_is_told_the_cause_and_the_way_to_real_time() {
+fn a_native_program_that_cannot_be_simulated_gets_the_cause_and_a_hint_to_use_real_time() {
     let cases = [
         ("for (;;) {}", 2, "a spin loop"),
         (
@@ -101,44 +106,48 @@ fn a_native_program_that_cannot_be_simulated_is_told_the_cause_and_the_way_to_re
             "more than 512 MiB of memory",
         ),
     ];
+
     for (code, step_timeout, cause) in cases {
-        let ended = tested(&compiled(code), step_timeout);
-        assert_eq!(ended.code, Some(255), "{ended:?}");
+        let outcome = tested(&compiled(code), step_timeout);
+        assert_eq!(outcome.code, Some(255), "{outcome:?}");
         assert!(
-            ended.stderr.contains(cause) && ended.stderr.contains("leave out --virtual"),
-            "{ended:?}"
+            outcome.stderr.contains(cause) && outcome.stderr.contains("leave out --virtual"),
+            "{outcome:?}"
         );
     }
 
     // Not every system has a static C library, so this program uses none.
-    let folder = Folder::new();
-    fs::write(folder.path("empty.c"), "void _start(void) {}").unwrap();
+    let dir = TempDir::new();
+    fs::write(dir.path("empty.c"), "void _start(void) {}").unwrap();
     crate::run(
         "cc",
         &["-static", "-nostdlib", "empty.c", "-o", "counter"],
-        &folder.0,
+        &dir.0,
     );
-    let ended = tested(&folder, 60);
-    assert_eq!(ended.code, Some(254), "{ended:?}");
+
+    let outcome = tested(&dir, 60);
+    assert_eq!(outcome.code, Some(254), "{outcome:?}");
     assert!(
-        ended.stderr.contains("linked statically") && ended.stderr.contains("leave out --virtual"),
-        "{ended:?}"
+        outcome.stderr.contains("linked statically")
+            && outcome.stderr.contains("leave out --virtual"),
+        "{outcome:?}"
     );
 }
 
 #[test]
 #[ignore = "needs cc"]
 fn a_missing_c_compiler_is_named() {
-    let folder = compiled("");
+    let dir = compiled("");
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command
         .args(["test", "--virtual", "--bin", "counter"])
-        .current_dir(&folder.0);
+        .current_dir(&dir.0);
     let output = command
-        .env("PATH", &folder.0)
-        .env("XDG_CACHE_HOME", &folder.0)
+        .env("PATH", &dir.0)
+        .env("XDG_CACHE_HOME", &dir.0)
         .output()
         .unwrap();
+
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(254), "{stderr}");
     assert!(

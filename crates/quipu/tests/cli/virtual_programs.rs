@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::{Ended, Folder};
+use crate::{Outcome, TempDir};
 
 /// A counter on `seq-kv` with plain reads, for one client. The first argument is Python code that runs before each add.
 const COUNTER: &str = r#"
@@ -36,14 +36,14 @@ for line in sys.stdin:
         ask("cas", to=total + request["body"]["delta"], create_if_not_exists=True, **{"from": total})
 "#;
 
-fn with_counter() -> Folder {
-    let folder = Folder::new();
-    fs::write(folder.path("counter.py"), COUNTER).unwrap();
-    folder
+fn with_counter() -> TempDir {
+    let dir = TempDir::new();
+    fs::write(dir.path("counter.py"), COUNTER).unwrap();
+    dir
 }
 
 /// Tests one node that runs `code` before each add.
-fn tested(code: &str) -> Ended {
+fn tested(code: &str) -> Outcome {
     // A short timeout could expire in the other cases, on a busy machine.
     let timeout = if code.starts_with("while") { 1 } else { 60 };
     let options = format!("--node-count 1 --time-limit 3 --seed 1 --step-timeout {timeout}");
@@ -55,39 +55,37 @@ fn tested(code: &str) -> Ended {
 #[test]
 #[ignore = "needs python3"]
 fn a_saved_run_with_faults_repeats_exactly_and_keeps_the_logs() {
-    let folder = with_counter();
+    let dir = with_counter();
     let options =
         "--node-count 1 --time-limit 9 --nemesis kill,pause --nemesis-interval 3 --seed 1";
-    let ended = folder.quipu(&format!(
+    let outcome = dir.quipu(&format!(
         "test {options} --virtual --bin counter.py --out run"
     ));
-    let log = folder.read("run/node-logs/n0.log");
+
+    let log = dir.read("run/node-logs/n0.log");
     assert!(
         log.matches("received init").count() > 1,
-        "the node must restart: {log}\n{ended:?}"
+        "the node must restart: {log}\n{outcome:?}"
     );
     assert!(
-        folder.read("run/history.jsonl").contains("pause"),
-        "{ended:?}"
+        dir.read("run/history.jsonl").contains("pause"),
+        "{outcome:?}"
     );
 
-    fs::write(folder.path("counter.py"), format!("{COUNTER}# changed")).unwrap();
-    fs::create_dir(folder.path("elsewhere")).unwrap();
-    let words = ["replay", "../run", "--out", "../again"];
-    let replayed = crate::run(
-        env!("CARGO_BIN_EXE_quipu"),
-        &words,
-        &folder.path("elsewhere"),
-    );
-    assert_eq!(replayed.code, ended.code, "{replayed:?}");
+    fs::write(dir.path("counter.py"), format!("{COUNTER}# changed")).unwrap();
+    fs::create_dir(dir.path("elsewhere")).unwrap();
+    let args = ["replay", "../run", "--out", "../again"];
+    let replayed = crate::run(env!("CARGO_BIN_EXE_quipu"), &args, &dir.path("elsewhere"));
+    assert_eq!(replayed.code, outcome.code, "{replayed:?}");
     assert!(
         replayed.stderr.contains("the program has changed"),
         "{replayed:?}"
     );
+
     for file in ["history.jsonl", "messages.jsonl", "node-logs/n0.log"] {
         assert_eq!(
-            folder.read(&format!("run/{file}")),
-            folder.read(&format!("again/{file}")),
+            dir.read(&format!("run/{file}")),
+            dir.read(&format!("again/{file}")),
             "{file}"
         );
     }
@@ -97,12 +95,13 @@ fn a_saved_run_with_faults_repeats_exactly_and_keeps_the_logs() {
 #[ignore = "needs python3"]
 fn explore_shrinks_a_failure_and_names_the_stale_read() {
     let options = "--node-count 2 --time-limit 1 --seq-kv adversary --seeds 2 --shrink-runs 4";
-    let ended = with_counter().quipu(&format!(
+    let outcome = with_counter().quipu(&format!(
         "explore {options} --virtual --bin counter.py --json"
     ));
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    let shortest = &ended.json()["shortest"];
-    assert!(shortest["operations"].as_u64().unwrap() < 20, "{ended:?}");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+
+    let shortest = &outcome.json()["shortest"];
+    assert!(shortest["operations"].as_u64().unwrap() < 20, "{outcome:?}");
     let cause = shortest["results"]["causes"][0]["sentence"]
         .as_str()
         .unwrap();
@@ -111,7 +110,7 @@ fn explore_shrinks_a_failure_and_names_the_stale_read() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_program_that_cannot_be_simulated_is_told_the_cause() {
+fn a_program_that_cannot_be_simulated_fails_with_the_cause() {
     let cases = [
         (
             "while True: pass",
@@ -130,18 +129,19 @@ fn a_program_that_cannot_be_simulated_is_told_the_cause() {
             "it reads the real clock",
         ),
     ];
+
     for (code, cause) in cases {
-        let ended = tested(code);
-        assert_eq!(ended.code, Some(255), "{ended:?}");
+        let outcome = tested(code);
+        assert_eq!(outcome.code, Some(255), "{outcome:?}");
         assert!(
-            ended
+            outcome
                 .stderr
                 .contains(&format!("n0 cannot run in virtual time: {cause}")),
-            "{ended:?}"
+            "{outcome:?}"
         );
         assert!(
-            ended.stderr.contains("to run it again: quipu test"),
-            "{ended:?}"
+            outcome.stderr.contains("to run it again: quipu test"),
+            "{outcome:?}"
         );
     }
 }
@@ -149,45 +149,46 @@ fn a_program_that_cannot_be_simulated_is_told_the_cause() {
 #[test]
 #[ignore = "needs python3"]
 fn mistakes_and_crashes_are_reported_as_in_real_time() {
-    let ended = tested("print('adding')");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
+    let outcome = tested("print('adding')");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
-        ended
+        outcome
             .line("mistake")
             .starts_with("n0 printed a line on stdout that is not a JSON object")
     );
 
-    let ended = tested("raise KeyError('sum')");
-    assert_eq!(ended.code, Some(255), "{ended:?}");
+    let outcome = tested("raise KeyError('sum')");
+    assert_eq!(outcome.code, Some(255), "{outcome:?}");
     assert!(
-        ended
+        outcome
             .line("mistake")
             .starts_with("n0 exited by itself: exit status: 1"),
-        "{ended:?}"
+        "{outcome:?}"
     );
-    assert!(ended.stdout.contains("KeyError: 'sum'"), "{ended:?}");
+    assert!(outcome.stdout.contains("KeyError: 'sum'"), "{outcome:?}");
 }
 
 #[cfg(feature = "server")]
 #[test]
 fn virtual_time_is_refused_for_servers_and_implied_for_built_in_nodes() {
-    let folder = Folder::new();
-    let ended = folder.quipu("test --virtual --start true");
-    assert_eq!(ended.code, Some(254), "{ended:?}");
+    let dir = TempDir::new();
+    let outcome = dir.quipu("test --virtual --start true");
+    assert_eq!(outcome.code, Some(254), "{outcome:?}");
     assert!(
-        ended.stderr.contains("servers run in real time"),
-        "{ended:?}"
+        outcome.stderr.contains("servers run in real time"),
+        "{outcome:?}"
     );
+
     assert_eq!(
-        folder.quipu("test --virtual -w echo --time-limit 1").code,
+        dir.quipu("test --virtual -w echo --time-limit 1").code,
         Some(0)
     );
 }
 
 #[test]
 fn explore_counts_the_runs_in_which_a_fault_occurred() {
-    let ended = Folder::new().quipu("explore -w echo --rate 1 --nemesis partition --seeds 20");
-    let line = ended.line("faults");
+    let outcome = TempDir::new().quipu("explore -w echo --rate 1 --nemesis partition --seeds 20");
+    let line = outcome.line("faults");
     assert!(
         line.starts_with("partition in 1") && line.ends_with("--strict guarantees a partition"),
         "{line}"
@@ -198,9 +199,9 @@ fn explore_counts_the_runs_in_which_a_fault_occurred() {
 #[test]
 fn a_stale_key_is_named_although_another_key_shows_the_sum() {
     let options = "--node-count 2 --rate 4 --time-limit 1 --seed 22 --seeds 1 --shrink-runs 200";
-    let ended = Folder::new().quipu(&format!("explore --node keys {options}"));
+    let outcome = TempDir::new().quipu(&format!("explore --node keys {options}"));
     assert!(
-        ended.line("cause").contains("Stale read: seq-kv "),
-        "{ended:?}"
+        outcome.line("cause").contains("Stale read: seq-kv "),
+        "{outcome:?}"
     );
 }

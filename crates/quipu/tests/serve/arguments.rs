@@ -47,13 +47,14 @@ const SKIPPED: [&str; 21] = [
 const MORE: &str = "SELECT 0\nSLOWLOG GET 1\nPUBSUB CHANNELS a\nWAIT 0 1\nMEMORY USAGE k SAMPLES 5\nREPLCONF listening-port 5";
 
 /// Returns the command with one mistake, in all ways.
-fn mutations(words: &[&str]) -> Vec<String> {
-    let line = words.join(" ");
+fn mutations(args: &[&str]) -> Vec<String> {
+    let line = args.join(" ");
     let mut all = vec![
         format!("{line} junk"),
-        format!("{line} {}", words[words.len() - 1]),
+        format!("{line} {}", args[args.len() - 1]),
     ];
-    for (at, word) in words.iter().enumerate().skip(1) {
+
+    for (index, word) in args.iter().enumerate().skip(1) {
         let numbers = if word.parse::<f64>().is_ok() {
             &NUMBERS[..]
         } else {
@@ -62,12 +63,13 @@ fn mutations(words: &[&str]) -> Vec<String> {
         for new in ["", "junk"].iter().chain(numbers) {
             all.push(format!(
                 "{} {} {}",
-                words[..at].join(" "),
+                args[..index].join(" "),
                 new.replace('N', word),
-                words[at + 1..].join(" ")
+                args[index + 1..].join(" ")
             ));
         }
     }
+
     all
 }
 
@@ -87,33 +89,40 @@ fn failures(client: &mut Client, commands: &[String]) -> Vec<bool> {
 #[test]
 #[ignore = "needs redis-server"]
 fn nothing_is_accepted_that_redis_refuses() {
-    let (redis, site) = (Redis::start(), Site::start("paris", ""));
+    let redis = Redis::start();
+    let site = Site::start("paris", "");
+
     let files =
         fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();
     let mut scripts: Vec<String> = files
         .map(|file| fs::read_to_string(file.unwrap().path()).unwrap())
         .collect();
     scripts.sort_unstable();
-    let (mut shapes, mut accepted, mut refused) = (BTreeSet::new(), Vec::new(), 0);
+
+    let mut shapes = BTreeSet::new();
+    let mut accepted = Vec::new();
+    let mut refused = 0;
     for script in scripts.iter().map(String::as_str).chain([MORE]) {
         let mut commands = vec!["FLUSHALL".to_owned()];
         for line in script.lines().map(|line| line.trim_start_matches('~')) {
-            let words: Vec<&str> = line.split(' ').collect();
+            let args: Vec<&str> = line.split(' ').collect();
             if line.is_empty()
                 || line.contains(['#', '"', '\''])
-                || SKIPPED.contains(&&*words[0].to_uppercase())
+                || SKIPPED.contains(&&*args[0].to_uppercase())
             {
                 continue;
             }
+
             let is_option = |word: &&str| word.bytes().all(|byte| byte.is_ascii_uppercase());
             if shapes.insert((
-                words.len(),
-                words.iter().copied().filter(is_option).collect::<Vec<_>>(),
+                args.len(),
+                args.iter().copied().filter(is_option).collect::<Vec<_>>(),
             )) {
-                commands.extend(mutations(&words));
+                commands.extend(mutations(&args));
             }
             commands.push(line.to_owned());
         }
+
         let theirs = failures(&mut Client::connect(redis.port), &commands);
         let ours = failures(&mut site.client(), &commands);
         refused += theirs.iter().filter(|fails| **fails).count();
@@ -124,6 +133,7 @@ fn nothing_is_accepted_that_redis_refuses() {
             .filter(|((_, theirs), ours)| *theirs && !ours);
         accepted.extend(differing.map(|((command, _), _)| command));
     }
+
     assert!(refused > 5000, "only {refused} commands are malformed");
     assert!(accepted.is_empty(), "{accepted:#?}");
 }

@@ -8,10 +8,10 @@ use crate::Site;
 use crate::client::Client;
 use crate::proxy::Proxy;
 
-/// The reply if nothing has come.
+/// The reply of a blocking command that has timed out.
 const NOTHING: &str = "*-1";
 
-/// Sends a command whose reply comes later, and waits until the home has as many waiting clients as then.
+/// Sends a command whose reply comes later, and waits until the home has `waiting` waiting clients.
 fn begin(site: &Site, line: &str, home: &Site, waiting: usize) -> Client {
     let mut client = site.client();
     client.send(format!("{line}\r\n").as_bytes());
@@ -36,6 +36,7 @@ fn waiting_clients_of_all_sites_are_served_in_the_order_in_which_they_came() {
         begin(&tokyo, "BLMPOP 0 1 jobs LEFT COUNT 5", &paris, 4),
         begin(&paris, "BZPOPMIN scores 0", &paris, 5),
     ];
+
     let mut client = tokyo.client();
     assert!(client.call("INFO clients").contains("blocked_clients:3\\r"));
     client.expect(&[("RPUSH jobs a b c d e", ":5"), ("ZADD scores 7 x", ":1")]);
@@ -50,6 +51,7 @@ fn waiting_clients_of_all_sites_are_served_in_the_order_in_which_they_came() {
             "*[\"scores\" \"x\" \"7\"]"
         ]
     );
+
     for site in [&paris, &tokyo] {
         let mut client = site.client();
         client.until("EXISTS jobs scores", |reply| reply == ":0");
@@ -83,6 +85,7 @@ fn a_client_that_has_gone_or_waits_no_longer_takes_nothing() {
             );
             until_waiting(&paris, 0);
         }
+
         client.expect(&[("RPUSH jobs a", ":1")]);
         // The home knows the element by now.
         assert_eq!(client.call("LPOP jobs"), "\"a\"");
@@ -90,20 +93,24 @@ fn a_client_that_has_gone_or_waits_no_longer_takes_nothing() {
 }
 
 #[test]
-fn keyspace_events_tell_what_waiting_clients_have_taken() {
+fn keyspace_events_report_what_waiting_clients_have_taken() {
     let paris = Site::start("paris", "");
-    let (mut client, mut subscriber) = (paris.client(), paris.client());
+    let mut client = paris.client();
+    let mut subscriber = paris.client();
     client.call("CONFIG SET notify-keyspace-events Elg");
     subscriber.call("PSUBSCRIBE __keyevent*");
+
     let mut waiting = [
         begin(&paris, "BRPOP a 0", &paris, 1),
         begin(&paris, "BLMOVE a b LEFT RIGHT 0", &paris, 2),
     ];
+
     client.expect(&[("RPUSH a 1 2", ":2")]);
     assert_eq!(
         waiting.each_mut().map(Client::reply),
         ["*[\"a\" \"2\"]", "\"1\""]
     );
+
     let mut event = || {
         let event = subscriber.reply();
         event.rsplit_once("__:").unwrap().1.replace(['"', ']'], "")
@@ -118,11 +125,14 @@ fn keyspace_events_tell_what_waiting_clients_have_taken() {
 #[test]
 fn each_element_has_one_receiver() {
     let paris = Site::start("paris", "");
-    let (tokyo, oslo) = (Site::join("tokyo", &paris), Site::join("oslo", &paris));
+    let tokyo = Site::join("tokyo", &paris);
+    let oslo = Site::join("oslo", &paris);
     let sites = [&paris, &tokyo, &oslo];
+
     let taken: Vec<String> = std::thread::scope(|scope| {
         let take = |site: &Site, name: &str| {
-            let (mut client, line) = (site.client(), format!("{name} jobs 2"));
+            let mut client = site.client();
+            let line = format!("{name} jobs 2");
             std::iter::from_fn(|| Some(client.call(&line)).filter(|job| job != NOTHING))
                 .collect::<Vec<_>>()
         };
@@ -130,18 +140,22 @@ fn each_element_has_one_receiver() {
             .into_iter()
             .flat_map(|site| ["BLPOP", "BRPOP"].map(|name| scope.spawn(move || take(site, name))))
             .collect();
+
         for site in sites {
             scope.spawn(move || {
                 let mut client = site.client();
-                (0..100)
-                    .for_each(|job| _ = client.call(&format!("LPUSH jobs {}-{job}", site.name)));
+                for job in 0..100 {
+                    client.call(&format!("LPUSH jobs {}-{job}", site.name));
+                }
             });
         }
+
         workers
             .into_iter()
             .flat_map(|worker| worker.join().unwrap())
             .collect()
     });
+
     assert_eq!(
         (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
         (300, 300)
@@ -152,17 +166,20 @@ fn each_element_has_one_receiver() {
 fn clients_wait_while_the_home_cannot_be_reached() {
     let proxy = Proxy::start();
     let paris = Site::start("paris", &format!("--announce 127.0.0.1:{}", proxy.port));
-    proxy.lead_to(paris.port);
+    proxy.set_target(paris.port);
     // Paris must not reach tokyo past the proxy.
     let tokyo = Site::start(
         "tokyo",
         &format!("--announce 127.0.0.1:0 --peer 127.0.0.1:{}", proxy.port),
     );
+
     let mut client = tokyo.client();
     client.until("EXISTS k", |reply| reply.starts_with(':'));
+
     let mut early = begin(&tokyo, "BLPOP jobs 0", &paris, 1);
     proxy.cut();
     client.until("INFO replication", |info| !info.contains("link=up"));
+
     let mut late = tokyo.client();
     late.send(b"BRPOP jobs 0\r\n");
     client.expect(&[("BLPOP jobs 0.05", NOTHING), ("RPUSH jobs a b", ":2")]);
@@ -171,6 +188,7 @@ fn clients_wait_while_the_home_cannot_be_reached() {
             .call("LPOP jobs")
             .starts_with("-LOADING paris decides")
     );
+
     proxy.heal();
     let mut taken = [early.reply(), late.reply()];
     taken.sort_unstable();
@@ -181,11 +199,13 @@ fn clients_wait_while_the_home_cannot_be_reached() {
 fn info_shows_each_queue_with_its_home_and_length() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
-    let (mut client, mut waiting) = (tokyo.client(), tokyo.client());
+    let mut client = tokyo.client();
+    let mut waiting = tokyo.client();
     client.expect(&[
         ("RPUSH jobs a b c", ":3"),
         ("BLPOP jobs 0", "*[\"jobs\" \"a\"]"),
     ]);
+
     waiting.send(b"BZPOPMIN a,b 0\r\n");
     let lines = "queue0:home=paris,db=0,key=jobs,length=2,waiting_clients=0\\r\\n\
                  queue1:home=paris,db=0,key=a%2Cb,length=0,waiting_clients=1\\r\\n";
@@ -200,6 +220,7 @@ fn swapdb_wakes_the_clients_of_all_sites() {
         begin(&tokyo, "BLPOP jobs 0", &paris, 1),
         begin(&paris, "BLPOP jobs 0", &paris, 2),
     ];
+
     tokyo.client().expect(&[
         ("SELECT 1", "+OK"),
         ("RPUSH jobs a b", ":2"),
@@ -215,6 +236,7 @@ fn swapdb_wakes_the_clients_of_all_sites() {
 fn a_forwarded_reply_has_the_output_limit_and_loses_no_element() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
+
     let limit = (
         "CONFIG SET client-output-buffer-limit \"normal 10kb 0 0\"",
         "+OK",
@@ -225,9 +247,11 @@ fn a_forwarded_reply_has_the_output_limit_and_loses_no_element() {
         ("QUIPU.HOME big: paris", "+OK"),
         ("SETRANGE big:k 8000 x", ":8001"),
     ]);
+
     tokyo.client().until("MGET big:k big:k", |reply| {
         reply.starts_with("-ERR the reply is too large")
     });
+
     tokyo
         .client()
         .expect(&[limit, (&format!("RPUSH jobs {job}"), ":1")]);
@@ -249,12 +273,15 @@ fn a_forwarded_reply_has_the_output_limit_and_loses_no_element() {
 fn a_home_with_a_full_disk_hands_out_no_element() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
+
     let mut workers: Vec<Client> = (1..=5)
         .map(|count| begin(&paris, "BLPOP jobs 0", &paris, count))
         .collect();
+
     paris.limit_files("0");
     tokyo.client().expect(&[("RPUSH jobs a a a a a", ":5")]);
     paris.until_reported("the write-ahead log cannot be written");
+
     let clients = paris.client().call("CLIENT LIST");
     let is_served = |line: &&str| {
         line.contains("cmd=blpop") && line.contains(" omem=0 ") && !line.contains("flags=b")
@@ -264,6 +291,7 @@ fn a_home_with_a_full_disk_hands_out_no_element() {
         0,
         "{clients}"
     );
+
     paris.limit_files("unlimited");
     for worker in &mut workers {
         assert_eq!(worker.reply(), "*[\"jobs\" \"a\"]");

@@ -32,12 +32,14 @@ fn a_reply_beyond_the_hard_limit_disconnects_its_client_alone() {
         "CONFIG SET client-output-buffer-limit \"normal 3mb 0 0\"",
         "+OK",
     )]);
+
     let mut client = site.client();
     client.send(format!("PING\r\n{}SET after 1\r\n", mget(4)).as_bytes());
     assert_eq!(client.rest(), "+PONG\\r\\n");
     site.until_reported("after `mget`: its output exceeds client-output-buffer-limit");
     assert_eq!(site.info("client_output_buffer_limit_disconnections"), 1);
     assert_eq!(site.metric("quipu_output_limit_disconnections_total"), 1);
+
     // The limit is on waiting replies, not on their sum.
     assert_eq!(other.pipeline(&vec!["GET big".to_owned(); 5]).len(), 5);
     other.expect(&[("EXISTS after", ":0")]);
@@ -58,6 +60,7 @@ fn a_transaction_completes_although_its_reply_is_too_large() {
         (mget(4).trim(), "+QUEUED"),
         ("INCR n", "+QUEUED"),
     ]);
+
     client.send(b"EXEC\r\n");
     assert_eq!(client.rest(), "");
     site.client().expect(&[("GET n", "\"2\"")]);
@@ -89,9 +92,11 @@ fn the_largest_clients_are_evicted_when_all_exceed_their_budget() {
     small.expect(&[("CONFIG SET maxmemory-clients 45mb", "+OK")]);
     let [mut protected, mut larger, mut smaller] = [(); 3].map(|()| site.client());
     protected.expect(&[("CLIENT NO-EVICT ON", "+OK")]);
+
     for (client, megabytes) in [(&mut protected, 50), (&mut larger, 30), (&mut smaller, 20)] {
         client.send(mget(megabytes).as_bytes());
     }
+
     site.until_reported("all clients exceed maxmemory-clients");
     let list = small.call("CLIENT LIST");
     assert!(
@@ -107,6 +112,7 @@ fn input_transactions_and_subscriptions_count_against_the_budget() {
     let site = Site::start("paris", "");
     site.client()
         .expect(&[("CONFIG SET maxmemory-clients 1mb", "+OK")]);
+
     let name = "x".repeat(60_000);
     let each = |command: &str| {
         (0..20)
@@ -115,6 +121,7 @@ fn input_transactions_and_subscriptions_count_against_the_budget() {
             .concat()
     };
     let unfinished = format!("*2\r\n$4\r\nECHO\r\n$9000000\r\n{}", name.repeat(20));
+
     for (count, input) in (1..).zip([
         unfinished,
         format!("MULTI\r\n{}", each("GET")),
@@ -172,6 +179,7 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
             .to_owned(),
     ] {
         let (site, mut client) = site_with_a_large_value("--maxmemory 20mb");
+
         client.send(format!("{input}ECHO end\r\n").as_bytes());
         while client.reply() != "\"end\"" {}
         assert!(site.info("master_repl_offset") > 150 << 20);
@@ -192,6 +200,7 @@ fn evicted_clients_free_their_memory_before_others_run() {
         ("CONFIG SET maxmemory-clients 50mb", "+OK"),
         ("CLIENT PAUSE 300", "+OK"),
     ]);
+
     let mut readers: Vec<Client> = (0..40).map(|_| site.client()).collect();
     for reader in &mut readers {
         reader.send(mget(20).as_bytes());
@@ -209,11 +218,13 @@ fn a_transaction_cannot_exceed_maxmemory_by_far() {
         let tokyo = is_forwarded.then(|| Site::join("tokyo", &paris));
         let mut client = tokyo.as_ref().unwrap_or(&paris).client();
         client.until("LPOP none", |reply| reply == "$-1");
+
         // The pop sends the transaction to the home. On a busy machine its reply can be a timeout, so the keys are checked.
         let writes: Vec<_> = (0..8)
             .map(|key| format!("SETRANGE {key} 50000000 x\r\n"))
             .collect();
         client.send(format!("MULTI\r\nLPOP none\r\n{}EXEC\r\n", writes.concat()).as_bytes());
+
         let mut reader = paris.client();
         reader.until("EXISTS 0", |reply| reply == ":1");
         reader.expect(&[("EXISTS 7", ":0")]);
@@ -223,17 +234,20 @@ fn a_transaction_cannot_exceed_maxmemory_by_far() {
 #[test]
 fn names_and_tracked_keys_take_little_memory() {
     let site = Site::start("paris", "--maxmemory 8mb");
-    let (mut client, long) = (site.client(), "x".repeat(60_000));
+    let mut client = site.client();
+    let long = "x".repeat(60_000);
     client.expect(&[(
         &format!("CLIENT SETNAME {long}"),
         "-ERR Client names cannot be longer than 4096 bytes.",
     )]);
+
     assert!(
         client
             .call(&format!("AUTH {long} wrong"))
             .starts_with("-WRONGPASS")
     );
     assert!(client.call("ACL LOG").len() < 6000);
+
     client.expect(&[("CLIENT TRACKING ON", "+OK")]);
     client.pipeline(
         &(0..100)
@@ -241,6 +255,7 @@ fn names_and_tracked_keys_take_little_memory() {
             .collect::<Vec<_>>(),
     );
     assert_eq!(site.info("tracking_total_keys"), 17);
+
     let mut follower = site.client();
     follower.expect(&[(&format!("CLIENT TRACKING ON BCAST PREFIX {long}"), "+OK")]);
     assert!(site.info("mem_clients_normal") > 60_000);

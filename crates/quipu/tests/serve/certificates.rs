@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::process::Process;
-use crate::settings::refusal;
+use crate::settings::startup_error;
 use crate::tls::certificates;
 use crate::{TempDir, free_ports};
 
@@ -59,20 +59,22 @@ fn an_unusable_file_is_named_with_the_cause() {
         ("pkey -in client.key", "does not belong to the key"),
     ] {
         assert!(openssl(&dir, &format!("{make} -out bad.key")), "{make}");
-        let refusal = refusal(&dir, "--tls-cert-file v1.crt --tls-key-file bad.key");
+        let error = startup_error(&dir, "--tls-cert-file v1.crt --tls-key-file bad.key");
         assert!(
-            refusal.contains(cause) && refusal.contains("bad.key"),
-            "{make}: {refusal}"
+            error.contains(cause) && error.contains("bad.key"),
+            "{make}: {error}"
         );
     }
+
     let links = "--tls-cert-file v1.crt --tls-key-file server.key --tls-ca-cert-file ca.crt --tls-cluster yes";
-    assert!(refusal(&dir, links).contains("version 1"));
+    assert!(startup_error(&dir, links).contains("version 1"));
 }
 
 #[test]
 #[ignore = "needs openssl"]
 fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
-    let (dir, port) = (prepare(), free_ports());
+    let dir = prepare();
+    let port = free_ports();
     let read = |name: &str| {
         fs::read_to_string(dir.0.join(name))
             .unwrap()
@@ -83,11 +85,13 @@ fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
         format!("\u{feff}{}\u{feff}{}", read("v1.crt"), read("server.key")),
     )
     .unwrap();
+
     fs::create_dir(dir.0.join("trusted")).unwrap();
     fs::write(dir.0.join("trusted/1.0"), read("ca.crt")).unwrap();
     let options = "--tls-cert-file all.pem --tls-key-file all.pem --tls-ca-cert-dir trusted --tls-protocols TLSv1.3";
     let mut site = Process::serve(&dir, &format!("--port {port} {options}"));
     site.client(port);
+
     let connect = |more: &str| {
         openssl(
             &dir,
@@ -96,6 +100,7 @@ fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
             ),
         )
     };
+
     assert!(connect("-cert client.crt -key client.key"));
     assert!(!connect("-cert client.crt -key client.key -tls1_2"));
     for (identity, cause) in [
@@ -105,6 +110,7 @@ fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
         connect(identity);
         site.until_reported(cause);
     }
+
     let (_, output) = Process::run(
         &dir,
         &format!("members --server 127.0.0.1:{port} --cacert ca.crt"),

@@ -75,7 +75,7 @@ impl Client {
         self.stream.get_mut().write_all(bytes).unwrap();
     }
 
-    /// Returns the next reply or message as text: the mark of its type and its content, with strings in quotes.
+    /// Returns the next reply or message as text: its type byte and its content, with strings in quotes.
     pub(crate) fn reply(&mut self) -> String {
         self.try_reply().unwrap()
     }
@@ -84,12 +84,13 @@ impl Client {
         let mut line = String::new();
         self.stream.read_line(&mut line)?;
         let line = line.strip_suffix("\r\n").ok_or(ErrorKind::UnexpectedEof)?;
-        let mark = line.chars().next().ok_or(ErrorKind::InvalidData)?;
-        Ok(match (mark, line[1..].parse::<i64>()) {
+        let type_byte = line.chars().next().ok_or(ErrorKind::InvalidData)?;
+
+        Ok(match (type_byte, line[1..].parse::<i64>()) {
             ('$' | '*', Ok(-1)) => line.to_owned(),
             ('$' | '=', Ok(length)) => format!("\"{}\"", self.bytes(length)?.escape_ascii()),
-            ('*' | '~' | '>', Ok(length)) => self.list(mark, length)?,
-            ('%', Ok(pairs)) => self.list(mark, 2 * pairs)?,
+            ('*' | '~' | '>', Ok(length)) => self.list(type_byte, length)?,
+            ('%', Ok(pairs)) => self.list(type_byte, 2 * pairs)?,
             _ => line.to_owned(),
         })
     }
@@ -101,11 +102,11 @@ impl Client {
         Ok(bytes)
     }
 
-    fn list(&mut self, mark: char, length: i64) -> io::Result<String> {
+    fn list(&mut self, type_byte: char, length: i64) -> io::Result<String> {
         let parts = (0..length)
             .map(|_| self.try_reply())
             .collect::<Result<Vec<_>, _>>()?;
-        Ok(format!("{mark}[{}]", parts.join(" ")))
+        Ok(format!("{type_byte}[{}]", parts.join(" ")))
     }
 
     /// Waits until the server closes the connection, and returns what it sent before.

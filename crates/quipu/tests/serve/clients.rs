@@ -5,40 +5,44 @@ use crate::Site;
 #[test]
 fn a_pause_holds_up_writes_until_it_ends() {
     let site = Site::start("paris", "");
-    let (mut boss, mut worker) = (site.client(), site.client());
+    let mut admin = site.client();
+    let mut worker = site.client();
     worker.expect(&[("MULTI", "+OK"), ("SET k v", "+QUEUED")]);
-    boss.expect(&[("CLIENT PAUSE 1000000 WRITE", "+OK")]);
+    admin.expect(&[("CLIENT PAUSE 1000000 WRITE", "+OK")]);
     worker.send(b"EXEC\r\nGET k\r\n");
-    boss.expect(&[
+    admin.expect(&[
         ("GET k", "$-1"),
         ("CLIENT PAUSE 1 ALL", "+OK"),
         ("CLIENT UNPAUSE", "+OK"),
     ]);
     assert_eq!([worker.reply(), worker.reply()], ["*[+OK]", "\"v\""]);
-    boss.expect(&[("CLIENT PAUSE 50", "+OK"), ("GET k", "\"v\"")]);
+    admin.expect(&[("CLIENT PAUSE 50", "+OK"), ("GET k", "\"v\"")]);
 }
 
 #[test]
 fn a_client_that_waits_for_sites_can_be_released() {
     let site = Site::start("paris", "");
-    let (mut boss, mut worker) = (site.client(), site.client());
+    let mut admin = site.client();
+    let mut worker = site.client();
     let id = worker.call("CLIENT ID").replace(':', "");
     let release = format!("CLIENT UNBLOCK {id}");
-    boss.expect(&[(&release, ":0")]);
+    admin.expect(&[(&release, ":0")]);
+
     for (reason, reply) in [
         ("", ":0"),
         (" ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK"),
     ] {
         worker.send(b"WAIT 1 0\r\n");
-        boss.until(&format!("CLIENT LIST ID {id}"), |list| {
+        admin.until(&format!("CLIENT LIST ID {id}"), |list| {
             list.contains(" flags=b ")
         });
-        boss.expect(&[
+        admin.expect(&[
             (&format!("{release}{reason}"), ":1"),
             (&format!("{release}{reason}"), ":0"),
         ]);
         assert_eq!(worker.reply(), reply);
     }
+
     worker.expect(&[("WAIT 1 1", ":0")]);
 }
 
@@ -47,26 +51,31 @@ fn a_command_that_a_running_script_refuses_ends_the_transaction() {
     const BUSY: &str =
         "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.";
     let site = Site::start("paris", "");
-    let (mut boss, mut worker, mut late) = (site.client(), site.client(), site.client());
-    boss.expect(&[("CONFIG SET lua-time-limit 1", "+OK")]);
+    let mut admin = site.client();
+    let mut worker = site.client();
+    let mut late = site.client();
+    admin.expect(&[("CONFIG SET lua-time-limit 1", "+OK")]);
     for client in [&mut worker, &mut late] {
         client.expect(&[("MULTI", "+OK"), ("INCR n", "+QUEUED")]);
     }
+
     let mut endless = site.client();
     endless.send(b"EVAL \"while true do end\" 0\r\n");
-    boss.until("GET n", |reply| reply.contains("BUSY"));
+    admin.until("GET n", |reply| reply.contains("BUSY"));
+
     worker.expect(&[("INCR n", &format!("-{BUSY}"))]);
     late.expect(&[(
         "EXEC",
         &format!("-EXECABORT Transaction discarded because of: {BUSY}"),
     )]);
-    boss.expect(&[("SCRIPT KILL", "+OK")]);
+
+    admin.expect(&[("SCRIPT KILL", "+OK")]);
     assert!(endless.reply().contains("killed by user"));
     worker.expect(&[(
         "EXEC",
         "-EXECABORT Transaction discarded because of previous errors.",
     )]);
-    boss.expect(&[("GET n", "$-1")]);
+    admin.expect(&[("GET n", "$-1")]);
 }
 
 #[test]
@@ -84,11 +93,13 @@ fn clients_are_limited_by_address_and_by_second() {
         site.client().rest(),
         "-ERR max number of clients from this address reached\\r\\n"
     );
+
     let [client, _] = &mut clients;
     // They take less than two seconds.
     let replies = client.pipeline(&vec!["PING".to_owned(); 300]);
     let refused = "-ERR too many commands: at most 100 in a second are allowed for one client";
     assert!(replies.iter().any(|reply| reply == refused), "{replies:?}");
+
     client.until("PING", |reply| reply == "+PONG");
     client.until("CONFIG SET maxcommands-per-second 0", |reply| {
         reply == "+OK"
@@ -98,11 +109,14 @@ fn clients_are_limited_by_address_and_by_second() {
 #[test]
 fn an_idle_client_is_disconnected_unless_it_waits_for_something() {
     let site = Site::start("paris", "");
-    let (mut blocked, mut subscriber, mut idle) = (site.client(), site.client(), site.client());
+    let mut blocked = site.client();
+    let mut subscriber = site.client();
+    let mut idle = site.client();
     blocked.send(b"BLPOP jobs 0\r\n");
     subscriber.call("SUBSCRIBE news");
     site.client()
         .until("INFO clients", |info| info.contains("blocked_clients:1"));
+
     idle.expect(&[("CONFIG SET timeout 1", "+OK")]);
     assert_eq!(idle.rest(), "");
     site.client().expect(&[
@@ -121,12 +135,14 @@ fn no_touch_leaves_the_frequency_of_keys_unchanged() {
         ("CONFIG SET lfu-log-factor 0 lfu-decay-time 0", "+OK"),
         ("SET k v", "+OK"),
     ]);
+
     let mut frequency_after = |commands: &[&str]| {
         for command in commands {
             assert!(!client.call(command).starts_with('-'));
         }
         client.call("OBJECT FREQ k")[1..].parse::<u32>().unwrap()
     };
+
     let first = frequency_after(&[]);
     assert_eq!(
         frequency_after(&["CLIENT NO-TOUCH ON", "GET k", "GET k"]),
@@ -152,13 +168,15 @@ fn replies_keep_their_order_around_a_long_script() {
 #[test]
 fn only_old_clients_are_killed_by_age() {
     let site = Site::start("paris", "");
-    let (mut boss, mut old) = (site.client(), site.client());
-    boss.expect(&[(
+    let mut admin = site.client();
+    let mut old = site.client();
+    admin.expect(&[(
         "CLIENT KILL MAXAGE 0",
         "-ERR maxage should be greater than 0",
     )]);
+
     old.until("CLIENT INFO", |info| !info.contains(" age=0 "));
-    boss.expect(&[
+    admin.expect(&[
         ("CLIENT KILL MAXAGE 1000", ":0"),
         ("CLIENT KILL MAXAGE 1", ":1"),
     ]);
@@ -168,17 +186,20 @@ fn only_old_clients_are_killed_by_age() {
 #[test]
 fn watched_and_awaited_keys_are_counted() {
     let site = Site::start("paris", "");
-    let (mut watcher, mut worker) = (site.client(), site.client());
+    let mut watcher = site.client();
+    let mut worker = site.client();
     worker.send(b"BLPOP b c d 0\r\n");
     watcher.until("INFO clients", |info| {
         info.contains("total_blocking_keys:3")
     });
+
     watcher.expect(&[("WATCH a b", "+OK")]);
     assert!(watcher.call("CLIENT INFO").contains(" watch=2 "));
     assert_eq!(
         ["watching_clients", "total_watched_keys"].map(|name| site.info(name)),
         [1, 2]
     );
+
     watcher.expect(&[("MULTI", "+OK"), ("EXEC", "*[]")]);
     assert_eq!(
         ["watching_clients", "total_watched_keys"].map(|name| site.info(name)),

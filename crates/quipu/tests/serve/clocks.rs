@@ -65,11 +65,13 @@ fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
     let paris = Site::start_as(host.program().as_os_str(), "paris", "");
     let tokyo = Site::join("tokyo", &paris);
     paris.client().expect(&[("SET lock mine NX EX 600", "+OK")]);
+
     host.set("+1h");
     paris
         .client()
         .expect(&[("SET lock yours NX", "$-1"), ("SET new v EX 600", "+OK")]);
     paris.until_reported("the clock of this host is wrong");
+
     assert!(
         paris
             .client()
@@ -79,6 +81,7 @@ fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
     tokyo.client().until("INFO replication", |reply| {
         reply.contains("clock_wrong_at:paris")
     });
+
     host.set("+0");
     paris.until_reported("the clock of this host is used again");
     for site in [&paris, &tokyo] {
@@ -91,8 +94,10 @@ fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
 #[ignore = "needs faketime"]
 fn a_site_that_starts_with_a_wrong_clock_uses_the_right_time_and_does_not_become_the_home() {
     for offset in ["+1h", "-1h"] {
-        let (mut paris, host) = (Site::start("paris", ""), Host::new(offset));
+        let mut paris = Site::start("paris", "");
+        let host = Host::new(offset);
         paris.client().expect(&[("SET old v EX 600", "+OK")]);
+
         let tokyo = Site::start_as(
             host.program().as_os_str(),
             "tokyo",
@@ -106,12 +111,14 @@ fn a_site_that_starts_with_a_wrong_clock_uses_the_right_time_and_does_not_become
         );
         tokyo.client().expect(&[("SET new v EX 600", "+OK")]);
         expect_ttl(&paris, "new");
+
         assert!(
             paris
                 .client()
                 .call("QUIPU.HOME * tokyo")
                 .starts_with("-ERR the clock of tokyo is wrong")
         );
+
         assert_eq!(paris.stop(), Some(0));
         assert!(tokyo.client().call("QUIPU.HOME").contains("paris"));
         expect_ttl(&tokyo, "old");
@@ -121,14 +128,17 @@ fn a_site_that_starts_with_a_wrong_clock_uses_the_right_time_and_does_not_become
 #[test]
 #[ignore = "needs faketime"]
 fn a_site_that_starts_with_a_wrong_clock_waits_for_a_slow_handshake() {
-    let (host, proxy) = (Host::new("+0"), Proxy::start());
+    let host = Host::new("+0");
+    let proxy = Proxy::start();
     let address = format!("127.0.0.1:{}", proxy.port);
     let paris = Site::start("paris", &format!("--announce {address}"));
-    proxy.lead_to(paris.port);
+    proxy.set_target(paris.port);
     paris.client().expect(&[("SET quota 50 EX 600", "+OK")]);
+
     let options = format!("--announce 127.0.0.1:0 --peer {address}");
     let mut tokyo = Site::start_as(host.program().as_os_str(), "tokyo", &options);
     tokyo.client().until("GET quota", |reply| reply == "\"50\"");
+
     tokyo.stop();
     host.set("+1h");
     proxy.shape(1200, None);

@@ -49,7 +49,7 @@ const MISSING: [&str; 3] = ["module|load", "module|loadex", "module|unload"];
 /// A reply, or a part of one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Tree {
-    /// The text of a simple reply, or the mark of an aggregate's type.
+    /// The text of a simple reply, or the type byte of an aggregate.
     text: String,
     parts: Vec<Tree>,
 }
@@ -69,6 +69,7 @@ impl Tree {
             text: rest[..length].trim_matches('"').to_owned(),
             parts: Vec::new(),
         };
+
         *rest = &rest[length..];
         if rest.starts_with('[') {
             while !rest.starts_with(']') && !rest.starts_with("[]") {
@@ -106,6 +107,7 @@ fn descriptions(client: &mut Client) -> BTreeMap<String, Vec<Tree>> {
         {
             keys.parts.drain(..2);
         }
+
         let mut names: Vec<Tree> = fields[9]
             .parts
             .iter()
@@ -114,6 +116,7 @@ fn descriptions(client: &mut Client) -> BTreeMap<String, Vec<Tree>> {
         names.retain(|name| !NEWER.contains(&&*name.text) && !MISSING.contains(&&*name.text));
         names.sort_by_key(|name| name.text.clone());
         rest.extend(std::mem::replace(&mut fields[9].parts, names));
+
         if OTHER_ARITY.contains(&&*fields[0].text) {
             fields[1] = Tree::default();
         }
@@ -127,6 +130,7 @@ fn descriptions(client: &mut Client) -> BTreeMap<String, Vec<Tree>> {
 fn commands_are_described_as_in_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
+
     for version in ["HELLO 2", "HELLO 3"] {
         let [theirs, ours] = [Client::connect(redis.port), site.client()].map(|mut client| {
             client.call(version);
@@ -138,12 +142,10 @@ fn commands_are_described_as_in_redis() {
             let is_own = name.starts_with("quipu.")
                 || name.starts_with("sentinel")
                 || NEWER.contains(&&**name);
-            assert_eq!(
-                (!is_own).then_some(fields),
-                theirs.get(name),
-                "{version}: {name}"
-            );
+            let expected = if is_own { None } else { Some(fields) };
+            assert_eq!(expected, theirs.get(name), "{version}: {name}");
         }
+
         // Existing ACL files can name the commands that are missing.
         for name in theirs.keys().filter(|name| !ours.contains_key(*name)) {
             assert_eq!(
@@ -167,6 +169,7 @@ fn keys_and_their_access_are_those_of_redis() {
         SORT a BY store GET store STORE b|SORT_RO a|GEORADIUS a 1 1 1 km STOREDIST b|EVAL x 2 a b c|EVAL x 0|FCALL_RO f 1 a|\
         XREAD COUNT 1 STREAMS a b 0 0|XREADGROUP GROUP g c STREAMS a >|XGROUP CREATE a g $|XGROUP DESTROY a g|XINFO STREAM a|\
         OBJECT ENCODING a|MEMORY USAGE a SAMPLES 1|WATCH a b|XGROUP HELP|XGROUP NONE a|GET a b|PING a|ZUNION 0 a|NONE a";
+
     for call in calls.split('|') {
         for line in [
             format!("COMMAND GETKEYS {call}"),
@@ -202,6 +205,7 @@ fn syntax(owner: &Tree, separator: &str) -> String {
     let show = |argument: &Tree| {
         let field = |name| argument.get(name).unwrap();
         let has = |flag| field("flags").parts.iter().any(|part| part.text == flag);
+
         let text = match &*field("type").text {
             "block" => format!("({})", syntax(argument, " ")),
             "oneof" => syntax(argument, "|"),
@@ -210,6 +214,7 @@ fn syntax(owner: &Tree, separator: &str) -> String {
             _ => field("name").text.clone(),
         };
         assert!(!field("name").text.is_empty(), "{argument:?}");
+
         let text = if has("+optional") {
             format!("[{text}]")
         } else {
@@ -217,6 +222,7 @@ fn syntax(owner: &Tree, separator: &str) -> String {
         };
         if has("+multiple") { text + "..." } else { text }
     };
+
     let arguments = owner
         .get("arguments")
         .into_iter()
@@ -235,6 +241,7 @@ fn the_documentation_has_the_arguments_as_trees() {
     for command in all.parts.iter().skip(1).step_by(2) {
         syntax(command, " ");
     }
+
     for (name, wanted) in [
         ("mset", "(key:0 value)..."),
         ("bitop", "AND|OR|XOR|NOT destination:0 key:1..."),
@@ -265,21 +272,25 @@ fn the_documentation_has_the_arguments_as_trees() {
 fn the_manual_lists_the_commands_of_the_tables() {
     let docs = Tree::of(&mut Site::start("paris", "").client(), "COMMAND DOCS");
     let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+
     for pair in docs.parts.chunks(2) {
         groups
             .entry(&pair[1].get("group").unwrap().text)
             .or_default()
             .push(pair[0].text.to_uppercase());
     }
+
     let rows: Vec<String> = groups
         .iter()
         .map(|(group, names)| format!("| {group} | `{}` |\n", names.join(" ")))
         .collect();
     let table = format!("| group | commands |\n|---|---|\n{}\n", rows.concat());
+
     let manual = std::fs::read_to_string(MANUAL).unwrap();
     let (before, rest) = manual.split_once(GENERATED).unwrap();
     let (_, explained) = rest.split_once("|\n\n").unwrap();
     let generated = format!("{before}{GENERATED}{table}{explained}");
+
     if std::env::var("QUIPU_MANUAL").is_ok_and(|mode| mode == "write") {
         std::fs::write(MANUAL, &generated).unwrap();
     } else {
@@ -288,6 +299,7 @@ fn the_manual_lists_the_commands_of_the_tables() {
             "docs/server/commands.md is outdated: run this test with QUIPU_MANUAL=write"
         );
     }
+
     for name in &groups["quipu"] {
         assert!(
             explained.contains(name),

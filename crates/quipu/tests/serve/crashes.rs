@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 #[cfg(target_os = "linux")]
 use crate::program;
-use crate::settings::refusal;
+use crate::settings::startup_error;
 use crate::{Site, wait_for};
 
 #[test]
@@ -20,6 +20,7 @@ fn a_site_keeps_its_content_over_a_clean_stop() {
         ("SADD tags a b", ":2"),
         ("SET s v EX 1000", "+OK"),
     ]);
+
     assert_eq!(site.stop(), Some(0));
     site.restart();
     let mut client = site.client();
@@ -51,6 +52,7 @@ fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
     for fsync in ["always", "everysec", "no"] {
         let mut site = Site::start("paris", &format!("--fsync {fsync}"));
         site.limit_files("2000");
+
         let acknowledged = AtomicI64::new(0);
         std::thread::scope(|scope| {
             for _ in 0..8 {
@@ -69,6 +71,7 @@ fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
                 .until("INFO persistence", |info| info.contains("log_problem:File"));
             site.kill();
         });
+
         site.restart();
         let value: i64 = site
             .client()
@@ -76,10 +79,10 @@ fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
             .replace('"', "")
             .parse()
             .unwrap();
-        let least = acknowledged.load(Ordering::Relaxed);
+        let min = acknowledged.load(Ordering::Relaxed);
         assert!(
-            (least..=least + 8).contains(&value),
-            "--fsync {fsync}: {value} after {least}"
+            (min..=min + 8).contains(&value),
+            "--fsync {fsync}: {value} after {min}"
         );
     }
 }
@@ -93,9 +96,11 @@ fn a_site_with_a_full_disk_confirms_nothing_to_others() {
     paris
         .client()
         .expect(&[("INCR n", ":1"), ("WAIT 1 30000", ":1")]);
+
     tokyo.limit_files("0");
     let mut client = paris.client();
     client.expect(&[("SET k w", "+OK"), ("WAIT 1 500", ":0")]);
+
     tokyo.limit_files("unlimited");
     client.expect(&[("WAIT 1 30000", ":1")]);
 }
@@ -104,6 +109,7 @@ fn a_site_with_a_full_disk_confirms_nothing_to_others() {
 fn zeros_at_the_end_of_the_log_are_an_incomplete_write() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
+
     site.kill();
     let log = site.newest("log");
     log.set_len(log.metadata().unwrap().len() + 4096).unwrap();
@@ -119,6 +125,7 @@ fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
     site.client().expect(&[("SET l v", "+OK")]);
     assert_eq!(site.stop(), Some(0));
     drop(paris);
+
     let data = site.dir.0.join("data");
     for name in site
         .files()
@@ -131,14 +138,15 @@ fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
                 None => fs::remove_file(&path).unwrap(),
                 Some(length) => fs::write(&path, &whole[..length]).unwrap(),
             }
-            let problem = refusal(&site.dir, "--data data");
+            let error = startup_error(&site.dir, "--data data");
             assert!(
-                problem.contains(&name) && problem.contains("quipu repair"),
-                "{part:?}: {problem}"
+                error.contains(&name) && error.contains("quipu repair"),
+                "{part:?}: {error}"
             );
         }
         fs::write(&path, whole).unwrap();
     }
+
     site.restart();
     site.client()
         .expect(&[("GET k", "\"v\""), ("GET l", "\"v\"")]);
@@ -146,12 +154,14 @@ fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
 
 fn kill_while_clients_write(options: &str) {
     let mut site = Site::start("paris", options);
-    let (sent, acknowledged) = (AtomicI64::new(0), AtomicI64::new(0));
+    let sent = AtomicI64::new(0);
+    let acknowledged = AtomicI64::new(0);
     for round in 1..=5 {
         std::thread::scope(|scope| {
             for _ in 0..8 {
                 let mut client = site.client();
-                let (sent, acknowledged) = (&sent, &acknowledged);
+                let sent = &sent;
+                let acknowledged = &acknowledged;
                 scope.spawn(move || {
                     loop {
                         sent.fetch_add(1, Ordering::Relaxed);
@@ -165,11 +175,13 @@ fn kill_while_clients_write(options: &str) {
                     }
                 });
             }
+
             wait_for("writes", || {
                 (acknowledged.load(Ordering::Relaxed) > round * 200).then_some(())
             });
             site.kill();
         });
+
         site.restart();
         let value: i64 = site
             .client()
@@ -177,13 +189,12 @@ fn kill_while_clients_write(options: &str) {
             .replace('"', "")
             .parse()
             .unwrap();
-        let (least, most) = (
-            acknowledged.load(Ordering::Relaxed),
-            sent.load(Ordering::Relaxed),
-        );
+
+        let min = acknowledged.load(Ordering::Relaxed);
+        let max = sent.load(Ordering::Relaxed);
         assert!(
-            (least..=most).contains(&value),
-            "{options}: {value} after {least} acknowledged and {most} sent"
+            (min..=max).contains(&value),
+            "{options}: {value} after {min} acknowledged and {max} sent"
         );
     }
 }
@@ -192,12 +203,15 @@ fn kill_while_clients_write(options: &str) {
 fn sites_add_up_while_one_is_killed_and_returns() {
     let paris = Site::start("paris", "");
     paris.client().call("INCRBY likes 1");
-    let (mut tokyo, oslo) = (Site::join("tokyo", &paris), Site::join("oslo", &paris));
+    let mut tokyo = Site::join("tokyo", &paris);
+    let oslo = Site::join("oslo", &paris);
     tokyo.client().call("INCRBY likes 10");
     paris.client().until("GET likes", |reply| reply == "\"11\"");
+
     tokyo.kill();
     paris.client().call("INCRBY likes 100");
     oslo.client().call("INCRBY likes 1000");
+
     tokyo.restart();
     tokyo.client().call("INCRBY likes 10000");
     for site in [&paris, &tokyo, &oslo] {
@@ -213,6 +227,7 @@ fn a_full_disk_stops_writes_and_nothing_else() {
         let site = Site::start("paris", &format!("--fsync {fsync}"));
         let mut client = site.client();
         client.expect(&[("SET k v", "+OK")]);
+
         site.limit_files("0");
         // The server notices the full disk when it writes this. The reply comes when the write is durable.
         let mut writer = site.client();
@@ -223,6 +238,7 @@ fn a_full_disk_stops_writes_and_nothing_else() {
             "--fsync {fsync}"
         );
         client.expect(&[("GET k", "\"v\""), ("PING", "+PONG")]);
+
         site.limit_files("unlimited");
         assert_eq!(writer.reply(), ":1");
         client.until("INCR n", |reply| reply == ":2");
@@ -234,11 +250,13 @@ fn a_full_disk_stops_writes_and_nothing_else() {
 fn a_server_stops_while_the_disk_is_full_and_says_what_is_lost() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
+
     site.limit_files("0");
     let mut writer = site.client();
     writer.send(b"INCR n\r\n");
     site.client()
         .until("INFO persistence", |info| info.contains("log_problem:File"));
+
     assert_eq!(site.stop(), Some(255));
     wait_for("the message", || {
         site.log
@@ -247,6 +265,7 @@ fn a_server_stops_while_the_disk_is_full_and_says_what_is_lost() {
             .contains("has them: `n`")
             .then_some(())
     });
+
     site.restart();
     site.client()
         .expect(&[("GET k", "\"v\""), ("GET n", "$-1")]);
@@ -258,12 +277,14 @@ fn a_site_whose_disk_is_full_at_the_start_can_be_read() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.kill();
+
     // Without its signal, the limit on the size of files has the effect of a full disk.
     let full = site.dir.0.join("full");
     let script = format!("trap '' XFSZ; ulimit -S -f 0; exec {:?} \"$@\"", program());
     fs::write(&full, format!("#!/bin/sh\n{script}\n")).unwrap();
     fs::set_permissions(&full, Permissions::from_mode(0o755)).unwrap();
     site.restart_as(full.as_os_str());
+
     site.client().expect(&[("GET k", "\"v\"")]);
     assert!(site.client().call("SET k w").starts_with("-MISCONF"));
     site.limit_files("unlimited");

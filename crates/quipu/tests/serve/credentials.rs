@@ -43,8 +43,9 @@ fn login(site: &Site, login: &str) -> Client {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn the_founder_on_a_shared_log_has_its_users_from_the_first_command() {
-    let (dir, nats) = (TempDir::new(), Nats::start());
+fn the_bootstrapping_site_on_a_shared_log_has_its_users_from_the_first_command() {
+    let dir = TempDir::new();
+    let nats = Nats::start();
     let file = write(
         &dir,
         "users.acl",
@@ -54,6 +55,7 @@ fn the_founder_on_a_shared_log_has_its_users_from_the_first_command() {
         "paris",
         &format!("{} --aclfile {}", nats.option(), file.display()),
     );
+
     paris.client().expect(&[("SET k 1", NO_LOGIN)]);
     login(&paris, "app pw").until("SET k 1", |reply| reply == "+OK");
 
@@ -83,6 +85,7 @@ fn a_site_without_a_cluster_goes_by_its_own_file() {
             file.display()
         ),
     );
+
     site.client().expect(&[("CONFIG GET port", NO_LOGIN)]);
     assert!(login(&site, "app pw").call("GET k").starts_with("-LOADING"));
 }
@@ -92,9 +95,11 @@ fn a_client_that_came_before_the_users_must_log_in() {
     let mut paris = Site::start("paris", &format!("--port {}", free_ports()));
     paris.client().expect(&[("ACL SETUSER default >pw", "+OK")]);
     assert_eq!(paris.stop(), Some(0));
+
     let tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", paris.port));
     let mut early = tokyo.client();
     early.expect(&[("ACL WHOAMI", "\"default\"")]);
+
     paris.restart();
     assert!(early.rest().is_empty(), "the client is disconnected");
     tokyo.client().expect(&[("GET k", NO_LOGIN)]);
@@ -115,6 +120,7 @@ fn only_a_changed_file_replaces_the_users() {
         ),
     );
     tokyo.until_member();
+
     let changes = [
         ("ACL DELUSER leaver", ":1"),
         ("ACL SETUSER shop on >pw", "+OK"),
@@ -123,6 +129,7 @@ fn only_a_changed_file_replaces_the_users() {
     paris
         .client()
         .expect(&[&changes[..], &[("WAIT 1 0", ":1")]].concat());
+
     restart(&mut tokyo);
     tokyo.until_member();
     for site in [&paris, &tokyo] {
@@ -148,6 +155,7 @@ fn a_restored_site_brings_no_deleted_user_back() {
         &format!("--peer 127.0.0.1:{} {option}", paris.port),
     );
     tokyo.until_member();
+
     assert_eq!(
         Process::run(&tokyo.dir, "backup backup --data data").0,
         Some(0)
@@ -157,6 +165,7 @@ fn a_restored_site_brings_no_deleted_user_back() {
     paris
         .client()
         .expect(&[("ACL LOAD", "+OK"), ("ACL DELUSER leaver", ":1")]);
+
     assert_eq!(tokyo.stop(), Some(0));
     fs::remove_dir_all(tokyo.dir.0.join("data")).unwrap();
     fs::rename(tokyo.dir.0.join("backup"), tokyo.dir.0.join("data")).unwrap();
@@ -178,6 +187,7 @@ fn the_last_user_line_can_be_removed() {
     let dir = TempDir::new();
     let mut site = configured(&dir, "requirepass admin\nuser visitor on >pw ~* +@all\n");
     assert!(logs_in(&site, "visitor pw"));
+
     write(&dir, "redis.conf", "requirepass admin\n");
     restart(&mut site);
     assert!(!logs_in(&site, "visitor pw"));

@@ -61,21 +61,21 @@ impl Template {
             .filter_map(|line| line.trim().split_once(": "))
             .filter(|(name, _)| name.starts_with("QUIPU_"));
         let own = own.map(|(name, value)| {
-            (
-                name,
-                if value.starts_with("${") {
-                    "sesame"
-                } else {
-                    value.trim_matches('"')
-                },
-            )
+            let value = if value.starts_with("${") {
+                "sesame"
+            } else {
+                value.trim_matches('"')
+            };
+            (name, value)
         });
+
         let variables = [image_variables(), pairs(own)].concat();
         let hosts = after(text.split("\nvolumes:").nth(1).unwrap(), "")
             .filter_map(|line| line.strip_suffix(':'));
         let containers = hosts
             .zip(after(&text, "command: "))
             .map(|(host, command)| (host.to_owned(), list(command), variables.clone()));
+
         let probe = format!("exec {}", after(&text, "- exec ").next().unwrap());
         Self {
             containers: containers.collect(),
@@ -93,6 +93,7 @@ impl Template {
                 let mut variables = image_variables();
                 // Kubernetes adds this for the service `quipu`.
                 variables.extend(pairs([("QUIPU_PORT", "tcp://127.0.0.1:1")].into_iter()));
+
                 let lines: Vec<_> = text.lines().map(str::trim).collect();
                 for pair in lines.windows(2) {
                     let (Some(name), Some(source)) = (
@@ -113,6 +114,7 @@ impl Template {
                     };
                     variables.push((name.to_owned(), value));
                 }
+
                 let host = format!(
                     "{pod}.{}.shop.svc",
                     after(&text, "serviceName: ").next().unwrap()
@@ -123,6 +125,7 @@ impl Template {
                     variables,
                 )
             });
+
         let paths = after(&text, "httpGet: { path: ")
             .map(|rest| rest.strip_suffix(", port: metrics }").unwrap());
         let probes: Vec<_> = paths
@@ -133,6 +136,7 @@ impl Template {
             })
             .collect();
         assert_eq!(probes.len(), 3);
+
         Self {
             containers: containers.collect(),
             probe: probes.join(" && "),
@@ -141,12 +145,12 @@ impl Template {
         }
     }
 
-    fn port(&self, at: usize) -> u16 {
-        self.first_port + u16::try_from(at).unwrap()
+    fn port(&self, index: usize) -> u16 {
+        self.first_port + u16::try_from(index).unwrap()
     }
 
     /// Gives a container's text the addresses and paths of a process on this machine.
-    fn localize(&self, at: usize, text: &str) -> String {
+    fn localize(&self, index: usize, text: &str) -> String {
         let hosts = self.containers.iter().enumerate();
         let text = hosts.fold(text.to_owned(), |text, (other, (host, ..))| {
             text.replace(
@@ -154,10 +158,11 @@ impl Template {
                 &format!("127.0.0.1:{}", self.port(other)),
             )
         });
-        let metrics = (self.port(at) + 3).to_string();
+
+        let metrics = (self.port(index) + 3).to_string();
         match &*text {
-            "6379" => self.port(at).to_string(),
-            "/data" => format!("volume-{at}"),
+            "6379" => self.port(index).to_string(),
+            "/data" => format!("volume-{index}"),
             _ => text
                 .replace("0.0.0.0:9100", &format!("127.0.0.1:{metrics}"))
                 .replace("/9100", &format!("/{metrics}"))
@@ -165,60 +170,65 @@ impl Template {
         }
     }
 
-    fn start(&self, at: usize) -> Process {
-        let (host, arguments, variables) = &self.containers[at];
+    fn start(&self, index: usize) -> Process {
+        let (host, arguments, variables) = &self.containers[index];
         let arguments: Vec<_> = arguments
             .iter()
-            .map(|argument| self.localize(at, argument))
+            .map(|argument| self.localize(index, argument))
             .collect();
         let variables: Vec<_> = variables
             .iter()
-            .map(|(name, value)| (name.clone(), self.localize(at, value)))
+            .map(|(name, value)| (name.clone(), self.localize(index, value)))
             .collect();
+
         let mut process = Process::spawn(
             &self.dir,
             host,
             &arguments.iter().map(String::as_str).collect::<Vec<_>>(),
             &variables,
         );
-        process.client(self.port(at));
+        process.client(self.port(index));
         process
     }
 
-    fn is_ready(&self, at: usize) -> bool {
+    fn is_ready(&self, index: usize) -> bool {
         Command::new("bash")
-            .args(["-c", &self.localize(at, &self.probe)])
+            .args(["-c", &self.localize(index, &self.probe)])
             .output()
             .unwrap()
             .status
             .success()
     }
 
-    fn client(&self, at: usize) -> Client {
-        let mut client = Client::connect(self.port(at));
+    fn client(&self, index: usize) -> Client {
+        let mut client = Client::connect(self.port(index));
         client.expect(&[("AUTH sesame", "+OK")]);
         client
     }
 
     /// Starts the sites in an order, and checks that they form one cluster with an elected home.
     fn form_cluster(&self, order: [usize; 3]) -> Vec<Process> {
-        let mut sites = Vec::from([order[0], order[1]].map(|at| self.start(at)));
+        let mut sites = Vec::from([order[0], order[1]].map(|index| self.start(index)));
         assert!(!self.is_ready(order[0]));
         sites.push(self.start(order[2]));
-        for at in 0..3 {
-            self.client(at)
+
+        for index in 0..3 {
+            self.client(index)
                 .until("INCR count", |reply| reply.starts_with(':'));
-            wait_for("the probes", || self.is_ready(at).then_some(()));
+            wait_for("the probes", || self.is_ready(index).then_some(()));
         }
+
         self.client(0).until("INFO replication", |info| {
             info.contains("home_spare_voters:1")
         });
-        let locks = (0..3).map(|at| {
-            self.client(at).until("GET count", |reply| reply == "\"3\"");
-            self.client(at)
+        let locks = (0..3).map(|index| {
+            self.client(index)
+                .until("GET count", |reply| reply == "\"3\"");
+            self.client(index)
                 .until("SET lock 1 NX", |reply| !reply.starts_with('-'))
         });
         assert_eq!(locks.collect::<Vec<_>>(), ["+OK", "$-1", "$-1"]);
+
         assert_eq!(
             sites
                 .iter()
@@ -252,12 +262,14 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
     let template = Template::kubernetes();
     let mut sites = template.form_cluster([0, 1, 2]);
     assert_eq!(template.client(2).call("SET last 1"), "+OK");
+
     sites.clear();
-    for at in [0, 1] {
-        fs::remove_dir_all(template.dir.0.join(format!("volume-{at}"))).unwrap();
-        sites.push(template.start(at));
+    for index in [0, 1] {
+        fs::remove_dir_all(template.dir.0.join(format!("volume-{index}"))).unwrap();
+        sites.push(template.start(index));
     }
-    // Longer than a founding takes.
+
+    // This is longer than bootstrapping a cluster takes.
     std::thread::sleep(std::time::Duration::from_secs(4));
     assert!(
         template
@@ -265,6 +277,7 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
             .call("GET last")
             .starts_with("-LOADING this site is waiting")
     );
+
     sites.push(template.start(2));
     // Two of three votes are lost with the volumes, so the operator must decide.
     template.client(2).until("INFO replication", |info| {
@@ -273,17 +286,19 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
     template
         .client(2)
         .expect(&[("QUIPU.HOME * quipu-2 FORCE", "+OK")]);
-    for at in 0..3 {
+
+    for index in 0..3 {
         template
-            .client(at)
+            .client(index)
             .until("GET last", |reply| reply == "\"1\"");
         assert_eq!(
             template
-                .client(at)
+                .client(index)
                 .until("SET lock 1 NX", |reply| !reply.starts_with('-')),
             "$-1"
         );
     }
+
     assert!(
         !sites
             .iter()
@@ -296,6 +311,7 @@ fn a_site_without_a_majority_acknowledges_no_job_and_still_fills_carts() {
     // The probe of Kubernetes takes the site out of the service.
     for (template, stays_ready) in [(Template::compose(), true), (Template::kubernetes(), false)] {
         let mut sites = template.form_cluster([0, 1, 2]);
+
         sites.truncate(1);
         let mut client = template.client(0);
         assert!(client.call("LPUSH celery job").starts_with('-'));
@@ -318,8 +334,9 @@ fn the_example_of_the_manual_has_the_settings_of_the_templates() {
 }
 
 #[test]
-fn the_founder_loads_the_configured_users() {
-    let (dir, port) = (TempDir::new(), free_ports());
+fn the_bootstrapping_site_loads_the_configured_users() {
+    let dir = TempDir::new();
+    let port = free_ports();
     let options = format!("--port {port} --peer 127.0.0.1:{port} --user ann on >one ~* +@all");
     let mut site = Process::serve(&dir, &options);
     site.client(port)

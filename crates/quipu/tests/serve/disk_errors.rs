@@ -36,7 +36,9 @@ fn with_failing_sync(tools: &TempDir) -> PathBuf {
         .args(["-shared", "-fPIC", "-o", "sync.so", "sync.c"])
         .current_dir(&tools.0);
     assert!(compile.status().unwrap().success());
-    let (wrapper, library) = (tools.0.join("quipu"), tools.0.join("sync.so"));
+
+    let wrapper = tools.0.join("quipu");
+    let library = tools.0.join("sync.so");
     let script = format!(
         "#!/bin/sh\nLD_PRELOAD='{}' exec '{}' \"$@\"\n",
         library.display(),
@@ -51,10 +53,12 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
     let tools = TempDir::new();
     let wrapper = with_failing_sync(&tools);
     let mut site = Site::start_as(wrapper.as_os_str(), "paris", "--fsync always");
+
     fs::write(site.dir.0.join("fail"), "").unwrap();
     site.client().expect(&[("INCR n", ":1")]);
     site.until_reported("fsync of the write-ahead log failed");
     assert!(site.metric("quipu_disk_errors_total") >= 1);
+
     site.kill();
     site.restart();
     site.client().expect(&[("GET n", "\"1\"")]);
@@ -68,6 +72,7 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
     let options = format!("--fsync no --peer 127.0.0.1:{}", paris.port);
     let tokyo = Site::start_as(wrapper.as_os_str(), "tokyo", &options);
     tokyo.until_member();
+
     let mut client = paris.client();
     for (site, fault) in [
         (&tokyo, "hang"),
@@ -78,6 +83,7 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
         let is_here = site.port == paris.port;
         client.expect(&[("SET k v", "+OK"), ("WAIT 1 30000", ":1")]);
         fs::write(site.dir.0.join(fault), "").unwrap();
+
         if !is_here {
             client.expect(&[
                 ("WAITAOF 1 0 30000", "*[:1 :0]"),
@@ -86,6 +92,7 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
         } else if fault == "hang" {
             client.expect(&[("WAITAOF 1 0 200", "*[:0 :0]")]);
         }
+
         client.send(b"WAITAOF 1 1 30000\r\n");
         if fault == "broken" {
             site.until_reported("the write-ahead log cannot be written");
@@ -93,6 +100,7 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
         paris
             .client()
             .until("CLIENT LIST", |list| list.contains(" flags=b "));
+
         fs::remove_file(site.dir.0.join(fault)).unwrap();
         assert_eq!(client.reply(), "*[:1 :1]", "{fault}");
     }
@@ -111,6 +119,7 @@ fn bgrewriteaof_takes_a_snapshot_or_reports_why_not() {
             ),
         ]);
     }
+
     wait_for("the snapshot", || {
         (working.info("aof_base_size") > 0).then_some(())
     });

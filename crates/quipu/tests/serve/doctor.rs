@@ -57,9 +57,9 @@ impl Distant {
             .each_ref()
             .map(|proxy| format!("127.0.0.1:{}", proxy.port));
         let paris = Site::start("paris", &format!("--announce {one}"));
-        proxies[0].lead_to(paris.port);
+        proxies[0].set_target(paris.port);
         let tokyo = Site::start("tokyo", &format!("--announce {two} --peer {one}"));
-        proxies[1].lead_to(tokyo.port);
+        proxies[1].set_target(tokyo.port);
         tokyo.until_member();
         Self {
             sites: [paris, tokyo],
@@ -73,6 +73,7 @@ impl Distant {
         self.run(commands);
         self.proxies.iter().for_each(Proxy::heal);
         self.sync();
+
         let is_race = |finding: &Value| finding["check"] == "race";
         wait_for("healthy links", || {
             doctor(&self.sites[0], "")
@@ -124,6 +125,7 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
         ]
         .concat(),
     );
+
     let [paris, tokyo] = &cluster.sites;
     let (code, findings) = doctor(tokyo, "");
     assert_eq!(
@@ -135,6 +137,7 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
         ]
     );
     assert_eq!((code, &findings[1]["races"][0]["count"]), (1, &2.into()));
+
     assert_eq!(
         paris.metric(r#"quipu_races_total{kind="add",prefix="tick:"}"#),
         1
@@ -144,6 +147,7 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
         1
     );
     assert_eq!(paris.info("total_races"), 3);
+
     let (_, text) = quipu(tokyo, "doctor");
     assert!(
         text.contains(r#"key "tick:report:done", member "noon""#),
@@ -157,6 +161,7 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
         .split_once(" --server ")
         .unwrap();
     assert_eq!(quipu(tokyo, fix).0, 0, "{command}");
+
     cluster.sync();
     let (code, findings) = doctor(tokyo, "--ignore batch- --reset");
     assert_eq!(
@@ -177,6 +182,7 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
         "RPUSH tick:list $",
         "INCR $",
     ]);
+
     cluster.sync();
     cluster
         .sites
@@ -221,11 +227,13 @@ fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
     wait_for("a healthy cluster", || {
         (doctor(&paris, "") == (0, Vec::new())).then_some(())
     });
+
     tokyo
         .client()
         .call("CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru");
     tokyo.client().call("LPOP jobs");
     paris.kill();
+
     let checks = || {
         doctor(&tokyo, "")
             .1
@@ -238,6 +246,7 @@ fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
             .starts_with(&["home", "link", "eviction", "unchecked"].map(Value::from))
             .then_some(())
     });
+
     let (code, text) = quipu(&paris, "doctor");
     assert!(code == 254 && text.contains("no answer from"), "{text}");
 }
@@ -247,6 +256,7 @@ fn the_doctor_logs_in_and_says_what_it_may_not_ask() {
     let site = Site::start("paris", "--fsync no");
     site.client()
         .expect(&[("ACL SETUSER guest on >pass +info +quipu.members", "+OK")]);
+
     let (code, findings) = doctor(&site, "--user guest --requirepass pass");
     assert_eq!(
         (code, &findings[0]["check"], &findings[1]["check"]),

@@ -18,12 +18,14 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
     const LIMIT: u64 = 12 << 20;
     let site = Site::start("paris", "--maxmemory 12 --maxmemory-policy allkeys-lru");
     let mut client = site.client();
-    let (small, large) = ("s".repeat(500), "l".repeat(300_000));
+    let small = "s".repeat(500);
+    let large = "l".repeat(300_000);
     client.expect(&[(
         "CONFIG GET maxmemory-policy",
         "*[\"maxmemory-policy\" \"allkeys-lru\"]",
     )]);
     client.expect(&[("SET hot 1", "+OK")]);
+
     for round in 0..8 {
         let lines: Vec<String> = (0..3000)
             .map(|key| format!("SET {round}:{key} {small}"))
@@ -31,9 +33,11 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
         assert!(client.pipeline(&lines).iter().all(|reply| reply == "+OK"));
         client.expect(&[("GET hot", "\"1\"")]);
     }
+
     assert!(metric(&mut client, "used_memory") < LIMIT + (1 << 20));
     let evicted = metric(&mut client, "evicted_keys");
     assert!(evicted > 5000, "{evicted}");
+
     // One large value needs the room of a thousand small ones.
     for number in 0..60 {
         client.send(
@@ -44,6 +48,7 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
     wait_for("room", || {
         (metric(&mut client, "used_memory") <= LIMIT).then_some(())
     });
+
     client.expect(&[
         ("SET hot 1", "+OK"),
         ("OBJECT FREQ hot", "-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."),
@@ -52,6 +57,7 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
         ("OBJECT FREQ new", ":5"),
         ("CONFIG SET maxmemory-policy volatile-ttl maxmemory 1mb", "+OK"),
     ]);
+
     // No key has an expiry.
     assert!(client.call("SET new 2").starts_with("-OOM"));
 }
@@ -60,10 +66,12 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
 fn an_eviction_removes_the_key_at_all_sites() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
-    let (mut here, mut there) = (paris.client(), tokyo.client());
+    let mut here = paris.client();
+    let mut there = tokyo.client();
     there.expect(&[("CONFIG SET notify-keyspace-events Ee", "+OK")]);
     let mut listener = tokyo.client();
     listener.call("SUBSCRIBE __keyevent@0__:evicted");
+
     here.expect(&[("SET k 1", "+OK"), ("WAIT 1 30000", ":1")]);
     there.expect(&[(
         "CONFIG SET maxmemory-policy allkeys-random maxmemory 1",
@@ -99,6 +107,7 @@ fn a_client_needs_no_memory_for_replies_that_it_has_read() {
     let mut client = site.client();
     client.expect(&[("SETRANGE k 999999 x", ":1000000")]);
     let before = metric(&mut client, "used_memory");
+
     let mut readers: Vec<Client> = (0..10).map(|_| site.client()).collect();
     assert!(
         readers
@@ -116,6 +125,7 @@ fn room_that_the_log_keeps_for_later_does_not_count() {
     let mut client = site.client();
     client.expect(&[("SET k v", "+OK")]);
     let before = metric(&mut client, "used_memory");
+
     let lines: Vec<String> = (0..20_000).map(|value| format!("SET k {value}")).collect();
     site.client().pipeline(&lines);
     wait_for("the sync", || {
@@ -131,6 +141,7 @@ fn a_range_without_old_keys_gets_the_memory_of_the_others() {
     );
     let mut client = site.client();
     let value = "v".repeat(5000);
+
     // The tags are of the second and of the first range.
     for (tag, keys) in [("foo", 3000), ("bar", 500)] {
         for batch in 0..keys / 100 {

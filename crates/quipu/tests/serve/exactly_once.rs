@@ -11,12 +11,12 @@ fn apart() -> ([Site; 2], [Proxy; 2]) {
         .each_ref()
         .map(|proxy| format!("--announce 127.0.0.1:{}", proxy.port));
     let paris = Site::start("paris", &options[0]);
-    proxies[0].lead_to(paris.port);
+    proxies[0].set_target(paris.port);
     let tokyo = Site::start(
         "tokyo",
         &format!("{} --peer 127.0.0.1:{}", options[1], proxies[0].port),
     );
-    proxies[1].lead_to(tokyo.port);
+    proxies[1].set_target(tokyo.port);
     tokyo
         .client()
         .until("EXISTS k", |reply| reply.starts_with(':'));
@@ -32,12 +32,14 @@ fn a_client_repeats_an_increment_at_another_site_during_a_partition() {
         ("QUIPU.INCRBY likes 5 ID a", ":5"),
     ]);
     clients[1].until("GET likes", |reply| reply == "\"5\"");
+
     proxies.iter().for_each(Proxy::cut);
     clients[0].expect(&[("QUIPU.INCRBY likes 2 ID b", ":7"), ("INCR likes", ":8")]);
     clients[1].expect(&[
         ("QUIPU.INCRBY likes 2 ID b", ":7"),
         ("QUIPU.INCRBY likes 5 ID a", ":7"),
     ]);
+
     proxies.iter().for_each(Proxy::heal);
     for client in &mut clients {
         client.until("GET likes", |reply| reply == "\"8\"");
@@ -62,10 +64,8 @@ fn an_id_counts_again_after_its_time() {
 #[test]
 fn a_wrong_call_is_answered_with_the_right_one() {
     let site = Site::start("paris", "");
-    let (step, window) = (
-        "-ERR QUIPU.INCRBY is called with key n ID id",
-        "-ERR QUIPU.WINDOW is called with ADD key n [AT ms] [LAST seconds] or COUNT key [LAST seconds]",
-    );
+    let step = "-ERR QUIPU.INCRBY is called with key n ID id";
+    let window = "-ERR QUIPU.WINDOW is called with ADD key n [AT ms] [LAST seconds] or COUNT key [LAST seconds]";
     site.client().expect(&[
         ("QUIPU.INCRBY likes 1 xyz", step),
         ("QUIPU.INCRBY likes 1 NR xyz", step),
@@ -93,12 +93,14 @@ fn a_batch_is_counted_once_or_not_at_all() {
         client.call("INCR views");
         client.call("EXEC")
     };
+
     assert_eq!(batch("QUIPU.FROM log 10"), "*[+OK :1]");
     assert_eq!(batch("QUIPU.FROM log 10"), "*-1");
     assert_eq!(batch("QUIPU.FROM log 30 AFTER 20"), "*-1");
     assert_eq!(batch("QUIPU.FROM log 30 AFTER 10"), "*[+OK :2]");
     assert!(batch("QUIPU.FROM log ten").starts_with("-ERR a position is a number"));
     assert_eq!(batch("QUIPU.FROM log"), "*[\"30\" :3]");
+
     client.expect(&[
         ("GET views", "\"3\""),
         ("QUIPU.FROM log", "\"30\""),
@@ -117,17 +119,19 @@ fn a_batch_is_counted_once_or_not_at_all() {
 }
 
 /// Counts the next events of a log, unless another consumer has done that. Returns false after the last one, which is number `last`.
-fn consume(client: &mut Client, last: u64, most: u64) -> std::io::Result<bool> {
+fn consume(client: &mut Client, last: u64, max_batch: u64) -> std::io::Result<bool> {
     let known = client.try_call("QUIPU.FROM log")?;
     if known.starts_with('-') {
         // The home is away.
         return Ok(true);
     }
+
     let known = known.trim_matches('"').parse().unwrap_or(0);
-    let next = last.min(known + most);
+    let next = last.min(known + max_batch);
     if next == known {
         return Ok(false);
     }
+
     for line in [
         "MULTI",
         &format!("QUIPU.FROM log {next} AFTER {known}"),
@@ -147,11 +151,13 @@ fn consumers_at_two_sites_count_a_log_exactly_while_sites_are_killed() {
     let ([mut paris, mut tokyo], proxies) = apart();
     for round in 0..6 {
         std::thread::scope(|scope| {
-            for (most, site) in [(7, &paris), (11, &tokyo), (13, &paris)] {
+            for (max_batch, site) in [(7, &paris), (11, &tokyo), (13, &paris)] {
                 let mut client = site.client();
                 // A killed site ends its consumers.
-                scope.spawn(move || while consume(&mut client, LAST, most).unwrap_or(false) {});
+                scope
+                    .spawn(move || while consume(&mut client, LAST, max_batch).unwrap_or(false) {});
             }
+
             let mut client = tokyo.client();
             wait_for("some batches", || {
                 let counted = client
@@ -161,11 +167,13 @@ fn consumers_at_two_sites_count_a_log_exactly_while_sites_are_killed() {
                     .unwrap_or(0);
                 (counted >= LAST.min(500 * (round + 1))).then_some(())
             });
+
             proxies.iter().for_each(Proxy::cut);
             wait_for("a batch", || {
                 (client.call("GET views") != "$-1").then_some(())
             });
             proxies.iter().for_each(Proxy::heal);
+
             for site in [&paris, &tokyo] {
                 let id = site.child.id().to_string();
                 assert!(
@@ -177,12 +185,14 @@ fn consumers_at_two_sites_count_a_log_exactly_while_sites_are_killed() {
                 );
             }
         });
+
         for (site, proxy) in [&mut paris, &mut tokyo].into_iter().zip(&proxies) {
             site.child.wait().unwrap();
             site.restart();
-            proxy.lead_to(site.port);
+            proxy.set_target(site.port);
         }
     }
+
     let mut client = tokyo.client();
     while consume(&mut client, LAST, 1000).unwrap() {}
     for site in [&paris, &tokyo] {

@@ -27,7 +27,7 @@ pub(crate) struct Voters {
 }
 
 impl Voters {
-    /// Founds a cluster with an elected home.
+    /// Bootstraps a cluster with an elected home.
     fn start() -> Self {
         Self::start_with(["--failover", "", ""])
     }
@@ -41,18 +41,18 @@ impl Voters {
 
     fn launch(options: [&str; 3]) -> Self {
         let proxies: [Proxy; 3] = std::array::from_fn(|_| Proxy::start());
-        let sites = std::array::from_fn(|at| {
-            let peer = if at == 0 {
+        let sites = std::array::from_fn(|index| {
+            let peer = if index == 0 {
                 String::new()
             } else {
                 format!("--peer 127.0.0.1:{}", proxies[0].port)
             };
             let options = format!(
                 "--announce 127.0.0.1:{} {peer} {}",
-                proxies[at].port, options[at]
+                proxies[index].port, options[index]
             );
-            let site = Site::start(NAMES[at], &options);
-            proxies[at].lead_to(site.port);
+            let site = Site::start(NAMES[index], &options);
+            proxies[index].set_target(site.port);
             site
         });
         Self { sites, proxies }
@@ -63,7 +63,7 @@ impl Voters {
         wait_for("a leader and all voters", || {
             let leaders = self.sites.each_ref().map(|site| field(site, "home_leader"));
             let is_whole = self.sites.iter().all(|site| {
-                // Problems are only updated by the next tick.
+                // `home_problem` is only updated by the next tick.
                 field(site, "home_spare_voters") == "1" && field(site, "home_problem").is_empty()
             });
             NAMES
@@ -84,9 +84,9 @@ impl Voters {
             .for_each(|proxy| proxy.shape(round_trip_ms / 2, bytes_per_second));
     }
 
-    fn restart(&mut self, at: usize) {
-        self.sites[at].restart();
-        self.proxies[at].lead_to(self.sites[at].port);
+    fn restart(&mut self, index: usize) {
+        self.sites[index].restart();
+        self.proxies[index].set_target(self.sites[index].port);
     }
 }
 
@@ -174,6 +174,7 @@ fn add_jobs(site: &Site, count: usize) {
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
     let is_over = AtomicBool::new(false);
+
     let work = |mut client: Client| {
         let mut jobs = Vec::new();
         loop {
@@ -192,6 +193,7 @@ fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
             std::thread::sleep(Duration::from_millis(30));
         }
     };
+
     let mut jobs: Vec<usize> = std::thread::scope(|scope| {
         let threads: Vec<_> = workers
             .into_iter()
@@ -205,34 +207,39 @@ fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
             .flat_map(|thread| thread.join().unwrap())
             .collect()
     });
+
     jobs.sort_unstable();
     assert_eq!(jobs, (0..jobs.len()).collect::<Vec<_>>());
 }
 
-/// Lets the leader fail while it holds a lock and has open pops. Returns the time until the next decision,
+/// Lets the leader fail while it holds a lock and has pending pops. Returns the time until the next decision,
 /// without the delays of a busy machine.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn lose_leader(round_trip_ms: u64, how: &str) -> Duration {
     let voters = Voters::start();
     add_jobs(&voters.sites[0], 500);
     voters.shape(round_trip_ms, None);
-    let [leader, one, other] = voters.roles().map(|at| &voters.sites[at]);
+    let [leader, one, other] = voters.roles().map(|index| &voters.sites[index]);
+
     let mut holder = one.client();
     holder.expect(&[("SET lock one NX PX 600000", "+OK")]);
     let token = holder.call("QUIPU.FENCE lock");
+
     let mut rival = other.client();
-    let mut time_refusal = || {
+    let mut time_rejection = || {
         let begin = Instant::now();
         rival.expect(&[("SET lock other NX", "$-1")]);
         begin.elapsed()
     };
+
     let mut time = Duration::ZERO;
     with_workers(vec![one.client(), other.client()], || {
-        let delay = time_refusal().saturating_sub(Duration::from_millis(round_trip_ms));
+        let delay = time_rejection().saturating_sub(Duration::from_millis(round_trip_ms));
         signal(leader, how);
         // The pre-vote, the vote, the first entry and the decision are each delayed like an ordinary decision.
-        time = time_refusal().saturating_sub(4 * delay);
+        time = time_rejection().saturating_sub(4 * delay);
     });
+
     holder.expect(&[("DELIFEQ lock one", ":1"), ("SET lock next NX", "+OK")]);
     let number = |reply: &str| reply[1..].parse::<u64>().unwrap();
     assert!(number(&holder.call("QUIPU.FENCE lock")) > number(&token));
@@ -262,6 +269,7 @@ fn clients_get_one_reply_within_three_seconds_of_silence_at_a_long_distance() {
 fn decisions_survive_the_kill_of_all_sites() {
     let mut voters = Voters::start_with(["--failover --fsync no", "--fsync no", "--fsync no"]);
     add_jobs(&voters.sites[0], 3);
+
     let syncs = |voters: &Voters| {
         voters
             .sites
@@ -269,6 +277,7 @@ fn decisions_survive_the_kill_of_all_sites() {
             .map(|site| site.info("log_fsyncs"))
             .sum::<u64>()
     };
+
     let before = syncs(&voters);
     voters.sites[1]
         .client()
@@ -277,10 +286,12 @@ fn decisions_survive_the_kill_of_all_sites() {
         syncs(&voters) >= before + 4,
         "a majority syncs each decision, whatever --fsync says"
     );
+
     voters.sites.iter_mut().for_each(Site::kill);
     // The site whose client has the replies stays down.
     voters.restart(0);
     voters.restart(2);
+
     let mut client = voters.sites[2].client();
     assert_eq!(decided(&mut client, "LPOP jobs"), "\"1\"");
     client.expect(&[("SET lock other NX", "$-1")]);
@@ -290,13 +301,15 @@ fn decisions_survive_the_kill_of_all_sites() {
 fn a_deposed_leader_hands_out_nothing_twice() {
     let voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
-    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
     let mut stale = leader.client();
+
     signal(leader, "-STOP");
     stale.send(b"LPOP jobs\r\nSET lock stale NX\r\n");
     other
         .client()
         .expect(&[("LPOP jobs", "\"0\""), ("SET lock new NX", "+OK")]);
+
     signal(leader, "-CONT");
     assert_eq!([stale.reply(), stale.reply()], ["\"1\"", "$-1"]);
 }
@@ -304,8 +317,9 @@ fn a_deposed_leader_hands_out_nothing_twice() {
 #[test]
 fn a_large_value_on_a_slow_link_causes_no_election() {
     let voters = Voters::start();
-    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
     let term = field(leader, "home_term");
+
     voters.shape(80, Some(500_000));
     // The request and the proposal each take two election timeouts.
     let value = "x".repeat(1_000_000);
@@ -318,6 +332,7 @@ fn a_large_value_on_a_slow_link_causes_no_election() {
         .as_bytes(),
     );
     leader.client().expect(&[("INCR plain", ":1")]);
+
     assert_eq!(client.reply(), ":1");
     client.expect(&[("STRLEN large", ":1000000")]);
     assert_eq!(field(leader, "home_term"), term);
@@ -327,6 +342,7 @@ fn a_large_value_on_a_slow_link_causes_no_election() {
 fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
     let voters = Voters::start();
     let mut client = voters.sites[voters.roles()[1]].client();
+
     let members = (0..10_000)
         .map(|member| member.to_string())
         .collect::<Vec<_>>()
@@ -335,6 +351,7 @@ fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
         decided(&mut client, &format!("SADD large {members}")),
         ":10000"
     );
+
     // A busy machine can cause an election too, but not in each attempt.
     wait_for("a script without an election", || {
         let term = field(&voters.sites[voters.until_whole()], "home_term");
@@ -351,12 +368,14 @@ fn election_is_switched_on_and_off_under_load() {
     let voters = Voters::launch([""; 3]);
     let [paris, tokyo, oslo] = &voters.sites;
     add_jobs(oslo, 5000);
+
     for site in &voters.sites {
         site.client().until("INFO replication", |info| {
             info.matches("link=up").count() == 2
         });
         assert_eq!(decided(&mut site.client(), "LPOP none"), "$-1");
     }
+
     with_workers(voters.sites.iter().map(Site::client).collect(), || {
         for fixed in ["tokyo", "paris"] {
             let report = quipu(oslo, "home --auto");
@@ -364,6 +383,7 @@ fn election_is_switched_on_and_off_under_load() {
                 report.starts_with("the home is elected\n") && report.contains("voters: "),
                 "{report}"
             );
+
             voters.until_whole();
             assert!(quipu(paris, "home oslo").starts_with("oslo leads in term"));
             let report = quipu(tokyo, &format!("home {fixed} --fixed"));

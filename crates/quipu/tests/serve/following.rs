@@ -36,6 +36,7 @@ impl Source {
             accepted => Some(accepted.unwrap()),
         });
         stream.set_nonblocking(false).unwrap();
+
         let mut bytes = [0; 1000];
         loop {
             let length = stream.read(&mut bytes).unwrap();
@@ -58,24 +59,27 @@ impl Source {
 
 /// Returns a command as a server sends it.
 pub(crate) fn request(line: &str) -> String {
-    let words: Vec<String> = line
+    let args: Vec<String> = line
         .split(' ')
         .map(|word| format!("${}\r\n{word}\r\n", word.len()))
         .collect();
-    format!("*{}\r\n{}", words.len(), words.concat())
+    format!("*{}\r\n{}", args.len(), args.concat())
 }
 
 #[test]
 fn the_end_waits_for_changes_that_are_on_their_way() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
-    let (mut link, before, after) = (source.copy(b""), request("SET a 1"), request("SET b 2"));
+    let mut link = source.copy(b"");
+    let before = request("SET a 1");
+    let after = request("SET b 2");
     link.write_all(before.as_bytes()).unwrap();
     client.until("GET a", |reply| reply == "\"1\"");
+
     client.send(b"REPLICAOF NO ONE\r\n");
-    let mut question = source.accept("INFO");
+    let mut info_request = source.accept("INFO");
     let info = format!("master_repl_offset:{}\r\n", before.len() + after.len());
-    question
+    info_request
         .write_all(format!("${}\r\n{info}\r\n", info.len()).as_bytes())
         .unwrap();
     link.write_all(after.as_bytes()).unwrap();
@@ -84,30 +88,33 @@ fn the_end_waits_for_changes_that_are_on_their_way() {
 }
 
 #[test]
-fn the_end_says_so_if_the_redis_does_not_tell_its_place() {
+fn the_end_says_so_if_the_redis_does_not_report_its_offset() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
     let _link = source.copy(b"");
     client.until("INFO replication", |reply| {
         reply.contains("master_link_status:up")
     });
+
     client.send(b"REPLICAOF NO ONE\r\n");
     drop(source.accept("INFO"));
     assert!(client.reply().ends_with("its last changes may be missing"));
 }
 
 #[test]
-fn the_shown_place_is_that_of_executed_changes() {
+fn the_shown_offset_is_that_of_executed_changes() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
-    let (mut link, change) = (source.copy(b""), request("SET a 1"));
+    let mut link = source.copy(b"");
+    let change = request("SET a 1");
     client.until("INFO replication", |reply| {
         reply.contains("master_link_status:up")
     });
+
     client.expect(&[("CLIENT PAUSE 500 WRITE", "+OK")]);
     link.write_all(change.as_bytes()).unwrap();
-    let place = format!("slave_repl_offset:{}\\r", change.len());
-    client.until("INFO replication", |reply| reply.contains(&place));
+    let offset = format!("slave_repl_offset:{}\\r", change.len());
+    client.until("INFO replication", |reply| reply.contains(&offset));
     client.expect(&[("GET a", "\"1\"")]);
 }
 
@@ -118,12 +125,14 @@ fn the_first_snapshot_can_be_ended_at_any_time() {
     let mut link = source.accept("PSYNC");
     link.write_all(&[b"+FULLRESYNC name 0\r\n$EOF:", MARK, b"\r\n", BEGIN].concat())
         .unwrap();
+
     // The copy has no end.
     let writer = std::thread::spawn(move || while link.write_all(b"\x00\x01k\x01v").is_ok() {});
     client.until("INFO replication", |reply| {
         reply.contains("master_sync_in_progress:1")
     });
     client.until("GET k", |reply| reply == "\"v\"");
+
     let reply = client.call("REPLICAOF NO ONE");
     assert!(
         reply.starts_with("+OK, but the snapshot is incomplete"),
@@ -146,8 +155,10 @@ fn a_second_copy_comes_into_the_same_databases() {
             .as_bytes(),
     )
     .unwrap();
+
     client.expect(&[("SELECT 3", "+OK")]);
     client.until("GET a", |reply| reply == "\"1\"");
+
     drop(link);
     let _link = source.copy(b"\x00\x01k\x012");
     client.expect(&[("SELECT 0", "+OK")]);
@@ -164,12 +175,14 @@ fn a_second_copy_does_not_undo_the_writes_of_another_site() {
     tokyo.client().until("GET k", |reply| reply == "\"1\"");
     tokyo.client().expect(&[("SET own 1", "+OK")]);
     client.until("GET own", |reply| reply == "\"1\"");
+
     drop(link);
     let _link = source.copy(b"\x00\x01k\x012");
     client.until("INFO replication", |reply| {
         reply.contains("would undo what clients have written")
     });
     client.expect(&[("GET own", "\"1\"")]);
+
     let reply = client.call("REPLICAOF NO ONE");
     assert!(
         reply.starts_with("+OK, but the replication has failed") && reply.contains("would undo"),
@@ -185,6 +198,7 @@ fn the_end_names_a_missing_permission() {
     client.until("INFO replication", |reply| {
         reply.contains("master_link_status:up")
     });
+
     client.send(b"REPLICAOF NO ONE\r\n");
     source
         .accept("INFO")
@@ -210,6 +224,7 @@ fn deletions_count_only_if_another_site_can_evict() {
         paris.client().until("INFO replication", |info| {
             info.contains(&format!("evicting_peers:{peers}"))
         });
+
         let (source, mut client) = Source::follow(&paris);
         let mut link = source.copy(b"");
         let info = stream(&mut link, "SET k 1");
@@ -224,6 +239,7 @@ fn the_end_names_a_site_that_is_down_and_may_evict_later() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
+
     let (source, mut client) = Source::follow(&paris);
     let mut link = source.copy(b"");
     tokyo.kill();
@@ -242,6 +258,7 @@ fn a_group_continues_after_what_the_source_has_handed_out() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
     let mut link = source.copy(b"");
+
     let claim = |id| {
         format!("XCLAIM x g ann 0 {id} TIME 1700000000000 RETRYCOUNT 1 FORCE JUSTID LASTID {id}")
     };
@@ -255,6 +272,7 @@ fn a_group_continues_after_what_the_source_has_handed_out() {
     ] {
         link.write_all(request(line).as_bytes()).unwrap();
     }
+
     client.until("XINFO GROUPS x", |reply| {
         reply.ends_with("\"entries-read\" :2 \"lag\" :1]]")
     });
@@ -264,7 +282,7 @@ fn a_group_continues_after_what_the_source_has_handed_out() {
     )]);
 }
 
-/// Asks for the end, tells the offset as the source, and returns the reply.
+/// Sends `REPLICAOF NO ONE`, answers the site's `INFO` request with `info`, and returns the command's reply.
 fn end(source: &Source, client: &mut Client, info: &str) -> String {
     client.send(b"REPLICAOF NO ONE\r\n");
     source
@@ -291,11 +309,14 @@ fn no_site_expires_a_key_before_the_end_or_a_crash() {
         let mut paris = Site::start("paris", "");
         let tokyo = Site::join("tokyo", &paris);
         let (source, mut client) = Source::follow(&paris);
-        let (mut link, mut other) = (source.copy(EXPIRED), tokyo.client());
+        let mut link = source.copy(EXPIRED);
+        let mut other = tokyo.client();
         other.until("EXISTS k old", |reply| reply == ":2");
+
         let info = stream(&mut link, "PEXPIREAT k 9000000000000");
         other.until("PEXPIRETIME k", |reply| reply == ":9000000000000");
         other.expect(&[("TTL old", ":0")]);
+
         if crashes {
             paris.kill();
             paris.options = format!("--peer 127.0.0.1:{}", tokyo.port);
@@ -308,6 +329,7 @@ fn no_site_expires_a_key_before_the_end_or_a_crash() {
         } else {
             assert_eq!(end(&source, &mut client, &info), "+OK");
         }
+
         other.until("KEYS *", |reply| reply == "*[\"k\"]");
         paris.client().expect(&[
             ("PEXPIRETIME k", ":9000000000000"),
@@ -323,10 +345,12 @@ fn the_end_names_what_is_left_out_and_the_rest_is_applied() {
     let mut link = source.copy(b"");
     let lines = "SET a 1; MULTI; INCR a; ARSET array 0 x; SELECT 20; SET far 1; FLUSHDB; SELECT 0; INCR a; EXEC";
     let info = stream(&mut link, lines);
+
     client.until("INFO replication", |reply| {
         reply.contains("master_sync_left_out:2")
     });
     site.until_reported("1 (there is no database 20): far");
+
     let reply = "+OK, but left out: 1 (ERR unknown command 'ARSET'): ARSET array; left out: 1 (there is no database 20): far";
     assert_eq!(end(&source, &mut client, &info), reply);
     client.expect(&[("GET a", "\"3\""), ("DBSIZE", ":1")]);
@@ -346,17 +370,20 @@ fn the_end_is_not_ok_without_a_snapshot_or_a_confirmation() {
             .call("REPLICAOF NO ONE")
             .starts_with("+OK, but the snapshot is incomplete")
     );
+
     let (source, mut client) = Source::follow(&site);
     let _link = source.copy(b"");
     client.until("INFO replication", |reply| {
         reply.contains("master_link_status:up")
     });
+
     client.send(b"REPLICAOF NO ONE\r\n");
     // The source has restarted, and the link has not noticed it.
-    let mut question = source.accept("INFO");
-    question
+    let mut info_request = source.accept("INFO");
+    info_request
         .write_all(b"$43\r\nmaster_replid:other\r\nmaster_repl_offset:0\r\n\r\n")
         .unwrap();
+
     assert!(
         site.client()
             .call("REPLICAOF NO ONE")
@@ -372,6 +399,7 @@ fn a_transaction_that_a_lost_link_has_cut_is_requested_again() {
     let mut link = source.copy(b"");
     stream(&mut link, "INCR n; MULTI; INCR n");
     client.until("GET n", |reply| reply == "\"1\"");
+
     drop(link);
     let mut link = source.accept(&format!("\\n{}\\r", request("INCR n").len() + 1));
     link.write_all(b"+CONTINUE\r\n").unwrap();
@@ -385,6 +413,7 @@ fn a_shard_takes_its_part_of_commands_on_several_keys() {
     let machine = Machine::start("--cores 2");
     let (source, mut client) = Source::follow_at(machine.client(0));
     let mut link = source.copy(b"");
+
     // The first process has `b`, `c` and `f`, and the second one `a` and `d`.
     let info = stream(
         &mut link,
@@ -393,6 +422,7 @@ fn a_shard_takes_its_part_of_commands_on_several_keys() {
     client.until("INFO replication", |reply| {
         reply.contains("master_sync_left_out:1")
     });
+
     let reply = end(&source, &mut client, &info);
     assert!(
         reply.contains("1 (ERR the command reads a key of another shard): RENAME c;"),

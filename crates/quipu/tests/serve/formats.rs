@@ -76,6 +76,7 @@ fn a_set_that_this_release_records_opens_whole() {
     ] {
         check(&set.0);
     }
+
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
         let recorded = formats().join(format.to_string());
         // A release that keeps the format adds no set.
@@ -104,6 +105,7 @@ fn check_sets_with(fixture: &str, check: fn(&Path)) {
 fn check_directory(set: &Path) {
     let mut site = open(&set.join("folder"), "");
     expect_replies(&site, &set.join("replies"));
+
     // What this program has added to the directory is there after the next start.
     site.client().expect(&[("SET new here", "+OK")]);
     site.kill();
@@ -115,24 +117,29 @@ fn check_directory(set: &Path) {
 fn check_link(set: &Path) {
     let accepted = fs::read(set.join("link-accepted")).unwrap();
     let dialled = fs::read(set.join("link-dialled")).unwrap();
+
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     let site = Site::start("rome", &format!("{NOWHERE} --peer 127.0.0.1:{port}"));
+
     let _paris = play_accepted(&listener.accept().unwrap().0, &accepted);
     site.client()
         .until("EXISTS k", |reply| reply.starts_with(':'));
     let _tokyo = play_dialled(site.port, &dialled);
+
     // This is the last change of the link.
     site.client()
         .until("HGET cart note", |reply| reply == "\"fragile\"");
     site.client()
         .until("GET city", |reply| reply == "\"paris\"");
+
     // The site adopts the recorded clocks of its peers, by which a field with a TTL of 1 ms may not have expired.
     let mut client = site.client();
     for database in [0, 2] {
         client.call(&format!("SELECT {database}"));
         client.until("HEXISTS session gone", |reply| reply == ":0");
     }
+
     expect_replies(&site, &set.join("link-replies"));
 }
 
@@ -153,6 +160,7 @@ fn check_shared_log(set: &Path) {
     copy_directory(&set.join("shared-log"), &dir.0.join("jetstream"));
     let nats = Nats::start_in(dir);
     let site = Site::start("rome", &format!("{NOWHERE} {}", nats.option()));
+
     // The last change of the log moves the content to this database.
     wait_for("the end of the log", || {
         replies(&site, ["SELECT 2", "GET likes"].into_iter())
@@ -180,7 +188,7 @@ fn replies<'a>(site: &Site, commands: impl Iterator<Item = &'a str>) -> String {
     commands.map(answer).collect()
 }
 
-/// Asks the recorded questions again, and compares the replies.
+/// Runs the recorded commands again, and compares the replies.
 fn expect_replies(site: &Site, path: &Path) {
     let recorded = fs::read_to_string(path).unwrap();
     let commands = recorded
@@ -192,8 +200,9 @@ fn expect_replies(site: &Site, path: &Path) {
         "{} lacks replies",
         path.display()
     );
-    for (now, then) in replies(site, commands).lines().zip(recorded.lines()) {
-        assert_eq!(now, then, "{}", path.display());
+
+    for (line, recorded_line) in replies(site, commands).lines().zip(recorded.lines()) {
+        assert_eq!(line, recorded_line, "{}", path.display());
     }
 }
 

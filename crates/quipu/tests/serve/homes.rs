@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use crate::Site;
 use crate::client::Client;
 
-/// The reply if there is nothing.
+/// The null reply.
 const NOTHING: &str = "$-1";
 
 /// The reply while the home, paris, is away.
@@ -38,7 +38,7 @@ fn decided(client: &mut Client, line: &str) -> String {
     client.until(line, |reply| !reply.starts_with("-LOADING "))
 }
 
-/// Returns the number of the lock's holder.
+/// Returns the fencing token of the lock.
 fn fence(client: &mut Client) -> u64 {
     decided(client, "QUIPU.FENCE lock")
         .trim_start_matches(':')
@@ -64,8 +64,10 @@ fn at_once<T: Send>(clients: &mut [Client], act: impl Fn(&mut Client) -> T + Syn
 #[test]
 fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
     let paris = Site::start("paris", "");
-    let (tokyo, oslo) = (Site::join("tokyo", &paris), Site::join("oslo", &paris));
+    let tokyo = Site::join("tokyo", &paris);
+    let oslo = Site::join("oslo", &paris);
     let mut clients = [&paris, &tokyo, &oslo].map(Site::client);
+
     for database in 0..2 {
         for client in &mut clients {
             client.expect(&[(&format!("SELECT {database}"), "+OK")]);
@@ -76,6 +78,7 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
         for client in &mut clients {
             client.until("SCARD jobs", |reply| reply == ":60");
         }
+
         let taken = at_once(&mut clients, |client| {
             let next = || Some(decided(client, "SPOP jobs")).filter(|job| job != NOTHING);
             std::iter::from_fn(next).collect::<Vec<String>>()
@@ -85,12 +88,14 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
             (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
             (60, 60)
         );
+
         for way in ["ZPOPMIN queue", "MULTI"] {
             let members: Vec<_> = (0..30).map(|job| format!("{job} {job}")).collect();
             clients[0].call(&format!("ZADD queue {}", members.join(" ")));
             for client in &mut clients {
                 client.until("ZCARD queue", |reply| reply == ":30");
             }
+
             let taken = at_once(&mut clients, |client| {
                 let next = || {
                     if way != "MULTI" {
@@ -105,6 +110,7 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
                 };
                 std::iter::from_fn(next).collect::<Vec<String>>()
             });
+
             let taken = taken.concat();
             assert_eq!(
                 (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
@@ -112,6 +118,7 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
                 "{way}: {taken:?}"
             );
         }
+
         let locks = at_once(&mut clients, |client| {
             decided(client, "SET lock mine NX PX 60000")
         });
@@ -120,6 +127,7 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
             1,
             "{locks:?}"
         );
+
         // A transaction runs at the home as a whole.
         clients[1].expect(&[
             ("MULTI", "+OK"),
@@ -127,12 +135,14 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
             ("GET a", "+QUEUED"),
         ]);
         assert_eq!(clients[1].call("EXEC"), "*[:1 \"1\"]");
+
         clients[1].expect(&[
             ("MULTI", "+OK"),
             ("SETNX b 1", "+QUEUED"),
             ("CLIENT ID", "+QUEUED"),
         ]);
         assert!(clients[1].call("EXEC").starts_with("*[:1 :"));
+
         clients[1].expect(&[
             ("MULTI", "+OK"),
             ("SETNX c 1", "+QUEUED"),
@@ -143,7 +153,7 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
     }
 }
 
-/// The script with which redis-py releases a lock, as words of a line.
+/// The script with which redis-py releases a lock, quoted for an inline command.
 const RELEASE: &str = r#""local token = redis.call('get', KEYS[1])
 if not token or token ~= ARGV[1] then return 0 end
 redis.call('del', KEYS[1]) redis.call('publish', 'released', KEYS[1]) return 1""#;
@@ -165,10 +175,12 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
     let mut listener = tokyo.client();
     listener.call("SUBSCRIBE released");
     let mut clients = [&paris, &tokyo].map(Site::client);
+
     for database in 0..2 {
         for client in &mut clients {
             client.expect(&[(&format!("SELECT {database}"), "+OK")]);
         }
+
         // Only the holder of the lock counts.
         let holders = AtomicU32::new(0);
         at_once(&mut clients, |client| {
@@ -184,6 +196,7 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
         });
         clients[1].until("GET count", |reply| reply == "\"20\"");
         assert_eq!(listener.reply(), "*[\"message\" \"released\" \"lock\"]");
+
         // Without a lock: the transaction fails if the key has changed at the home.
         at_once(&mut clients, |client| {
             let mut counted = 0;
@@ -199,6 +212,7 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
         });
         clients[0].until("GET watched", |reply| reply == "\"20\"");
     }
+
     // Libraries of functions change at the home, and all sites have them.
     let library = "#!lua name=l\\nredis.register_function('swap', function(keys, args) return redis.call('SET', keys[1], args[1], 'GET') end)";
     let load = format!("FUNCTION LOAD \"{library}\"");
@@ -208,9 +222,11 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
         ("FCALL swap 1 swapped a", NOTHING),
         ("FCALL swap 1 swapped b", "\"a\""),
     ]);
+
     // Every site runs scripts on its own if the prefix says so, and scripts that only read.
     clients[0].expect(&[("QUIPU.HOME rate: NONE", "+OK")]);
     clients[1].until("QUIPU.HOME", |homes| homes.contains("NONE"));
+
     drop(paris);
     clients[1].until("INFO replication", |info| !info.contains("link=up"));
     clients[1].expect(&[
@@ -240,10 +256,12 @@ fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
             homes.contains(&format!("[\"*\" \"{name}\"]"))
         });
     };
+
     is_home(&tokyo, "paris");
     let mut client = tokyo.client();
     assert_eq!(decided(&mut client, "SET lock zero NX"), "+OK");
     let first = fence(&mut client);
+
     // After its restart, paris has another port, and must know tokyo.
     client.expect(&[("DEL lock", ":1"), ("SET k 1", "+OK"), ("WAIT 1 0", ":1")]);
     paris.kill();
@@ -254,20 +272,25 @@ fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
         ("QUIPU.HOME cache: NONE FORCE", "+OK"),
     ]);
     client.expect(&[("SETNX cache:1 v", ":1")]);
+
     move_home(&tokyo, &["tokyo", "--force"]);
     assert_eq!(decided(&mut client, "SET lock two NX"), "+OK");
     let second = fence(&mut client);
     assert!(second > first, "{first} {second}");
+
     paris.restart();
     is_home(&paris, "tokyo");
     assert_eq!(decided(&mut paris.client(), "SET lock three NX"), NOTHING);
+
     move_home(&paris, &["paris"]);
     is_home(&tokyo, "paris");
     assert_eq!(decided(&mut client, "SET lock four NX"), NOTHING);
+
     move_home(&paris, &["tokyo"]);
     // Only a site that already decides can pass the home on.
     is_home(&tokyo, "tokyo");
     assert_eq!(decided(&mut client, "SET lock five NX"), NOTHING);
+
     assert_eq!(tokyo.stop(), Some(0));
     is_home(&paris, "paris");
     let mut client = paris.client();
@@ -275,6 +298,7 @@ fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
         (fence(&mut client), decided(&mut client, "GETDEL lock")),
         (second, "\"two\"".to_owned())
     );
+
     client.expect(&[
         ("MULTI", "+OK"),
         ("SET lock six NX", "+QUEUED"),

@@ -18,7 +18,7 @@ fn memory(client: &mut Client) -> u64 {
 #[test]
 fn nonsense_gets_an_error_and_ends_the_connection() {
     let site = Site::start("paris", "");
-    for (bytes, problem) in [
+    for (bytes, error) in [
         (&b"*1000000000\r\n"[..], "invalid multibulk length"),
         (b"*1\r\n$99999999999999999999\r\n", "invalid bulk length"),
         (b"*1\r\n$-5\r\n", "invalid bulk length"),
@@ -31,11 +31,9 @@ fn nonsense_gets_an_error_and_ends_the_connection() {
     ] {
         let mut client = site.client();
         client.send(bytes);
-        assert_eq!(
-            client.rest(),
-            format!("-ERR Protocol error: {problem}\\r\\n")
-        );
+        assert_eq!(client.rest(), format!("-ERR Protocol error: {error}\\r\\n"));
     }
+
     // The request of a browser that a malicious page has sent here.
     let mut client = site.client();
     client.send(b"POST / HTTP/1.1\r\nHost: localhost\r\n\r\nSET k v\r\n");
@@ -63,6 +61,7 @@ fn announced_lengths_take_no_memory() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     let before = memory(&mut client);
+
     let waiting: Vec<Client> = (0..50)
         .map(|_| {
             let mut half = site.client();
@@ -70,10 +69,12 @@ fn announced_lengths_take_no_memory() {
             half
         })
         .collect();
+
     client.until("CLIENT LIST", |list| {
         list.matches(" qbuf=41 ").count() == waiting.len()
     });
     assert!(memory(&mut client) < before + 20);
+
     drop(waiting);
     assert_eq!(client.call("EXISTS k"), ":0");
 }
@@ -95,12 +96,16 @@ fn a_client_that_does_not_read_is_held_back() {
     let mut client = site.client();
     client.call(&format!("SET k {}", "x".repeat(60_000)));
     let before = memory(&mut client);
+
     let mut greedy = TcpStream::connect(("127.0.0.1", site.port)).unwrap();
     greedy.set_nonblocking(true).unwrap();
     let requests = b"GET k\r\n".repeat(10_000);
     // The replies take 600 MB. The server stops reading requests while the client does not read replies.
     let _ = greedy.write(&requests);
-    (0..100).for_each(|_| assert_eq!(client.call("PING"), "+PONG"));
+
+    for _ in 0..100 {
+        assert_eq!(client.call("PING"), "+PONG");
+    }
     assert!(memory(&mut client) < before + 50);
 }
 
@@ -111,6 +116,7 @@ fn a_subscriber_that_does_not_read_is_disconnected() {
     let before = memory(&mut publisher);
     let mut lazy = site.client();
     lazy.call("SUBSCRIBE news");
+
     let message = format!(
         "*3\r\n$7\r\nPUBLISH\r\n$4\r\nnews\r\n$1000000\r\n{}\r\n",
         "x".repeat(1_000_000)
@@ -129,17 +135,21 @@ fn a_false_site_cannot_send_much() {
         "paris",
         &format!("--peer {}", listener.local_addr().unwrap()),
     );
+
     let (mut link, _) = listener.accept().unwrap();
     let mut greeting = [0; 22];
     link.read_exact(&mut greeting).unwrap();
     assert_eq!(&greeting, b"*2\r\n$10\r\nQUIPU.LINK\r\n$");
+
     // This announces an answer of 500 MB. The server disconnects instead of reading it.
     let _ = link.write_all(&500_000_000_u32.to_le_bytes());
-    let (part, mut sent) = (vec![0; 1 << 20], 0);
+    let part = vec![0; 1 << 20];
+    let mut sent = 0;
     while link.write_all(&part).is_ok() {
         sent += 1;
         assert!(sent < 50, "the server still reads");
     }
+
     assert!(site.client().call("PING").starts_with("-LOADING"));
 }
 
@@ -149,6 +159,7 @@ fn a_site_with_full_memory_can_be_emptied_and_written_again() {
     let mut client = site.client();
     client.expect(&[("SADD s a", ":1"), ("SET small 1", "+OK")]);
     let value = "x".repeat(1 << 20);
+
     // Memory is measured every tenth of a second.
     let fill = |client: &mut Client| {
         (10..99).position(|number| {
@@ -157,14 +168,17 @@ fn a_site_with_full_memory_can_be_emptied_and_written_again() {
             client.reply().starts_with("-OOM")
         })
     };
+
     let written = fill(&mut client);
     assert!(written.is_some_and(|number| number > 5), "{written:?}");
+
     client.expect(&[
         ("SREM s a", ":1"),
         ("EXPIRE small 100", ":1"),
         ("DEL big:11 big:12 big:13 big:14", ":4"),
     ]);
     client.until("SET small 3", |reply| reply == "+OK");
+
     assert!(fill(&mut client).is_some());
     client.expect(&[("FLUSHALL", "+OK")]);
     client.until("SET small 4", |reply| reply == "+OK");
@@ -173,7 +187,8 @@ fn a_site_with_full_memory_can_be_emptied_and_written_again() {
 #[test]
 fn a_write_right_after_a_removal_finds_the_room() {
     let site = Site::start("paris", "--maxmemory 8mb");
-    let (mut client, value) = (site.client(), "x".repeat(500));
+    let mut client = site.client();
+    let value = "x".repeat(500);
     for (fill, removal, reply) in [
         ("SET", "*1\r\n$8\r\nFLUSHALL\r\n", "+OK"),
         ("HSET large", "*2\r\n$3\r\nDEL\r\n$5\r\nlarge\r\n", ":1"),
@@ -188,7 +203,8 @@ fn a_write_right_after_a_removal_finds_the_room() {
                 .is_some_and(|reply| reply.starts_with("-OOM"))
         });
         assert!(is_full);
-        // Commands in this form are read together.
+
+        // Commands in this encoding are read together.
         client.send(format!("{removal}*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").as_bytes());
         assert_eq!(
             [client.reply(), client.reply()],

@@ -49,6 +49,7 @@ pub(crate) fn open(port: u16, line: &str, head: &str, body: &str) -> BufReader<T
     } else {
         "Host: localhost\r\n"
     };
+
     let length = body.len();
     let head = format!(
         "{line} HTTP/1.1\r\n{host}{head}Connection: close\r\nContent-Length: {length}\r\n\r\n"
@@ -85,7 +86,8 @@ impl Events {
     }
 
     pub(crate) fn next(&mut self) -> Value {
-        let (mut line, mut keepalives) = (String::new(), 0);
+        let mut line = String::new();
+        let mut keepalives = 0;
         while !line.starts_with("data: ") {
             line.clear();
             assert!(
@@ -229,6 +231,7 @@ fn every_type_has_paths_of_its_own() {
     ] {
         assert_eq!(site.ask(line, body, status), reply, "{line}");
     }
+
     // They are the keys of all other clients.
     site.client()
         .expect(&[("GET likes:42", "$-1"), ("ZSCORE game ada", "\"7\"")]);
@@ -243,6 +246,7 @@ fn a_repeated_request_counts_once() {
         let response = site.request(line, &format!("Idempotency-Key: {id}\r\n"), body);
         (response.status, response.body["value"].as_i64())
     };
+
     for (id, body, result) in [
         ("a", "", (200, Some(1))),
         ("a", "", (200, Some(1))),
@@ -252,7 +256,9 @@ fn a_repeated_request_counts_once() {
     ] {
         assert_eq!(add("POST /v1/counters/n", id, body), result, "{id} {body}");
     }
+
     assert_eq!(add("POST /v1/hashes/h/f", "a", "").0, 400);
+
     site.client().expect(&[("QUIPU.STOCK ADD s 5", ":5")]);
     assert_eq!(
         [(); 2].map(|()| add("POST /v1/stocks/s/take", "order", "").0),
@@ -308,9 +314,9 @@ fn any_command_works_over_http() {
 }
 
 #[test]
-fn a_command_without_a_reply_is_refused_with_a_cure() {
+fn a_command_without_a_reply_is_refused_with_a_hint() {
     let site = Site::start("paris", "--http 0");
-    for (body, detail, cure) in [
+    for (body, detail, hint) in [
         ("[]", "a command is empty", "INCR"),
         (r#"[["PING"], []]"#, "a command is empty", "INCR"),
         (
@@ -324,12 +330,9 @@ fn a_command_without_a_reply_is_refused_with_a_cure() {
             "the Quipu manual",
         ),
     ] {
-        let problem = site.ask("POST /v1/commands", body, 400);
-        assert_eq!(problem["detail"], detail);
-        assert!(
-            problem["cure"].as_str().unwrap().contains(cure),
-            "{problem}"
-        );
+        let error = site.ask("POST /v1/commands", body, 400);
+        assert_eq!(error["detail"], detail);
+        assert!(error["cure"].as_str().unwrap().contains(hint), "{error}");
     }
 }
 
@@ -351,6 +354,7 @@ fn integers_and_decimals_add_up() {
             );
         }
     }
+
     let decimal = site.request(
         "POST /v1/counters/n",
         "Idempotency-Key: a\r\n",
@@ -360,6 +364,7 @@ fn integers_and_decimals_add_up() {
         (decimal.status, &decimal.body["cure"]),
         (400, &json!("send an integer, or omit the header"))
     );
+
     site.ask("PUT /v1/strings/s", r#"{"value": "seven"}"#, 204);
     site.ask("POST /v1/counters/s", "", 409);
 }
@@ -381,7 +386,7 @@ fn keys_can_have_any_bytes() {
 }
 
 #[test]
-fn errors_have_a_status_a_cause_and_a_cure() {
+fn errors_have_a_status_a_cause_and_a_hint() {
     let site = Site::start("paris", "--http 0");
     site.client()
         .expect(&[("SADD set x", ":1"), ("SET word hello", "+OK")]);
@@ -452,6 +457,7 @@ fn events_begin_with_the_present_value_and_show_changes_of_all_sites() {
         ("SET other 1", "+OK"),
     ]);
     let tokyo = Site::join("tokyo", &paris);
+
     let mut events = Events::open(&paris, "key=k&prefix=cart:");
     assert_eq!(
         events.next(),
@@ -461,6 +467,7 @@ fn events_begin_with_the_present_value_and_show_changes_of_all_sites() {
         events.next(),
         json!({ "key": "cart:ada", "type": "set", "value": ["apple"] })
     );
+
     tokyo.client().expect(&[
         ("SET other 2", "+OK"),
         ("SET k2 0", "+OK"),
@@ -470,6 +477,7 @@ fn events_begin_with_the_present_value_and_show_changes_of_all_sites() {
         events.next(),
         json!({ "key": "k", "type": "string", "value": "2" })
     );
+
     let changes = [
         (
             "HSET cart:bob pear 2",
@@ -505,12 +513,14 @@ fn a_slow_reader_of_events_misses_no_final_value() {
     let mut client = site.client();
     let mut events = Events::open(&site, "key=k");
     events.until(&Value::Null);
+
     // The events of all changes together would take 60 MB.
     let text = "x".repeat(60_000);
     for number in 0..1000 {
         client.call(&format!("SET k {number}{text}"));
     }
     client.expect(&[("SET k last", "+OK")]);
+
     let memory = client.call("INFO memory");
     let used = memory
         .split("used_memory:")
@@ -520,6 +530,7 @@ fn a_slow_reader_of_events_misses_no_final_value() {
         .next()
         .unwrap();
     assert!(used.parse::<u64>().unwrap() < 40_000_000, "{used} bytes");
+
     events.until(&json!("last"));
 }
 
@@ -558,7 +569,9 @@ fn only_pages_of_allowed_origins_can_use_the_server() {
             response.head
         );
     }
+
     assert_eq!(site.client().call("GET n"), "\"4\"");
+
     let ask = |origin| {
         let head = format!("Origin: {origin}\r\nAccess-Control-Request-Method: POST\r\n");
         site.request("OPTIONS /v1/counters/n", &head, "")
@@ -603,6 +616,7 @@ fn a_password_is_needed_for_everything_but_the_state() {
         assert_eq!(response.status, status, "{line} {head}: {}", response.body);
         assert_eq!(response.head.contains("www-authenticate: "), status == 401);
     }
+
     let port = site.http_port("metrics");
     assert!(
         request(port, "GET /metrics", "", "")
@@ -627,6 +641,7 @@ fn users_have_their_permissions_over_http_too() {
         ("SADD cart:ada apple", ":1"),
         ("SET secret 1", "+OK"),
     ]);
+
     // `ada:sesame`
     let login = "Authorization: Basic YWRhOnNlc2FtZQ==\r\n";
     for (line, status) in [
@@ -636,6 +651,7 @@ fn users_have_their_permissions_over_http_too() {
     ] {
         assert_eq!(site.request(line, login, "").status, status, "{line}");
     }
+
     let mut events = Events(open(
         site.http_port("openapi.json"),
         "GET /v1/events?prefix=",
@@ -657,6 +673,7 @@ fn the_certificate_of_the_server_serves_https_too() {
         format!("--http 0 --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let site = Site::start("paris", &flags);
     site.ask("PUT /v1/strings/greeting", r#"{"value": "hello"}"#, 204);
+
     let url = format!(
         "https://localhost:{}/v1/strings/greeting",
         site.http_port("openapi.json")
@@ -673,14 +690,17 @@ fn the_certificate_of_the_server_serves_https_too() {
 #[test]
 fn a_site_that_cannot_write_is_alive_and_not_ready() {
     let site = Site::start("paris", "--http 0");
+
     site.limit_files("1");
     site.client().send(b"SET k v\r\n");
     wait_for("a full disk", || {
         (site.request("GET /ready", "", "").status == 503).then_some(())
     });
-    let problem = site.ask("GET /ready", "", 503);
-    assert_eq!(problem["code"], "MISCONF");
+
+    let error = site.ask("GET /ready", "", 503);
+    assert_eq!(error["code"], "MISCONF");
     site.ask("GET /health", "", 200);
+
     site.limit_files("unlimited");
     wait_for("free space", || {
         (site.request("GET /ready", "", "").status == 200).then_some(())
@@ -696,15 +716,18 @@ fn a_request_that_is_given_up_takes_nothing_and_jobs_come_from_the_home() {
         &format!("--http 0 --peer 127.0.0.1:{}", paris.port),
     );
     tokyo.client().until("EXISTS k", |reply| reply == ":1");
+
     let port = tokyo.http_port("openapi.json");
     let waiting = open(port, "POST /v1/commands", "", r#"["BLPOP", "jobs", 0]"#);
     paris.client().until("INFO clients", |info| {
         info.contains("clients_waiting_at_home:1")
     });
+
     drop(waiting);
     paris.client().until("INFO clients", |info| {
         info.contains("clients_waiting_at_home:0")
     });
+
     paris.client().expect(&[("RPUSH jobs a", ":1")]);
     assert_eq!(
         tokyo.ask("POST /v1/commands", r#"["LPOP", "jobs"]"#, 200),
@@ -718,6 +741,7 @@ fn the_description_is_valid_and_names_paths_that_exist() {
     let text = site.ask("GET /openapi.json", "", 200).to_string();
     let description = oas3::from_json(&text).unwrap();
     description.validate_version().unwrap();
+
     let mut ids = Vec::new();
     for (path, method, operation) in description.operations() {
         ids.push(operation.operation_id.clone().unwrap());
@@ -730,6 +754,7 @@ fn the_description_is_valid_and_names_paths_that_exist() {
             path.split('/')
                 .all(|part| !part.starts_with('{') || names.iter().any(|name| name == part))
         );
+
         let line = format!("{method} {}", path.replace(['{', '}'], ""));
         let detail = site.request(&line, "", "").body["detail"].to_string();
         assert!(
@@ -737,10 +762,12 @@ fn the_description_is_valid_and_names_paths_that_exist() {
             "{line}: {detail}"
         );
     }
+
     let count = ids.len();
     ids.sort_unstable();
     ids.dedup();
     assert!(ids.len() == count && count > 25);
+
     let references = text
         .split("\"#/components/")
         .skip(1)

@@ -13,11 +13,13 @@ fn a_body_that_does_not_end_gets_a_timeout() {
     let site = Site::start("paris", "--http 0");
     site.client()
         .expect(&[("CONFIG SET http-timeout 1", "+OK")]);
+
     let mut stream = TcpStream::connect(("127.0.0.1", site.http_port("openapi.json"))).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream
         .write_all(b"POST /v1/commands HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n[")
         .unwrap();
+
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
     assert!(
@@ -34,6 +36,7 @@ fn a_client_that_does_not_read_its_response_is_disconnected() {
         ("CONFIG SET http-timeout 1", "+OK"),
         (&format!("SET k {}", "x".repeat(60_000)), "+OK"),
     ]);
+
     let command = format!("[\"MGET\"{}]", ",\"k\"".repeat(300));
     let _unread = open(
         site.http_port("openapi.json"),
@@ -41,6 +44,7 @@ fn a_client_that_does_not_read_its_response_is_disconnected() {
         "",
         &command,
     );
+
     wait_for("the response", || {
         (site.info("mem_clients_normal") > 1 << 20).then_some(())
     });
@@ -57,6 +61,7 @@ fn the_replies_of_a_batch_are_limited_together() {
         (limit, "+OK"),
         (&format!("SET k {}", "x".repeat(1000)), "+OK"),
     ]);
+
     let get = ["GET", "k"];
     let results = site.ask(
         "POST /v1/commands",
@@ -69,9 +74,10 @@ fn the_replies_of_a_batch_are_limited_together() {
         "ERR the reply is too large: the command was executed"
     );
     assert_eq!(results[3]["error"], "ERR this command was not executed");
-    let problem = site.ask("POST /v1/commands", r#"["MGET", "k", "k", "k"]"#, 507);
+
+    let error = site.ask("POST /v1/commands", r#"["MGET", "k", "k", "k"]"#, 507);
     assert!(
-        problem["cure"]
+        error["cure"]
             .as_str()
             .unwrap()
             .contains("client-output-buffer-limit")
@@ -91,12 +97,13 @@ fn json_that_would_take_far_more_memory_than_its_bytes_is_refused() {
         &format!("[\"EXISTS\",\"\\\"{}\"]", ",".repeat(2_000_001)),
         200,
     );
+
     let limit = "CONFIG SET client-output-buffer-limit \"normal 1mb 0 0\"";
     site.client()
         .expect(&[(limit, "+OK"), ("SETRANGE zeros 499999 x", ":500000")]);
-    let problem = site.ask("POST /v1/commands", r#"[["GET", "zeros"], ["PING"]]"#, 507);
+    let error = site.ask("POST /v1/commands", r#"[["GET", "zeros"], ["PING"]]"#, 507);
     assert!(
-        problem["detail"]
+        error["detail"]
             .as_str()
             .unwrap()
             .contains("all commands were executed")
@@ -109,6 +116,7 @@ fn unread_events_count_against_the_budget() {
     let mut client = site.client();
     // In JSON, the value has 12 MB, of which the kernel's buffers take about 4.
     client.expect(&[("SETRANGE zeros 1999999 x", ":2000000")]);
+
     // The first event is ready before or after the head of its response, by chance. Each stream must count.
     let unread = [(); 8].map(|()| {
         open(
@@ -118,6 +126,7 @@ fn unread_events_count_against_the_budget() {
             "",
         )
     });
+
     let output = |field: &str| field.strip_prefix("omem=")?.parse::<u64>().ok();
     let counted = |list: &str| {
         list.split(' ')
@@ -125,10 +134,12 @@ fn unread_events_count_against_the_budget() {
             .filter(|size| *size > 1 << 20)
             .count()
     };
+
     wait_for("all events", || {
         (site.metric("quipu_http_event_bytes_total") > 8 * 11_000_000).then_some(())
     });
     client.until("CLIENT LIST", |list| counted(list) == unread.len());
+
     client.expect(&[("CONFIG SET maxmemory-clients 5mb", "+OK")]);
     wait_for("an eviction", || {
         (site.info("evicted_clients") > 0).then_some(())
@@ -145,6 +156,7 @@ fn the_events_that_a_head_request_omits_do_not_count() {
     let mut lines = BufReader::new(stream.try_clone().unwrap())
         .lines()
         .map(Result::unwrap);
+
     for _ in 0..20 {
         stream
             .write_all(b"HEAD /v1/events?key=zeros HTTP/1.1\r\nHost: localhost\r\n\r\n")

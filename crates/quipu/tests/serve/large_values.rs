@@ -54,6 +54,7 @@ fn a_string_is_written_replicated_replaced_saved_and_recovered() {
     let idle = peak(&paris);
     let mut client = paris.client();
     let [first, second] = [b'a', b'b'].map(value);
+
     for (line, value) in [("SET k #", &first), ("SET k # EX 1000", &second)] {
         send(&mut client, line, value);
         assert_eq!(client.reply(), "+OK");
@@ -61,11 +62,13 @@ fn a_string_is_written_replicated_replaced_saved_and_recovered() {
         client.expect(&[("WAITAOF 1 1 0", "*[:1 :1]")]);
         check(&tokyo, idle, "GET k", value);
     }
+
     wait_for("a snapshot", || {
         paris.files().find(|name| name.starts_with("copy-0"))
     });
     check(&paris, idle, "GET k", &second);
     check(&Site::join("oslo", &paris), idle, "GET k", &second);
+
     for site in [&mut paris, &mut tokyo] {
         site.kill();
         site.restart();
@@ -78,13 +81,15 @@ fn a_string_is_received_waits_for_a_link_and_is_skipped_for_a_restarted_site_wit
     let proxy = Proxy::start();
     let announce = format!("--announce 127.0.0.1:{}", proxy.port);
     let paris = Site::start("paris", &announce);
-    proxy.lead_to(paris.port);
+    proxy.set_target(paris.port);
     let mut tokyo = Site::start(
         "tokyo",
         &format!("--peer 127.0.0.1:{} --announce 127.0.0.1:0", proxy.port),
     );
     tokyo.until_member();
-    let (idle, value) = (peak(&paris), value(b'a'));
+
+    let idle = peak(&paris);
+    let value = value(b'a');
     let has_one_copy = |step| {
         assert!(
             peak(&paris) - idle <= SIZE * 7 / 5,
@@ -122,12 +127,14 @@ fn a_string_is_received_waits_for_a_link_and_is_skipped_for_a_restarted_site_wit
 #[test]
 fn a_field_is_written_in_a_transaction_and_recovered() {
     let mut site = Site::start("paris", "");
-    let (idle, value) = (peak(&site), value(b'a'));
+    let idle = peak(&site);
+    let value = value(b'a');
     let mut client = site.client();
     client.expect(&[("HSET k small 1", ":1"), ("MULTI", "+OK")]);
     send(&mut client, "HSET k large #", &value);
     assert_eq!([client.reply(), client.call("EXEC")], ["+QUEUED", "*[:1]"]);
     check(&site, idle, "HGET k large", &value);
+
     site.kill();
     site.restart();
     check(&site, idle, "HGET k large", &value);
@@ -139,6 +146,7 @@ fn a_list_element_is_pushed_replaced_saved_and_recovered() {
     let idle = peak(&site);
     let mut client = site.client();
     let [first, second] = [b'a', b'b'].map(value);
+
     for (line, value) in [("RPUSH k before # after", &first), ("LSET k 1 #", &second)] {
         send(&mut client, line, value);
         assert!(!client.reply().starts_with('-'));
@@ -148,10 +156,12 @@ fn a_list_element_is_pushed_replaced_saved_and_recovered() {
         });
         check(&site, idle, "LINDEX k 1", value);
     }
+
     wait_for("a snapshot", || {
         site.files().find(|name| name.starts_with("copy-0"))
     });
     check(&site, idle, "LINDEX k 1", &second);
+
     site.stop();
     site.restart();
     check(&site, idle, "LINDEX k 1", &second);
@@ -172,6 +182,7 @@ fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
         [(); 4].map(|()| client.reply()),
         ["+OK", "\"<a\"", &length, "\"a!\""]
     );
+
     send(&mut client, "SET k #", &value(b'b'));
     assert_eq!(client.reply(), "+OK");
     let used = site.info("used_memory") >> 20;

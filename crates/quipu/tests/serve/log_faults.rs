@@ -51,18 +51,20 @@ fn copy_directory(from: &Path, to: &Path) {
 fn a_message_whose_acknowledgement_is_lost_is_stored_once() {
     let nats = Nats::start();
     let proxy = Proxy::start();
-    proxy.lead_to(nats.port);
+    proxy.set_target(nats.port);
     let sites = [
         Site::start("paris", &Nats::option_at(proxy.port)),
         Site::start("tokyo", &nats.option()),
     ];
     until_all(&sites.each_ref(), "EXISTS k", ":0");
+
     let mut client = sites[0].client();
     for round in 1..=5 {
         client.until("INFO replication", |info| {
             info.contains("shared_log:link=up,lag_bytes=0")
         });
-        proxy.drop_answers();
+
+        proxy.drop_replies();
         assert_eq!(
             client.call(&format!("RPUSH l element-{round}")),
             format!(":{round}")
@@ -71,6 +73,7 @@ fn a_message_whose_acknowledgement_is_lost_is_stored_once() {
         proxy.cut();
         proxy.heal();
     }
+
     until_in_log(&nats, sites, "LLEN l", ":5");
     wait_for("the files of the log", || {
         (count_in_log(&nats, "element-5") > 0).then_some(())
@@ -90,15 +93,19 @@ fn sites_append_again_what_nats_loses_with_an_older_directory() {
         }
         until_all(&sites.each_ref(), "GET n", &format!("\"{sum}\""));
     };
+
     count(10, 10);
+
     let older = TempDir::new();
     nats.stop();
     copy_directory(&nats.dir.0, &older.0);
     nats.restart();
+
     count(20, 30);
     nats.stop();
     copy_directory(&older.0, &nats.dir.0);
     nats.restart();
+
     count(2, 32);
     until_in_log(&nats, sites, "GET n", "\"32\"");
 }
@@ -109,6 +116,7 @@ fn a_second_process_with_the_same_name_cannot_append_unnoticed() {
     let nats = Nats::start();
     let first = Site::start("paris", &nats.option());
     first.client().until("INCR n", |reply| reply == ":1");
+
     let second = Site::start("paris", &nats.option());
     until_all(&[&second], "EXISTS k", ":0");
     wait_for("the message", || {
@@ -128,7 +136,8 @@ fn a_change_that_is_larger_than_a_message_travels_in_parts() {
     let nats = Nats::start();
     let paris = Site::start("paris", &nats.option());
     until_all(&[&paris], "EXISTS k", ":0");
-    let (mut client, value) = (paris.client(), "x".repeat(3_000_000));
+    let mut client = paris.client();
+    let value = "x".repeat(3_000_000);
     client.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$3000000\r\n{value}\r\n").as_bytes());
     assert_eq!(client.reply(), "+OK");
     until_in_log(&nats, [paris], "STRLEN k", ":3000000");
@@ -144,16 +153,18 @@ fn until_info(site: &Site, text: &str) {
 fn a_silent_connection_is_reported_and_replaced() {
     let nats = Nats::start();
     let proxy = Proxy::start();
-    proxy.lead_to(nats.port);
+    proxy.set_target(nats.port);
     let paris = Site::start("paris", &nats.option());
     paris.client().until("SET k old", |reply| reply == "+OK");
+
     let option = Nats::option_at(proxy.port);
     let sites = [
         Site::start("tokyo", &option),
         Site::start("reader", &format!("{option} --read-only --http 0")),
     ];
     until_all(&sites.each_ref(), "GET k", "\"old\"");
-    proxy.drop_answers();
+
+    proxy.drop_replies();
     assert_eq!(paris.client().call("SET k new"), "+OK");
     for site in &sites {
         until_info(
@@ -164,12 +175,14 @@ fn a_silent_connection_is_reported_and_replaced() {
         site.until_reported("link to log: no answer from NATS");
         assert!(site.metric("quipu_shared_log_failures_total") > 0);
     }
+
     assert!(
         sites[1]
             .ask("GET /ready", "", 503)
             .to_string()
             .contains("no answer from NATS")
     );
+
     proxy.cut();
     proxy.heal();
     until_all(&sites.each_ref(), "GET k", "\"new\"");
@@ -186,15 +199,18 @@ fn a_limit_that_loses_messages_is_refused_and_a_snapshot_repairs_the_loss() {
             .until(&format!("SET {key} v"), |reply| reply == "+OK");
         until_info(&paris, "shared_log:link=up,lag_bytes=0");
     }
+
     nats.configure("shop-0", "max_msgs", 1);
     let tokyo = Site::start("tokyo", &nats.option());
     for site in [&paris, &tokyo] {
         until_info(site, "the stream shop-0 has max_msgs with discard old");
     }
     assert!(tokyo.client().call("GET a").starts_with("-LOADING"));
+
     nats.configure("OBJ_shop", "max_age", 3_600_000_000_000);
     nats.configure("shop-0", "max_msgs", -1);
     until_info(&paris, "the stream OBJ_shop has max_age");
+
     nats.configure("OBJ_shop", "max_age", 0);
     assert_eq!(
         tokyo
@@ -206,14 +222,16 @@ fn a_limit_that_loses_messages_is_refused_and_a_snapshot_repairs_the_loss() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn a_snapshot_replaces_unfinished_and_damaged_ones() {
+fn a_snapshot_replaces_unfinished_and_corrupt_ones() {
     let nats = Nats::start();
     let paris = Site::start("paris", &nats.option());
     paris.client().until("SET k v", |reply| reply == "+OK");
     until_info(&paris, "shared_log:link=up,lag_bytes=0");
+
     nats.request("$O.shop.C.unfinished", "chunk");
     // The loss of a message calls for a snapshot.
     nats.request("$JS.API.STREAM.MSG.DELETE.shop-0", r#"{"seq":2}"#);
+
     let only_other_than = |old: &str| {
         wait_for("a new snapshot", || {
             let mut all = nats.snapshots();
@@ -225,6 +243,7 @@ fn a_snapshot_replaces_unfinished_and_damaged_ones() {
                 .filter(|new| all.is_empty() && new != old && is_done)
         })
     };
+
     let first = only_other_than("$O.shop.C.unfinished");
     nats.request(
         "$JS.API.STREAM.PURGE.OBJ_shop",

@@ -3,7 +3,7 @@
 //! A test that needs another program is marked `ignore`, and fails if it runs without that program. `cargo xtask setup`
 //! provides the programs, and `cargo xtask test` runs the tests whose programs are present.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod arguments;
 mod blocking;
@@ -237,7 +237,9 @@ impl Site {
 impl Drop for Site {
     #[expect(clippy::print_stderr, reason = "the messages explain a failure")]
     fn drop(&mut self) {
-        if let Some(log) = self.log.lock().ok().filter(|_| std::thread::panicking()) {
+        if std::thread::panicking()
+            && let Ok(log) = self.log.lock()
+        {
             eprintln!("{} has reported:\n{log}", self.name);
         }
         // It may have ended by itself.
@@ -261,6 +263,7 @@ fn launch(program: &OsStr, dir: &TempDir, name: &str, options: &str) -> (Child, 
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
+
     let mut lines = BufReader::new(child.stderr.take().unwrap())
         .lines()
         .map_while(Result::ok);
@@ -272,6 +275,7 @@ fn launch(program: &OsStr, dir: &TempDir, name: &str, options: &str) -> (Child, 
         .1
         .parse()
         .unwrap();
+
     // The rest of the output must be read, or the server could block on writing it.
     let log = Log::default();
     let copy = Arc::clone(&log);
@@ -307,12 +311,14 @@ fn free_ports() -> u16 {
     const BLOCKS: u32 = 1000;
     static TRIED: AtomicU32 = AtomicU32::new(0);
     static LOCKS: Mutex<Vec<File>> = Mutex::new(Vec::new());
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("ports");
-    std::fs::create_dir_all(&folder).unwrap();
+
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("ports");
+    std::fs::create_dir_all(&dir).unwrap();
+
     wait_for("free ports", || {
         let block = (std::process::id() + TRIED.fetch_add(1, Ordering::Relaxed)) % BLOCKS;
         let first = 21_000 + 10 * u16::try_from(block).unwrap();
-        let lock = File::create(folder.join(format!("{first}.lock"))).unwrap();
+        let lock = File::create(dir.join(format!("{first}.lock"))).unwrap();
         lock.try_lock().ok()?;
         let is_free =
             (first..first + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());

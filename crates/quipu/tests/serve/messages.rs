@@ -26,10 +26,12 @@ fn messages_have_time_and_level_and_go_to_a_file() {
         .args(["--loglevel", "verbose", "--logfile", "quipu.log"])
         .current_dir(&dir.0);
     let mut server = command.stderr(Stdio::null()).spawn().unwrap();
+
     let read = || fs::read_to_string(dir.0.join("quipu.log")).unwrap_or_default();
     wait_for("the first message", || {
         read().contains("INCR likes").then_some(())
     });
+
     assert!(
         Command::new("kill")
             .arg(server.id().to_string())
@@ -38,6 +40,7 @@ fn messages_have_time_and_level_and_go_to_a_file() {
             .success()
     );
     assert!(server.wait().unwrap().success());
+
     let text = read();
     let lines: Vec<Value> = text
         .lines()
@@ -71,6 +74,7 @@ fn settings_that_clients_have_changed_can_be_kept() {
     )
     .unwrap();
     let mut site = Site::start("paris", &format!("--config {}", path.display()));
+
     site.client().expect(&[
         (
             "CONFIG GET notify-keyspace-events",
@@ -79,17 +83,20 @@ fn settings_that_clients_have_changed_can_be_kept() {
         ("CONFIG SET maxmemory 200mb slowlog-max-len 5", "+OK"),
         ("CONFIG REWRITE", "+OK"),
     ]);
+
     let text = fs::read_to_string(&path).unwrap();
     assert_eq!(
         text,
         "# cache\nmaxmemory 209715200b  # megabytes\nnotify-keyspace-events Ex\nslowlog-max-len 5\n"
     );
+
     site.kill();
     site.restart();
     site.client().expect(&[
         ("CONFIG GET maxmemory", "*[\"maxmemory\" \"209715200\"]"),
         ("CONFIG GET slowlog-max-len", "*[\"slowlog-max-len\" \"5\"]"),
     ]);
+
     let without = Site::start("tokyo", "");
     without.client().expect(&[(
         "CONFIG REWRITE",

@@ -25,6 +25,7 @@ fn info_and_metrics_count_what_clients_do() {
         "STRLEN",
         "-ERR wrong number of arguments for 'strlen' command",
     )]);
+
     let info = client.call("INFO all");
     for line in [
         "keyspace_hits:2",
@@ -50,6 +51,7 @@ fn info_and_metrics_count_what_clients_do() {
         "{info}"
     );
     assert!(!client.call("INFO").contains("cmdstat_"));
+
     client.expect(&[("LATENCY LATEST", "*[]"), ("MODULE LIST", "*[]")]);
     // Commands that can take long are always timed.
     assert!(
@@ -71,6 +73,7 @@ fn info_and_metrics_count_what_clients_do() {
             "{line} is not in {text}"
         );
     }
+
     client.expect(&[("CONFIG RESETSTAT", "+OK")]);
     assert!(client.call("INFO stats").contains("keyspace_hits:0\\r"));
 }
@@ -80,6 +83,7 @@ fn info_shows_a_member_that_was_absent_since_the_start() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
+
     tokyo.stop();
     paris.stop();
     paris.restart();

@@ -29,6 +29,7 @@ fn fill(client: &mut Client) {
                 let count = if i % 10 == 0 { 700 } else { 1 + i % 7 };
                 (0..count).map(part).collect::<Vec<_>>().join(" ")
             };
+
             lines.push(format!(
                 "MSET text{i} \"a b\\xff{i}\" number{i} {} long{i} {}",
                 i * 7919,
@@ -71,8 +72,10 @@ fn fill(client: &mut Client) {
             lines.push(format!("XACK stream{i} g 1-{i}"));
         }
     }
+
     lines.push("FUNCTION LOAD REPLACE \"#!lua name=l\\nredis.register_function('f', function() return 'called' end)\"".to_owned());
     lines.push("SELECT 0".to_owned());
+
     let replies = client.pipeline(&lines);
     let failed = lines
         .iter()
@@ -83,7 +86,8 @@ fn fill(client: &mut Client) {
 
 /// Returns what clients see of each key.
 fn content(port: u16) -> BTreeMap<String, String> {
-    let (mut client, mut content) = (Client::connect(port), BTreeMap::new());
+    let mut client = Client::connect(port);
+    let mut content = BTreeMap::new();
     for database in 0..4 {
         client.call(&format!("SELECT {database}"));
         let keys = client.call("KEYS *");
@@ -98,10 +102,12 @@ fn content(port: u16) -> BTreeMap<String, String> {
                 "+zset" => format!("ZRANGE {key} 0 -1 WITHSCORES"),
                 _ => format!("XRANGE {key} - +"),
             };
+
             let mut shown = client.call(&read);
             if ["+set", "+hash"].contains(&&*kind) {
                 shown = parts(&shown).join(" ");
             }
+
             let more = if kind == "+stream" {
                 format!("XPENDING {key} g")
             } else {
@@ -113,17 +119,18 @@ fn content(port: u16) -> BTreeMap<String, String> {
             );
         }
     }
+
     content.insert("function".to_owned(), client.call("FCALL f 0"));
     content
 }
 
 /// Runs a command of `quipu`, and returns its exit code and its output.
-fn run(words: &[&str]) -> (i32, String) {
+fn run(args: &[&str]) -> (i32, String) {
     let Output {
         status,
         stdout,
         stderr,
-    } = Command::new(program()).args(words).output().unwrap();
+    } = Command::new(program()).args(args).output().unwrap();
     (
         status.code().unwrap(),
         String::from_utf8([stdout, stderr].concat()).unwrap(),
@@ -145,13 +152,16 @@ fn a_file_of_redis_is_imported() {
     let redis = Redis::start();
     fill(&mut Client::connect(redis.port));
     assert_eq!(Client::connect(redis.port).call("SAVE"), "+OK");
-    let (site, file) = (Site::start("paris", ""), redis.dir.0.join("dump.rdb"));
+    let site = Site::start("paris", "");
+    let file = redis.dir.0.join("dump.rdb");
+
     let (code, output) = import(&file, &site, &[]);
     assert!(
         code == 0 && output.contains("1 function libraries"),
         "{code}: {output}"
     );
     assert_eq!(content(site.port), content(redis.port));
+
     // The hash of sketches is that of Redis.
     site.client()
         .expect(&[("PFADD sketch5 x5 x10", ":0"), ("SET text1 new", "+OK")]);
@@ -161,18 +171,20 @@ fn a_file_of_redis_is_imported() {
         "{code}: {output}"
     );
     site.client().expect(&[("GET text1", "\"new\"")]);
+
     assert_eq!(import(&file, &site, &["--replace"]).0, 0);
     assert_eq!(content(site.port), content(redis.port));
 
-    let mut damaged = fs::read(&file).unwrap();
-    let middle = damaged.len() / 2;
-    damaged.truncate(middle);
-    fs::write(&file, damaged).unwrap();
+    let mut truncated = fs::read(&file).unwrap();
+    let middle = truncated.len() / 2;
+    truncated.truncate(middle);
+    fs::write(&file, truncated).unwrap();
     let (code, output) = import(&file, &site, &["--replace"]);
     assert!(
         code == 255 && output.contains("the end is missing"),
         "{code}: {output}"
     );
+
     fs::write(&file, "no file of Redis").unwrap();
     assert_eq!(import(&file, &site, &[]).0, 255);
 }
@@ -195,13 +207,16 @@ fn the_commands_of_an_append_only_file_are_imported() {
     ]);
     // The key expires before its commands are imported.
     client.until("EXISTS counter", |reply| reply == ":0");
-    let (site, dir) = (Site::start("paris", ""), redis.dir.0.join("appendonlydir"));
+
+    let site = Site::start("paris", "");
+    let dir = redis.dir.0.join("appendonlydir");
     site.client().call("SET k v");
     let (code, output) = import(&dir, &site, &[]);
     assert!(
         code == 255 && output.contains("use --replace, or an empty server"),
         "{code}: {output}"
     );
+
     site.client().call("DEL k");
     let (code, output) = import(&dir, &site, &[]);
     assert_eq!(code, 0, "{output}");
@@ -211,13 +226,15 @@ fn the_commands_of_an_append_only_file_are_imported() {
 #[cfg(target_os = "linux")]
 #[test]
 fn an_import_says_that_the_server_cannot_write() {
-    let (site, dir) = (Site::start("paris", ""), TempDir::new());
+    let site = Site::start("paris", "");
+    let dir = TempDir::new();
     let [file, output] = ["appendonly.aof", "output"].map(|name| dir.0.join(name));
     fs::write(&file, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").unwrap();
     // The writes of the start must not fail, or the import would be refused before it has begun.
     site.client()
         .expect(&[("SET k old", "+OK"), ("DEL k", ":1")]);
     site.limit_files("0");
+
     let mut import = Command::new(program());
     import
         .arg("import")
@@ -228,12 +245,14 @@ fn an_import_says_that_the_server_cannot_write() {
         .stderr(File::create(&output).unwrap())
         .spawn()
         .unwrap();
+
     wait_for("the reason", || {
         fs::read_to_string(&output)
             .unwrap()
             .contains("MISCONF the write-ahead log")
             .then_some(())
     });
+
     site.limit_files("unlimited");
     assert_eq!(import.wait().unwrap().code(), Some(0));
     site.client().expect(&[("GET k", "\"v\"")]);
@@ -243,16 +262,19 @@ fn an_import_says_that_the_server_cannot_write() {
 #[ignore = "needs redis-server"]
 fn the_end_of_following_resumes_a_lost_link_first() {
     let redis = Redis::start();
-    let (site, mut source) = (Site::start("paris", ""), Client::connect(redis.port));
+    let site = Site::start("paris", "");
+    let mut source = Client::connect(redis.port);
     let mut client = site.client();
     source.expect(&[
         ("CONFIG SET repl-diskless-sync-delay 0", "+OK"),
         ("SET early 1", "+OK"),
     ]);
+
     client.expect(&[(&format!("REPLICAOF 127.0.0.1 {}", redis.port), "+OK")]);
     client.until("INFO replication", |info| {
         info.contains("master_link_status:up")
     });
+
     source.expect(&[("CLIENT KILL TYPE replica", ":1"), ("SET late 1", "+OK")]);
     client.expect(&[("REPLICAOF NO ONE", "+OK"), ("EXISTS early late", ":2")]);
 }
@@ -263,7 +285,9 @@ fn redis_loads_what_is_saved_while_clients_write() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
     fill(&mut site.client());
-    let (before, mut client) = (content(site.port), site.client());
+    let before = content(site.port);
+    let mut client = site.client();
+
     // The file has the content of the moment at which the command began.
     client.send(b"BGSAVE\r\nFLUSHALL\r\n");
     assert_eq!(
@@ -273,6 +297,7 @@ fn redis_loads_what_is_saved_while_clients_write() {
     client.until("INFO persistence", |reply| {
         reply.contains("rdb_bgsave_in_progress:0")
     });
+
     drop(redis);
     let dir = TempDir::new();
     fs::copy(site.dir.0.join("data/dump.rdb"), dir.0.join("dump.rdb")).unwrap();
@@ -281,13 +306,13 @@ fn redis_loads_what_is_saved_while_clients_write() {
 
     site.client().call("SET k v");
     let file = redis.dir.0.join("copy.rdb");
-    let words = [
+    let args = [
         "-p",
         &site.port.to_string(),
         "--rdb",
         file.to_str().unwrap(),
     ];
-    let copied = Command::new("redis-cli").args(words).output().unwrap();
+    let copied = Command::new("redis-cli").args(args).output().unwrap();
     assert!(copied.status.success(), "{copied:?}");
     assert!(
         fs::read(&file)
@@ -295,6 +320,7 @@ fn redis_loads_what_is_saved_while_clients_write() {
             .windows(4)
             .any(|bytes| bytes == b"\x01k\x01v")
     );
+
     let replica = Redis::start_with(&["--replicaof", "127.0.0.1", &site.port.to_string()]);
     Client::connect(replica.port).until("INFO replication", |reply| {
         reply.contains("master_link_status:down")
@@ -305,9 +331,11 @@ fn redis_loads_what_is_saved_while_clients_write() {
 #[ignore = "needs redis-server"]
 fn a_site_follows_a_redis_until_its_clients_have_moved() {
     let redis = Redis::start_with(&["--repl-diskless-sync-delay", "0"]);
-    let (site, mut source) = (Site::start("paris", ""), Client::connect(redis.port));
+    let site = Site::start("paris", "");
+    let mut source = Client::connect(redis.port);
     fill(&mut source);
     source.expect(&[("ACL SETUSER copier on >secret ~* &* +@all", "+OK")]);
+
     let mut client = site.client();
     client.expect(&[
         ("SET k v", "+OK"),
@@ -319,14 +347,17 @@ fn a_site_follows_a_redis_until_its_clients_have_moved() {
         ("FLUSHALL", "+OK"),
         (&format!("REPLICAOF 127.0.0.1 {}", redis.port), "+OK"),
     ]);
+
     let follows = |client: &mut Client, source: &mut Client| {
         source.call("INCR last");
         let last = source.call("GET last");
         client.until("GET last", |reply| reply == last);
         client.until("ROLE", |reply| reply.contains("\"connected\""));
     };
+
     follows(&mut client, &mut source);
     assert_eq!(content(site.port), content(redis.port));
+
     for round in 0..3 {
         source.expect(&[
             ("SELECT 3", "+OK"),
@@ -337,6 +368,7 @@ fn a_site_follows_a_redis_until_its_clients_have_moved() {
         follows(&mut client, &mut source);
     }
     assert_eq!(content(site.port), content(redis.port));
+
     client.expect(&[("INCR last", ":5"), ("REPLICAOF NO ONE", "+OK")]);
     source.call("SET late 1");
     assert!(client.call("ROLE").contains("\"master\""));
@@ -352,21 +384,27 @@ fn a_backup_has_the_content_of_a_moment() {
             .map(|n| format!("SET k{n} {}", "x".repeat(n + 1)))
             .collect::<Vec<_>>(),
     );
-    let (data, backup) = (site.dir.0.join("data"), site.dir.0.join("backup"));
-    let words = [
+
+    let data = site.dir.0.join("data");
+    let backup = site.dir.0.join("backup");
+    let args = [
         "backup",
         backup.to_str().unwrap(),
         "--data",
         data.to_str().unwrap(),
     ];
+
     let writer = std::thread::spawn(move || {
         // Both keys always have the same value.
-        (0..3000).for_each(|n| _ = client.call(&format!("MSET a {n} b {n}")));
+        for n in 0..3000 {
+            client.call(&format!("MSET a {n} b {n}"));
+        }
     });
-    let (code, output) = run(&words);
+    let (code, output) = run(&args);
     assert_eq!(code, 0, "{output}");
     writer.join().unwrap();
-    assert_eq!(run(&words).0, 255, "the directory is not empty");
+    assert_eq!(run(&args).0, 255, "the directory is not empty");
+
     // The mistake that needs the backup.
     site.client().call("FLUSHALL");
     site.stop();
@@ -374,9 +412,11 @@ fn a_backup_has_the_content_of_a_moment() {
     fs::rename(&backup, &data).unwrap();
     site.options = "--alone".to_owned();
     site.restart();
+
     let mut client = site.client();
     assert_eq!(client.call("GET a"), client.call("GET b"));
     client.expect(&[("EXISTS k0 k499", ":2"), ("STRLEN k499", ":500")]);
+
     // Other sites get the content of the backup.
     let tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", site.port));
     tokyo.client().until("STRLEN k499", |reply| reply == ":500");
@@ -387,7 +427,9 @@ fn a_site_that_lost_its_directory_returns_with_a_backup() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
     let mut tokyo = Site::join("tokyo", &paris);
-    let (data, backup) = (tokyo.dir.0.join("data"), tokyo.dir.0.join("backup"));
+
+    let data = tokyo.dir.0.join("data");
+    let backup = tokyo.dir.0.join("backup");
     assert_eq!(
         run(&[
             "backup",
@@ -398,13 +440,16 @@ fn a_site_that_lost_its_directory_returns_with_a_backup() {
         .0,
         0
     );
+
     tokyo
         .client()
         .expect(&[("INCR n", ":1"), ("WAIT 1 30000", ":1")]);
+
     tokyo.kill();
     fs::remove_dir_all(&data).unwrap();
     fs::rename(&backup, &data).unwrap();
     paris.client().expect(&[("INCR n", ":2")]);
+
     tokyo.restart();
     tokyo.client().until("GET n", |reply| reply == "\"2\"");
     tokyo

@@ -60,6 +60,7 @@ impl Nats {
     pub(crate) fn request(&self, subject: &str, body: &str) -> Value {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+
         let login = r#"CONNECT {"verbose":false,"user":"ann","pass":"s3cret"}"#;
         write!(
             stream,
@@ -67,6 +68,7 @@ impl Nats {
             body.len()
         )
         .unwrap();
+
         let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
         assert!(lines.any(|line| line.starts_with("MSG")));
         let reply: Value = serde_json::from_str(&lines.next().unwrap()).unwrap();
@@ -120,6 +122,7 @@ fn launch(program: &PathBuf, port: u16, dir: &TempDir) -> Child {
     if settings.exists() {
         command.arg("--config").arg(settings);
     }
+
     command.args([
         "--addr",
         "127.0.0.1",

@@ -30,9 +30,11 @@ fn replicates(dir: &TempDir, options: &str) {
         let line = format!("serve --site {name} --data {name}-{port} --port {port} {options}");
         Process::spawn(dir, name, &line.split_whitespace().collect::<Vec<_>>(), &[])
     };
+
     let mut paris = start("paris", port);
     let mut first = paris.client(port);
     first.until("SET k 1", |reply| reply == "+OK");
+
     let mut tokyo = start("tokyo", port + 1);
     let mut second = tokyo.client(port + 1);
     second.until("GET k", |reply| reply == "\"1\"");
@@ -52,6 +54,7 @@ fn sites_log_in_with_a_token_or_an_nkey() {
         &dir,
         &format!("--shared-log nats://hunter2%2F@127.0.0.1:{port}"),
     );
+
     let conf = format!(
         "jetstream {{ store_dir: two }}\nauthorization {{ users: [{{ nkey: {PUBLIC_KEY} }}] }}"
     );
@@ -70,6 +73,7 @@ fn sites_trust_a_private_authority_and_present_certificates() {
     certificates(&dir.0, &["server", "client"]);
     let tls = "tls { cert_file: server.crt, key_file: server.key, ca_file: ca.crt, verify: true }";
     let (_nats, port) = nats(&dir, &format!("jetstream {{ store_dir: one }}\n{tls}"));
+
     let log = format!("--shared-log tls://localhost:{port}");
     Process::serve(&dir, &format!("--port 0 {log}"))
         .until_reported("not signed by a trusted CA; see --tls-ca-cert-file");
@@ -78,6 +82,7 @@ fn sites_trust_a_private_authority_and_present_certificates() {
         &format!("--port 0 --data anonymous {log} --tls-ca-cert-file ca.crt"),
     )
     .until_reported("NATS requires a client certificate");
+
     replicates(
         &dir,
         &format!(
@@ -89,23 +94,27 @@ fn sites_trust_a_private_authority_and_present_certificates() {
 #[test]
 #[ignore = "needs nats-server"]
 fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
-    let (dir, leaves) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let leaves = free_ports();
     let _hub = nats(
         &dir,
         &format!(
             "jetstream {{ store_dir: hub, domain: hub }}\nleafnodes {{ listen: \"127.0.0.1:{leaves}\" }}"
         ),
     );
+
     let remote = format!("leafnodes {{ remotes: [{{ url: \"nats://127.0.0.1:{leaves}\" }}] }}");
     let (_leaf, port) = nats(
         &dir,
         &format!("server_name: edge\njetstream {{ store_dir: edge, domain: edge }}\n{remote}"),
     );
+
     replicates(&dir, &format!("--shared-log nats://127.0.0.1:{port}/near"));
     replicates(
         &dir,
         &format!("--shared-log nats://127.0.0.1:{port}/far --shared-log-domain hub"),
     );
+
     for (server, stream) in [("edge", "near-0"), ("hub", "far-0"), ("hub", "OBJ_far")] {
         assert!(
             dir.0
@@ -129,6 +138,7 @@ fn streams_get_a_size_if_the_account_requires_one() {
             "jetstream {{ store_dir: one, max_file: 1GB }}\naccounts {{ shop {{ {account} }} }}"
         ),
     );
+
     let log = format!("--shared-log nats://ann:hunter2@127.0.0.1:{port}");
     Process::serve(&dir, &format!("--port 0 {log} --shared-log-max-bytes 5gb"))
         .until_reported("see --shared-log-max-bytes");
@@ -140,12 +150,14 @@ fn streams_get_a_size_if_the_account_requires_one() {
 #[test]
 #[ignore = "needs openssl"]
 fn a_site_begins_with_tls_if_nats_does_not_greet() {
-    let (dir, port) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let port = free_ports();
     certificates(&dir.0, &["server"]);
     let options =
         format!("s_server -rev -accept 127.0.0.1:{port} -cert server.crt -key server.key");
     let mut silent = Process::of_tool(&dir, "openssl", &options);
     silent.client(port);
+
     let options = format!("--port 0 --shared-log tls://localhost:{port} --tls-ca-cert-file ca.crt");
     let _site = Process::serve(&dir, &options);
     silent.until_reported("CONNECTION ESTABLISHED");

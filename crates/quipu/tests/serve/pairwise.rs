@@ -8,7 +8,7 @@ mod table;
 use cluster::Cluster;
 use table::{Combination, Home, Operation, Topology};
 
-use crate::settings::refusal;
+use crate::settings::startup_error;
 use crate::{Client, TempDir, http, wait_for};
 
 /// The keys that no operation is about. With shards, they are in both ranges.
@@ -49,7 +49,9 @@ fn every_pair_of_features_survives_a_flush() {
 
 #[test]
 fn shards_without_a_shared_log_are_refused() {
-    assert!(refusal(&TempDir::new(), "--ranges 2 --peer 127.0.0.1:1").contains("--shared-log"));
+    assert!(
+        startup_error(&TempDir::new(), "--ranges 2 --peer 127.0.0.1:1").contains("--shared-log")
+    );
 }
 
 #[expect(
@@ -73,7 +75,7 @@ fn check_all(operation: Operation) {
     }
 }
 
-/// A cluster, and what its clients have been told.
+/// A cluster, and what it has acknowledged to its clients.
 struct Trial {
     cluster: Cluster,
     count: u64,
@@ -95,13 +97,15 @@ impl Trial {
     }
 
     fn fill(&mut self) {
-        let (cluster, port) = (&self.cluster, self.cluster.sites[0].port);
+        let cluster = &self.cluster;
+        let port = self.cluster.sites[0].port;
         for key in BYSTANDERS {
             assert_eq!(
                 cluster.call(port, &format!("SET {key} kept EX 9000")),
                 "+OK"
             );
         }
+
         let jobs: Vec<_> = (0..JOBS).map(job).collect();
         for jobs in jobs.chunks(50) {
             assert!(
@@ -110,7 +114,10 @@ impl Trial {
                     .starts_with(':')
             );
         }
-        (self.count, self.popped, self.locks) = (0, 0, 0);
+
+        self.count = 0;
+        self.popped = 0;
+        self.locks = 0;
     }
 
     fn operate(&mut self) {
@@ -119,7 +126,9 @@ impl Trial {
         match cluster.features.operation {
             Operation::Restart => {
                 cluster.sites.iter_mut().for_each(cluster::Server::kill);
-                (0..=last).for_each(|at| cluster.restart(at));
+                for index in 0..=last {
+                    cluster.restart(index);
+                }
             }
             Operation::Restore => {
                 cluster.quipu("backup backup --data paris");
@@ -161,12 +170,11 @@ impl Trial {
 
     /// Waits until every range of every site could lose a voter.
     fn until_protected(&self) {
-        for site in self
-            .cluster
-            .sites
-            .iter()
-            .filter(|_| self.cluster.features.home != Home::Fixed)
-        {
+        if self.cluster.features.home == Home::Fixed {
+            return;
+        }
+
+        for site in &self.cluster.sites {
             wait_for(&format!("a spare voter at {}", site.name), || {
                 let info = self.cluster.call(site.port, "INFO replication");
                 let mut spares = info.split("spare_voters").skip(1).peekable();
@@ -176,16 +184,18 @@ impl Trial {
         }
     }
 
-    /// Adds at every site. A caching client hears of it.
+    /// Adds at every site. A caching client must receive an invalidation.
     fn check_counts(&mut self) {
         let cluster = &self.cluster;
         cluster.until_everywhere("EXISTS count", if self.count == 0 { ":0" } else { ":1" });
         let cache = cluster.features.has_tracking.then(|| self.caching_client());
+
         for site in &cluster.sites {
             let reply = cluster.call(site.port, "INCR count");
             assert!(reply.starts_with(':'), "{reply}");
             self.count += 1;
         }
+
         if cluster.features.has_http {
             let port = cluster.sites[1].http_port();
             let response = http::request(
@@ -221,6 +231,7 @@ impl Trial {
         } else {
             &cluster.sites
         };
+
         for lock in 0..=self.locks {
             let command = format!("SET lock:{lock} held NX EX 9000");
             let replies: Vec<_> = std::thread::scope(|scope| {
@@ -233,6 +244,7 @@ impl Trial {
                     .map(|racer| racer.join().unwrap())
                     .collect()
             });
+
             let count = |expected| replies.iter().filter(|reply| *reply == expected).count();
             let holders = usize::from(lock == self.locks);
             assert_eq!(
@@ -241,6 +253,7 @@ impl Trial {
                 "{command}: {replies:?}"
             );
         }
+
         cluster.until_everywhere(&format!("EXISTS lock:{}", self.locks), ":1");
         self.locks += 1;
     }
@@ -249,6 +262,7 @@ impl Trial {
     fn check_queue(&mut self) {
         let cluster = &self.cluster;
         cluster.until_everywhere("LLEN jobs", &format!(":{}", JOBS - self.popped));
+
         for site in &cluster.sites {
             let info = cluster.call(site.port, "INFO memory");
             let used = info
@@ -273,12 +287,11 @@ impl Trial {
     }
 
     fn check_users(&self) {
-        for site in self
-            .cluster
-            .sites
-            .iter()
-            .filter(|_| self.cluster.features.has_acl)
-        {
+        if !self.cluster.features.has_acl {
+            return;
+        }
+
+        for site in &self.cluster.sites {
             let mut client = Client::connect(site.port);
             client.expect(&[
                 ("GET bar", "-NOAUTH Authentication required."),
@@ -306,7 +319,9 @@ impl Trial {
     fn call_every_command(&self) {
         // These end the server, or reply outside the protocol.
         const SKIPPED: [&str; 3] = ["shutdown", "sync", "psync"];
-        let (cluster, port) = (&self.cluster, self.cluster.sites[0].port);
+
+        let cluster = &self.cluster;
+        let port = self.cluster.sites[0].port;
         let list = cluster.call(port, "COMMAND LIST");
         let names: Vec<_> = list
             .split('"')

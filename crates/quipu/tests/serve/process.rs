@@ -51,6 +51,7 @@ impl Process {
             .append(true)
             .open(&output)
             .unwrap();
+
         let mut command = tool_command(name);
         command
             .args(arguments.split_whitespace())
@@ -71,6 +72,7 @@ impl Process {
             .current_dir(&dir.0)
             .env("SSL_CERT_FILE", "ca.crt")
             .env_remove("SSL_CERT_DIR");
+
         let output = command.output().unwrap();
         (
             output.status.code(),

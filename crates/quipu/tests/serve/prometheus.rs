@@ -26,6 +26,7 @@ impl Prometheus {
             .unwrap()
             .port();
         let dir = TempDir::new();
+
         let targets: Vec<String> = sites
             .iter()
             .map(|site| format!("\"127.0.0.1:{}\"", site.port))
@@ -41,6 +42,7 @@ impl Prometheus {
             targets.join(", ")
         );
         fs::write(dir.0.join("prometheus.yml"), settings).unwrap();
+
         let mut command = Command::new(program);
         command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"]);
         command
@@ -51,6 +53,7 @@ impl Prometheus {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
+
         Self {
             child,
             port,
@@ -63,12 +66,14 @@ impl Prometheus {
         let query = query
             .bytes()
             .fold(String::new(), |query, byte| format!("{query}%{byte:02x}"));
+
         let mut socket = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
         write!(socket, "GET /api/v1/query?query={query} HTTP/1.0\r\n\r\n").ok()?;
         let mut answer = String::new();
         socket.read_to_string(&mut answer).ok()?;
         let answer: Value = serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()?;
         assert!(answer["error"].is_null(), "{answer}");
+
         let series = answer["data"]["result"].as_array()?;
         Some(
             series
@@ -92,8 +97,10 @@ impl Drop for Prometheus {
 fn every_panel_of_the_dashboard_shows_something() {
     let program = tool("prometheus");
     let paris = Site::start("paris", "--maxmemory 1gb --failover");
-    let (tokyo, _oslo) = (Site::join("tokyo", &paris), Site::join("oslo", &paris));
+    let tokyo = Site::join("tokyo", &paris);
+    let _oslo = Site::join("oslo", &paris);
     let prometheus = Prometheus::start(&program, &[&paris, &tokyo]);
+
     let dashboard = fs::read_to_string(tools::root().join("deploy/grafana.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
@@ -109,6 +116,7 @@ fn every_panel_of_the_dashboard_shows_something() {
         })
         .collect();
     assert!(queries.len() > 15);
+
     let mut client = paris.client();
     for query in &queries {
         wait_for(query, || {
@@ -117,6 +125,7 @@ fn every_panel_of_the_dashboard_shows_something() {
             (!values.is_empty() && values.iter().any(|value| !value.is_nan())).then_some(())
         });
     }
+
     assert_eq!(prometheus.query("sum(quipu_ready)"), Some(vec![2.0]));
     assert_eq!(
         prometheus.query("ALERTS{alertstate=\"firing\"}"),

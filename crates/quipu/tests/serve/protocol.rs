@@ -8,7 +8,8 @@ use crate::{Site, TIMEOUT};
 #[test]
 fn a_transaction_is_carried_out_as_a_whole_or_not_at_all() {
     let site = Site::start("paris", "");
-    let (mut one, mut other) = (site.client(), site.client());
+    let mut one = site.client();
+    let mut other = site.client();
     one.expect(&[
         ("MULTI", "+OK"),
         ("INCR n", "+QUEUED"),
@@ -23,6 +24,7 @@ fn a_transaction_is_carried_out_as_a_whole_or_not_at_all() {
         ("DISCARD", "+OK"),
         ("GET n", "\"1\""),
     ]);
+
     one.expect(&[
         ("MULTI", "+OK"),
         ("INCR n", "+QUEUED"),
@@ -33,6 +35,7 @@ fn a_transaction_is_carried_out_as_a_whole_or_not_at_all() {
         ),
         ("GET n", "\"1\""),
     ]);
+
     // A command that fails during execution does not stop the others.
     one.expect(&[
         ("MULTI", "+OK"),
@@ -46,7 +49,8 @@ fn a_transaction_is_carried_out_as_a_whole_or_not_at_all() {
 #[test]
 fn a_watched_key_that_has_changed_stops_a_transaction() {
     let site = Site::start("paris", "");
-    let (mut one, mut other) = (site.client(), site.client());
+    let mut one = site.client();
+    let mut other = site.client();
     let add = [("MULTI", "+OK"), ("INCR sum", "+QUEUED")];
     one.expect(&[("WATCH a b", "+OK"), ("GET a", "$-1")]);
     other.expect(&[("SET b 1", "+OK")]);
@@ -74,7 +78,8 @@ fn a_watched_key_that_has_changed_stops_a_transaction() {
 #[test]
 fn resp3_has_types_of_its_own_and_messages_between_replies() {
     let site = Site::start("paris", "");
-    let (mut one, mut other) = (site.client(), site.client());
+    let mut one = site.client();
+    let mut other = site.client();
     let hello = one.call("HELLO 3 SETNAME app");
     assert!(
         hello.starts_with("%[\"server\" \"redis\"") && hello.contains("\"proto\" :3"),
@@ -91,12 +96,14 @@ fn resp3_has_types_of_its_own_and_messages_between_replies() {
         // Ordinary commands stay allowed.
         ("GET none", "_"),
     ]);
+
     other.expect(&[("PUBLISH news hello", ":1")]);
     assert_eq!(one.reply(), ">[\"message\" \"news\" \"hello\"]");
     one.expect(&[
         ("UNSUBSCRIBE", ">[\"unsubscribe\" \"news\" :0]"),
         ("PING", "+PONG"),
     ]);
+
     assert!(one.call("HELLO 2").starts_with("*["));
     one.expect(&[
         ("GET none", "$-1"),
@@ -129,7 +136,8 @@ fn no_message_follows_the_reply_that_ends_it() {
 #[test]
 fn subscribers_get_what_is_published_on_their_channels() {
     let site = Site::start("paris", "");
-    let (mut subscriber, mut publisher) = (site.client(), site.client());
+    let mut subscriber = site.client();
+    let mut publisher = site.client();
     subscriber.expect(&[
         ("SUBSCRIBE news", "*[\"subscribe\" \"news\" :1]"),
         ("PSUBSCRIBE n*", "*[\"psubscribe\" \"n*\" :2]"),
@@ -140,6 +148,7 @@ fn subscribers_get_what_is_published_on_their_channels() {
             .call("GET k")
             .starts_with("-ERR Can't execute 'get'")
     );
+
     publisher.expect(&[
         ("PUBLISH news hello", ":2"),
         ("PUBLISH none hello", ":1"),
@@ -147,6 +156,7 @@ fn subscribers_get_what_is_published_on_their_channels() {
         ("PUBSUB NUMSUB news", "*[\"news\" :1]"),
         ("PUBSUB NUMPAT", ":1"),
     ]);
+
     assert_eq!(subscriber.reply(), "*[\"message\" \"news\" \"hello\"]");
     assert_eq!(
         subscriber.reply(),
@@ -156,14 +166,16 @@ fn subscribers_get_what_is_published_on_their_channels() {
         subscriber.reply(),
         "*[\"pmessage\" \"n*\" \"none\" \"hello\"]"
     );
+
     drop(subscriber);
     publisher.until("PUBSUB NUMPAT", |reply| reply == ":0");
 }
 
 #[test]
-fn subscribers_hear_of_new_and_expired_keys() {
+fn subscribers_are_notified_of_new_and_expired_keys() {
     let site = Site::start("paris", "");
-    let (mut subscriber, mut client) = (site.client(), site.client());
+    let mut subscriber = site.client();
+    let mut client = site.client();
     client.expect(&[
         ("CONFIG SET notify-keyspace-events Enx", "+OK"),
         (
@@ -171,6 +183,7 @@ fn subscribers_hear_of_new_and_expired_keys() {
             "*[\"notify-keyspace-events\" \"xnE\"]",
         ),
     ]);
+
     // Subscribing is confirmed although replies are switched off.
     subscriber.call("UNSUBSCRIBE");
     subscriber.send(b"CLIENT REPLY SKIP\r\nPING\r\nCLIENT REPLY OFF\r\nPING\r\n");
@@ -178,6 +191,7 @@ fn subscribers_hear_of_new_and_expired_keys() {
         subscriber.call("PSUBSCRIBE *"),
         "*[\"psubscribe\" \"*\" :1]"
     );
+
     client.expect(&[("SET k v", "+OK"), ("SET k v PX 1", "+OK")]);
     assert_eq!(
         subscriber.reply(),
@@ -203,6 +217,7 @@ fn a_client_can_stop_the_server() {
         ("SHUTDOWN ABORT", "-ERR No shutdown in progress."),
         ("SET k v", "+OK"),
     ]);
+
     client.send(b"SHUTDOWN\r\n");
     assert_eq!(client.rest(), "");
     assert_eq!(site.child.wait().unwrap().code(), Some(0));
@@ -213,11 +228,13 @@ fn a_client_can_stop_the_server() {
 #[test]
 fn people_can_see_and_end_what_clients_do() {
     let site = Site::start("paris", "");
-    let (mut watcher, mut worker) = (site.client(), site.client());
+    let mut watcher = site.client();
+    let mut worker = site.client();
     worker.expect(&[
         ("CLIENT SETNAME worker", "+OK"),
         ("CONFIG SET slowlog-log-slower-than 0", "+OK"),
     ]);
+
     watcher.expect(&[("MONITOR", "+OK")]);
     worker.expect(&[("SET k \"a b\"", "+OK"), ("AUTH default sesame", "+OK")]);
     assert!(watcher.reply().ends_with("\"SET\" \"k\" \"a b\""));
@@ -226,6 +243,7 @@ fn people_can_see_and_end_what_clients_do() {
             .reply()
             .ends_with("\"AUTH\" \"(redacted)\" \"(redacted)\"")
     );
+
     worker.expect(&[
         ("MULTI", "+OK"),
         ("DEL", "-ERR wrong number of arguments for 'del' command"),
@@ -233,19 +251,20 @@ fn people_can_see_and_end_what_clients_do() {
     assert!(worker.call("EXEC").starts_with("-EXECABORT"));
     assert!(watcher.reply().ends_with("\"MULTI\""));
     assert!(watcher.reply().ends_with("\"exec\""));
+
     assert!(
         worker
             .call("SLOWLOG GET 10")
             .contains("*[\"SET\" \"k\" \"a b\"]")
     );
 
-    let mut boss = site.client();
-    let list = boss.call("CLIENT LIST");
+    let mut admin = site.client();
+    let list = admin.call("CLIENT LIST");
     assert!(
         list.contains(" name=worker ") && list.matches("id=").count() == 3,
         "{list}"
     );
-    assert_eq!(boss.call("CLIENT KILL TYPE normal"), ":2");
+    assert_eq!(admin.call("CLIENT KILL TYPE normal"), ":2");
     assert_eq!(worker.rest(), "");
 }
 
@@ -266,8 +285,10 @@ fn a_client_may_write_a_large_pipeline_before_it_reads() {
     let mut stream = TcpStream::connect(("127.0.0.1", site.port)).unwrap();
     stream.set_write_timeout(Some(TIMEOUT)).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+
     // More than the operating system buffers in both directions.
-    let (count, text) = (100, format!("$1000000\r\n{}\r\n", "x".repeat(1_000_000)));
+    let count = 100;
+    let text = format!("$1000000\r\n{}\r\n", "x".repeat(1_000_000));
     stream
         .write_all(
             format!("*2\r\n$4\r\nECHO\r\n{text}")
@@ -277,6 +298,7 @@ fn a_client_may_write_a_large_pipeline_before_it_reads() {
         .unwrap();
     stream.write_all(b"INCR n\r\n").unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
+
     let mut replies = Vec::new();
     stream.read_to_end(&mut replies).unwrap();
     assert!(replies == (text.repeat(count) + ":1\r\n").as_bytes());

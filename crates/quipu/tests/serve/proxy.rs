@@ -24,7 +24,7 @@ struct State {
     target: u16,
     is_cut: bool,
     /// True if the open connections drop what the server sends.
-    is_mute: Arc<AtomicBool>,
+    drops_replies: Arc<AtomicBool>,
     open: Vec<TcpStream>,
     shape: Arc<Mutex<Shape>>,
 }
@@ -42,6 +42,7 @@ impl Proxy {
         let port = listener.local_addr().unwrap().port();
         let state = Arc::new(Mutex::new(State::default()));
         let shared = Arc::clone(&state);
+
         std::thread::spawn(move || {
             for from in listener.incoming().map_while(Result::ok) {
                 // A connection that cannot be forwarded is closed.
@@ -54,7 +55,7 @@ impl Proxy {
     /// Starts a proxy for a server, with a one-way delay and a limited bandwidth.
     pub(crate) fn slow(port: u16, delay_ms: u64, bytes_per_second: u32) -> Self {
         let proxy = Self::start();
-        proxy.lead_to(port);
+        proxy.set_target(port);
         proxy.shape(delay_ms, Some(bytes_per_second));
         proxy
     }
@@ -68,23 +69,26 @@ impl Proxy {
         *self.state.lock().unwrap().shape.lock().unwrap() = shape;
     }
 
-    pub(crate) fn lead_to(&self, port: u16) {
+    /// Sets the port to which new connections are forwarded.
+    pub(crate) fn set_target(&self, port: u16) {
         self.state.lock().unwrap().target = port;
     }
 
     /// Drops what the server sends, until the next cut.
-    pub(crate) fn drop_answers(&self) {
+    pub(crate) fn drop_replies(&self) {
         self.state
             .lock()
             .unwrap()
-            .is_mute
+            .drops_replies
             .store(true, Ordering::SeqCst);
     }
 
     /// Breaks all connections and accepts no more.
     pub(crate) fn cut(&self) {
         let mut state = self.state.lock().unwrap();
-        (state.is_cut, state.is_mute) = (true, Arc::default());
+        state.is_cut = true;
+        // Open connections keep the old flag. New ones must forward replies again.
+        state.drops_replies = Arc::default();
         for stream in state.open.drain(..) {
             // The other end may have closed it before.
             let _ = stream.shutdown(Shutdown::Both);
@@ -101,10 +105,12 @@ fn connect(state: &Mutex<State>, from: TcpStream) -> io::Result<()> {
     if state.is_cut {
         return Ok(());
     }
+
     let to = TcpStream::connect(("127.0.0.1", state.target))?;
     from.set_nodelay(true)?;
     to.set_nodelay(true)?;
     state.open.extend([from.try_clone()?, to.try_clone()?]);
+
     pass(
         from.try_clone()?,
         to.try_clone()?,
@@ -114,7 +120,7 @@ fn connect(state: &Mutex<State>, from: TcpStream) -> io::Result<()> {
     pass(
         to,
         from,
-        Arc::clone(&state.is_mute),
+        Arc::clone(&state.drops_replies),
         Arc::clone(&state.shape),
     );
     Ok(())
@@ -123,6 +129,7 @@ fn connect(state: &Mutex<State>, from: TcpStream) -> io::Result<()> {
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn pass(mut from: TcpStream, mut to: TcpStream, drops: Arc<AtomicBool>, shape: Arc<Mutex<Shape>>) {
     let (sender, in_flight) = mpsc::sync_channel(WINDOW);
+
     // Either end may close the connection at any time.
     std::thread::spawn(move || {
         let mut bytes = vec![0; CHUNK];
@@ -140,6 +147,7 @@ fn pass(mut from: TcpStream, mut to: TcpStream, drops: Arc<AtomicBool>, shape: A
             }
         }
     });
+
     std::thread::spawn(move || {
         for (arrival, bytes) in in_flight {
             std::thread::sleep(arrival.saturating_duration_since(Instant::now()));

@@ -21,23 +21,28 @@ impl<const N: usize> Cluster<N> {
     /// Starts the sites with some options, and waits until all are linked.
     fn start(options: &str) -> Self {
         let proxies: [Proxy; N] = std::array::from_fn(|_| Proxy::start());
-        let sites: [Site; N] = std::array::from_fn(|at| {
-            let peer = if at == 0 {
+        let sites: [Site; N] = std::array::from_fn(|index| {
+            let peer = if index == 0 {
                 String::new()
             } else {
                 format!("--peer 127.0.0.1:{}", proxies[0].port)
             };
-            let options = format!("--announce 127.0.0.1:{} {peer} {options}", proxies[at].port);
-            let site = Site::start(["paris", "tokyo", "oslo"][at], &options);
-            proxies[at].lead_to(site.port);
+            let options = format!(
+                "--announce 127.0.0.1:{} {peer} {options}",
+                proxies[index].port
+            );
+            let site = Site::start(["paris", "tokyo", "oslo"][index], &options);
+            proxies[index].set_target(site.port);
             site.client().until("LPOP none", |reply| reply == "$-1");
             site
         });
+
         for site in &sites {
             site.client().until("INFO replication", |info| {
                 info.matches("link=up").count() == N - 1
             });
         }
+
         let cluster = Self { sites, proxies };
         cluster.shape(None);
         cluster
@@ -55,8 +60,8 @@ impl<const N: usize> Cluster<N> {
     }
 
     /// Subscribes at a site, and waits until all sites count the subscriber.
-    fn subscribe(&self, at: usize, channel: &str) -> Client {
-        let mut subscriber = self.sites[at].client();
+    fn subscribe(&self, index: usize, channel: &str) -> Client {
+        let mut subscriber = self.sites[index].client();
         subscriber.call(&format!("SUBSCRIBE {channel}"));
         for mut client in self.clients() {
             client.until(&format!("PUBSUB NUMSUB {channel}"), |reply| {

@@ -53,7 +53,7 @@ impl Machine {
         Client::connect(self.port + range)
     }
 
-    /// Asks all processes to end, and checks that they do so without a problem.
+    /// Asks all processes to end, and checks that they do so without an error.
     fn stop(&mut self) {
         terminate(self.child.id());
         assert_eq!(self.child.wait().unwrap().code(), Some(0));
@@ -82,6 +82,7 @@ fn a_process_with_several_ranges_exports_one_file_and_describes_its_cluster() {
     for key in KEYS {
         client.expect(&[(&format!("SET {key} value"), "+OK")]);
     }
+
     for (filter, counts) in [
         ("rdb-only 1", [3, 1]),
         ("rdb-filter-only functions", [0, 1]),
@@ -97,6 +98,7 @@ fn a_process_with_several_ranges_exports_one_file_and_describes_its_cluster() {
             "{filter}"
         );
     }
+
     let id = client.call("CLUSTER MYID");
     client.expect(&[
         ("SAVE", "+OK"),
@@ -127,6 +129,7 @@ fn launch(dir: &TempDir, port: u16, options: &str) -> Child {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
+
     let mut lines = BufReader::new(child.stderr.take().unwrap())
         .lines()
         .map_while(Result::ok);
@@ -176,11 +179,13 @@ fn each_process_has_the_keys_of_its_range() {
             "-CROSSSLOT Keys in request don't hash to the same slot"
         );
     }
+
     // Messages reach subscribers at all processes.
     let mut subscriber = machine.client(1);
     subscriber.call("SUBSCRIBE news");
     machine.client(2).call("PUBLISH news hello");
     assert_eq!(subscriber.reply(), "*[\"message\" \"news\" \"hello\"]");
+
     machine.stop();
     machine.restart();
     for (range, key) in (0..).zip(KEYS) {
@@ -229,11 +234,13 @@ fn a_server_with_several_ranges_works_as_one() {
             "\"da8455f0535fd532821b3713a4eccd80fc4b8457\"",
         ),
     ]);
+
     let library = "#!lua name=l\\nredis.register_function('up', function(k) return redis.call('INCR',k[1]) end)";
     assert_eq!(
         client.call(&format!("FUNCTION LOAD \"{library}\"")),
         "\"l\""
     );
+
     let mut subscriber = machine.client(0);
     subscriber.call("PSUBSCRIBE __keyspace*");
     let mut cache = machine.client(0);
@@ -242,12 +249,14 @@ fn a_server_with_several_ranges_works_as_one() {
     for key in KEYS {
         assert_eq!(cache.call(&format!("GET {key}")), "_");
     }
+
     // Replies keep their order, although each command has a log of its own.
     let lines: Vec<String> = (0..30)
-        .map(|place| format!("INCR {}", KEYS[place % 3]))
+        .map(|index| format!("INCR {}", KEYS[index % 3]))
         .collect();
-    let expected: Vec<String> = (0..30).map(|place| format!(":{}", place / 3 + 1)).collect();
+    let expected: Vec<String> = (0..30).map(|index| format!(":{}", index / 3 + 1)).collect();
     assert_eq!(client.pipeline(&lines), expected);
+
     for key in KEYS {
         assert_eq!(cache.reply(), format!(">[\"invalidate\" *[\"{key}\"]]"));
         assert_eq!(client.call(&format!("FCALL up 1 {key}")), ":11");
@@ -263,6 +272,7 @@ fn a_server_with_several_ranges_works_as_one() {
                 .ends_with(&format!("\"__keyspace@0__:{key}\" \"incrby\"]"))
         );
     }
+
     // One client waits for an element, and another one adds it.
     client.send(b"BLPOP {c}list 0\r\n");
     machine
@@ -270,6 +280,7 @@ fn a_server_with_several_ranges_works_as_one() {
         .until("INFO clients", |info| info.contains("blocked_clients:1"));
     assert_eq!(machine.client(0).call("RPUSH {c}list one"), ":1");
     assert_eq!(client.reply(), "*[\"{c}list\" \"one\"]");
+
     // A watched key of one range does not hold up a transaction of it.
     client.expect(&[
         ("WATCH c", "+OK"),
@@ -296,6 +307,7 @@ fn a_killed_process_starts_again() {
     let machine = Machine::start("--cores 2");
     let mut client = machine.client(1);
     assert_eq!(client.call("SET foo 1"), "+OK");
+
     let info = client.call("INFO server");
     let process = info
         .split_once("process_id:")
@@ -305,6 +317,7 @@ fn a_killed_process_starts_again() {
         .unwrap()
         .0
         .to_owned();
+
     assert!(
         Command::new("kill")
             .args(["-9", &process])
@@ -312,6 +325,7 @@ fn a_killed_process_starts_again() {
             .unwrap()
             .success()
     );
+
     let value = wait_for("the new process", || {
         Client::try_connect(machine.port + 1)
             .ok()?
@@ -333,6 +347,7 @@ fn count_while(known: u16, moves: impl FnOnce()) {
             }
             (key, count)
         };
+
         let writers = KEYS.map(|key| scope.spawn(move || count(key)));
         moves();
         is_over.store(true, Ordering::Relaxed);
@@ -373,17 +388,21 @@ fn a_move_outlives_a_restart_with_the_same_flags() {
         [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
     let [ann, bob] = machines.each_ref().map(|machine| machine.port);
     assert_eq!(call(ann, "INCR foo"), ":1");
+
     let mut waiting = Client::connect(ann);
     waiting.send(b"BLPOP {foo}jobs 0\r\n");
     Client::connect(ann).until("INFO clients", |info| info.contains("blocked_clients:1"));
+
     move_range(2, ann, bob).unwrap();
     assert_eq!(waiting.reply(), format!("-MOVED 12182 127.0.0.1:{bob}"));
     assert!(!machines[0].dir.0.join("data/range-2-of-3").exists());
+
     machines.iter_mut().for_each(Machine::stop);
     machines.iter_mut().for_each(Machine::restart);
     let held = [ann, bob].map(|port| Client::connect(port).call("CONFIG GET hold"));
     assert_eq!(held, ["*[\"hold\" \"0\"]", "*[\"hold\" \"1,2\"]"]);
     assert_eq!(call(ann, "INCR foo"), ":2");
+
     // Each range has a stream of its own, so that no reader needs a filter.
     assert!((0..3).all(|range| nats.messages(&format!("shop-3-{range}-0")).exists()));
 }
@@ -418,11 +437,13 @@ fn the_home_of_ranges_whose_server_is_lost_moves_by_force() {
     for key in &KEYS[1..] {
         assert_eq!(call(ann.port, &format!("SET {key} ann NX")), "+OK");
     }
+
     let bob = Machine::holding(&nats, "bob", "1-2");
     let mut client = bob.client(0);
     for key in &KEYS[1..] {
         client.until(&format!("GET {key}"), |reply| reply == "\"ann\"");
     }
+
     ann.child.kill().unwrap();
     client.until("QUIPU.HOME * bob FORCE", |reply| reply == "+OK");
     for key in &KEYS[1..] {
@@ -436,6 +457,7 @@ fn a_backup_has_all_ranges() {
     for key in KEYS {
         assert_eq!(call(machine.port, &format!("INCR {key}")), ":1");
     }
+
     let mut backup = Command::new(program());
     let backup = backup
         .args(["backup", "saved", "--data", "data"])
@@ -443,6 +465,7 @@ fn a_backup_has_all_ranges() {
         .output()
         .unwrap();
     assert!(backup.status.success(), "{backup:?}");
+
     machine.stop();
     std::fs::remove_dir_all(machine.dir.0.join("data")).unwrap();
     std::fs::rename(machine.dir.0.join("saved"), machine.dir.0.join("data")).unwrap();
@@ -456,8 +479,8 @@ fn a_move_ends_if_the_other_server_cannot_take_the_range() {
     let nats = Nats::start();
     let machine = Machine::start(&format!("--ranges 4 --cores 2 {}", nats.option()));
     // The processes share the directory of the range.
-    let problem = move_range(0, machine.port, machine.port + 1).unwrap_err();
-    assert!(problem.contains("cannot take range 0"), "{problem}");
+    let error = move_range(0, machine.port, machine.port + 1).unwrap_err();
+    assert!(error.contains("cannot take range 0"), "{error}");
 }
 
 #[test]
@@ -465,8 +488,11 @@ fn a_move_ends_if_the_other_server_cannot_take_the_range() {
 fn ranges_move_between_servers_without_losing_a_write() {
     let nats = Nats::start();
     let start = |name, held| Machine::holding(&nats, name, held);
-    let (ann, bob) = (start("ann", "0,2"), start("bob", "1"));
-    let (ann, bob) = (ann.port, bob.port);
+    let ann = start("ann", "0,2");
+    let bob = start("bob", "1");
+    let ann = ann.port;
+    let bob = bob.port;
+
     assert_eq!(call(ann, "QUIPU.STOCK ADD {foo}tickets 5"), ":5");
     count_while(ann, || {
         for (range, from, to) in [
@@ -479,14 +505,17 @@ fn ranges_move_between_servers_without_losing_a_write() {
             move_range(range, from, to).unwrap();
         }
     });
+
     // The units of a stock have moved with their range.
     assert_eq!(call(ann, "QUIPU.STOCK TAKE {foo}tickets 5"), ":0");
-    // Servers that have given a range up are no members any more.
+    // Servers that have given a range up are no longer members.
     Client::connect(bob).until("QUIPU.MEMBERS", |members| !members.contains("away"));
+
     // Commands that concern all keys of a server.
     let mut client = Client::connect(bob);
     client.until("DBSIZE", |size| size == ":2");
     assert_eq!(client.call("CONFIG GET hold"), "*[\"hold\" \"0,1\"]");
+
     let mut keys = client.call("KEYS *");
     assert!(keys.contains("\"bar\"") && keys.contains("\"c\""), "{keys}");
     keys = client.call("SCAN 0");
@@ -501,8 +530,10 @@ fn ranges_move_between_servers_without_losing_a_write() {
 fn a_server_is_replaced_without_losing_a_write() {
     let nats = Nats::start();
     let start = |name, held| Machine::holding(&nats, name, held);
-    let (ann, mut old) = (start("ann", "0,2"), start("bob", "1"));
+    let ann = start("ann", "0,2");
+    let mut old = start("bob", "1");
     assert_eq!(call(ann.port, "QUIPU.STOCK ADD {c}tickets 5"), ":5");
+
     count_while(ann.port, || {
         for name in ["cem", "dan"] {
             let new = start(name, "1");
@@ -525,6 +556,7 @@ fn older_users_and_functions_do_not_return_with_a_range() {
     let mut machines =
         [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
     let [ann, bob] = machines.each_ref().map(|machine| machine.port);
+
     let load = |name: &str, value: u8| {
         let code = format!("redis.register_function('{name}', function() return {value} end)");
         format!("FUNCTION LOAD REPLACE \"#!lua name={name}\\n{code}\"")
@@ -532,6 +564,7 @@ fn older_users_and_functions_do_not_return_with_a_range() {
     for key in KEYS {
         call(ann, &format!("SET {key} 1 NX"));
     }
+
     for port in [ann, bob] {
         for command in [
             "ACL SETUSER old on >pw",
@@ -542,6 +575,7 @@ fn older_users_and_functions_do_not_return_with_a_range() {
             assert!(!call(port, command).starts_with('-'), "{command}");
         }
     }
+
     for command in [
         "ACL DELUSER old",
         "ACL SETUSER eve resetpass >second",
@@ -550,6 +584,7 @@ fn older_users_and_functions_do_not_return_with_a_range() {
     ] {
         assert!(!call(bob, command).starts_with('-'), "{command}");
     }
+
     move_range(0, ann, bob).unwrap();
     for _ in 0..2 {
         assert_eq!(call(bob, "ACL USERS"), "*[\"default\" \"eve\"]");
@@ -571,9 +606,10 @@ fn a_burst_of_messages_reaches_another_process() {
 fn a_process_disconnects_subscribers_that_have_missed_a_message() {
     let machine = Machine::start("--cores 2");
     let [mut publisher, mut admin, mut missing, mut idle] =
-        [0, 1, 1, 1].map(|place| machine.client(place));
+        [0, 1, 1, 1].map(|range| machine.client(range));
     missing.call("SUBSCRIBE news");
     idle.call("SUBSCRIBE other");
+
     // The connection of the other process is refused.
     assert_eq!(admin.call("CONFIG SET maxclients 3"), "+OK");
     publisher.call("PUBLISH news lost");
@@ -585,6 +621,7 @@ fn a_process_disconnects_subscribers_that_have_missed_a_message() {
             .contains("quipu_pubsub_dropped_total 1")
             .then_some(())
     });
+
     assert_eq!(admin.call("CONFIG SET maxclients 100"), "+OK");
     assert_eq!(missing.rest(), "");
     publisher.call("PUBLISH other hello");
@@ -597,6 +634,7 @@ fn a_forwarded_script_publishes_once_at_every_server() {
     let nats = Nats::start();
     let ann = Machine::holding(&nats, "ann", "0");
     assert_eq!(call(ann.port, "SET bar 1 NX"), "+OK");
+
     let [bob, cem] =
         [("bob", "0"), ("cem", "1-2")].map(|(name, held)| Machine::holding(&nats, name, held));
     ann.client(0).until("CLUSTER NODES", |nodes| {
@@ -604,10 +642,12 @@ fn a_forwarded_script_publishes_once_at_every_server() {
             .iter()
             .all(|one| nodes.contains(&format!(":{}@", one.port)))
     });
+
     let mut subscribers = [&ann, &bob, &cem].map(|machine| machine.client(0));
     for subscriber in &mut subscribers {
         subscriber.call("SUBSCRIBE news");
     }
+
     bob.client(0).until("SET bar 2 NX", |reply| reply == "$-1");
     for payload in ["first", "second"] {
         bob.client(0).call(&format!(
@@ -626,6 +666,7 @@ fn the_spare_capacity_of_another_range_does_not_count_as_used_memory() {
     let site = Site::start("paris", "--ranges 2");
     let mut client = site.client();
     let before = site.info("used_memory");
+
     // The tag is of the second range, and the first one reports the memory.
     let commands = |verb: &str, value: &str| {
         (0..50_000)
@@ -637,6 +678,7 @@ fn the_spare_capacity_of_another_range_does_not_count_as_used_memory() {
             client.pipeline(batch);
         }
     }
+
     wait_for("the memory of an empty server", || {
         (site.info("used_memory") < before + 2_000_000).then_some(())
     });

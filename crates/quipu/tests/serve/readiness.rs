@@ -1,4 +1,4 @@
-//! `/ready` tells load balancers which sites should get clients.
+//! `/ready` shows load balancers which sites should get clients.
 
 use crate::client::Client;
 use crate::nats::Nats;
@@ -20,12 +20,14 @@ fn until_probe(port: u16, path: &str, expected: &str) {
 
 /// Starts paris, and tokyo with its port for metrics. All traffic between them passes the proxy.
 fn two_sites(options: &str) -> (Site, Site, Proxy, u16) {
-    let (proxy, port) = (Proxy::start(), free_ports());
+    let proxy = Proxy::start();
+    let port = free_ports();
     let paris = Site::start(
         "paris",
         &format!("--announce 127.0.0.1:{} {options}", proxy.port),
     );
-    proxy.lead_to(paris.port);
+    proxy.set_target(paris.port);
+
     // Nothing listens at the announced address, so only tokyo dials.
     let options = format!(
         "--peer 127.0.0.1:{} --announce 127.0.0.1:{} --metrics 127.0.0.1:{port}",
@@ -33,6 +35,7 @@ fn two_sites(options: &str) -> (Site, Site, Proxy, u16) {
         port + 1
     );
     let tokyo = Site::start("tokyo", &options);
+
     tokyo.until_member();
     until_probe(port, "/ready?needs=home", " 200 ");
     (paris, tokyo, proxy, port)
@@ -53,6 +56,7 @@ fn a_restarted_site_is_ready_only_after_it_has_caught_up() {
     tokyo
         .client()
         .expect(&[("SET session in", "+OK"), ("WAIT 1 0", ":1")]);
+
     tokyo.stop();
     log_out_after_a_backlog(&paris);
     proxy.shape(0, Some(1_000_000));
@@ -82,12 +86,14 @@ fn a_site_without_the_home_is_ready_only_if_it_serves_some_keys() {
     let (_paris, tokyo, proxy, port) = two_sites("--consistency strong");
     proxy.cut();
     until_probe(port, "/ready", "all keys are strong");
+
     tokyo.client().expect(&[
         ("QUIPU.CONSISTENCY cart: LOCAL", "+OK"),
         ("INCR cart:1", ":1"),
     ]);
     assert!(probe(port, "/ready").contains(" 200 "));
     assert!(probe(port, "/ready?needs=home").contains(" 503 "));
+
     proxy.heal();
     until_probe(port, "/ready?needs=home", " 200 ");
 }
@@ -95,11 +101,13 @@ fn a_site_without_the_home_is_ready_only_if_it_serves_some_keys() {
 #[test]
 #[ignore = "needs nats-server"]
 fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
-    let (nats, port) = (Nats::start(), free_ports());
+    let nats = Nats::start();
+    let port = free_ports();
     let mut paris = Site::start("paris", &nats.option());
     paris
         .client()
         .until("SET session in", |reply| reply == "+OK");
+
     let mut tokyo = Site::start(
         "tokyo",
         &format!("{} --metrics 127.0.0.1:{port}", nats.option()),
@@ -107,11 +115,13 @@ fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
     tokyo
         .client()
         .until("GET session", |reply| reply == "\"in\"");
+
     tokyo.stop();
     log_out_after_a_backlog(&paris);
     paris.client().until("INFO replication", |info| {
         info.contains("shared_log:link=up,lag_bytes=0")
     });
+
     paris.kill();
     tokyo.restart();
     until_probe(port, "/ready", " 200 ");
@@ -121,12 +131,15 @@ fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
 #[test]
 #[ignore = "needs nats-server"]
 fn a_site_is_not_ready_while_it_is_far_behind_the_shared_log() {
-    let (nats, proxy, port) = (Nats::start(), Proxy::start(), free_ports());
-    proxy.lead_to(nats.port);
+    let nats = Nats::start();
+    let proxy = Proxy::start();
+    let port = free_ports();
+    proxy.set_target(nats.port);
     let paris = Site::start("paris", &nats.option());
     paris
         .client()
         .until("SET session in", |reply| reply == "+OK");
+
     let _tokyo = Site::start(
         "tokyo",
         &format!("{} --metrics 127.0.0.1:{port}", Nats::option_at(proxy.port)),

@@ -10,7 +10,7 @@ use std::process::{Child, Stdio};
 
 use crate::{Client, Site, TempDir, tool_command, wait_for};
 
-/// Number of random conversations, and of commands in each.
+/// Number of random command sequences, and of commands in each.
 const SEEDS: u64 = 100;
 const COMMANDS: usize = 100;
 
@@ -44,6 +44,7 @@ impl Redis {
             .local_addr()
             .unwrap()
             .port();
+
         let mut command = tool_command(program);
         // The locale decides how scripts compare strings.
         command.env("LC_ALL", "C").args(["--bind", "127.0.0.1"]);
@@ -52,6 +53,7 @@ impl Redis {
             .args(settings)
             .current_dir(&dir.0);
         let child = command.stdout(Stdio::null()).spawn().unwrap();
+
         let redis = Self { child, port, dir };
         wait_for("redis-server", || {
             std::net::TcpStream::connect(("127.0.0.1", port)).ok()
@@ -80,34 +82,38 @@ fn replies_are_those_of_a_running_redis() {
 
 /// Sends the commands of each file to both servers, in RESP2 and in RESP3. Panics if a reply differs.
 pub(crate) fn compare_files(redis: &Redis, site: &Site, paths: impl IntoIterator<Item = PathBuf>) {
-    let mut problems = Vec::new();
+    let mut differences = Vec::new();
     for path in paths {
         let text = fs::read_to_string(&path).unwrap();
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
         for version in ["HELLO 2", "HELLO 3"] {
-            let (mut theirs, mut ours) = (Client::connect(redis.port), site.client());
+            let mut theirs = Client::connect(redis.port);
+            let mut ours = site.client();
             for client in [&mut theirs, &mut ours] {
                 client.call(version);
                 client.call("FLUSHALL");
             }
+
             for line in text
                 .lines()
                 .filter(|line| !line.is_empty() && !line.starts_with('#'))
             {
-                let (wanted, reply) = (answer(&mut theirs, line), answer(&mut ours, line));
+                let wanted = answer(&mut theirs, line);
+                let reply = answer(&mut ours, line);
                 if reply != wanted {
-                    problems.push(format!(
+                    differences.push(format!(
                         "{name}, {version}: {line}\n  Redis {wanted}\n  here  {reply}"
                     ));
                 }
             }
         }
     }
+
     assert!(
-        problems.is_empty(),
+        differences.is_empty(),
         "{} replies differ:\n{}",
-        problems.len(),
-        problems.join("\n")
+        differences.len(),
+        differences.join("\n")
     );
 }
 
@@ -116,7 +122,9 @@ pub(crate) fn compare_files(redis: &Redis, site: &Site, paths: impl IntoIterator
 fn redis_restores_dumps() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
-    let (mut theirs, mut ours) = (Client::connect(redis.port), site.client());
+    let mut theirs = Client::connect(redis.port);
+    let mut ours = site.client();
+
     for (write, read) in [
         ("SET string \"\\xff a'b\"", "GET string"),
         ("INCRBY number -17", "GET number"),
@@ -142,9 +150,9 @@ fn redis_restores_dumps() {
 
 /// Commands with deterministic replies. `K` is a key, `H` a key for sketches, `M` a member or field, `V` a value, `I`
 /// an integer, `F` any number, `P` a position, `Z` a sorted set, `L` one of equal scores, `E` an end of names, `G` a set of
-/// places, `X` a longitude, `Y` a latitude, `R` a radius, `Q` a list, `B` a bit,
+/// locations, `X` a longitude, `Y` a latitude, `R` a radius, `Q` a list, `B` a bit,
 /// `S` a stream, and `N` an id.
-pub(crate) const FORMS: &str = "\
+pub(crate) const TEMPLATES: &str = "\
     GET K|SET K V|SET K V|SET K V|SET K V NX|SET K V XX GET|SET K V EX 5000|SET K V KEEPTTL|GETSET K V|GETDEL K|GETEX K EX 5000|\
     GETEX K PERSIST|SETNX K V|MSET K V K V|MSETNX K V K V|MGET K K K|APPEND K V|STRLEN K|GETRANGE K P P|SETRANGE K P V|SETBIT K B 1|SETBIT K B 0|SETBIT K B 1|GETBIT K B|BITCOUNT K|BITCOUNT K P P BIT|BITPOS K 0 P|\
     BITPOS K 1 P P BIT|BITOP XOR K K K|BITOP NOT K K|BITFIELD K GET u5 B SET i9 B I INCRBY u3 B I|LCS K K IDX|SORT K ALPHA|INCR K|\
@@ -174,7 +182,7 @@ pub(crate) const FORMS: &str = "\
     XAUTOCLAIM S g d 0 N COUNT 1|XINFO GROUPS S|XINFO STREAM S|XGROUP DELCONSUMER S g c|XGROUP DESTROY S g|COPY S K|EXPIRE S 5000|RENAME S S|DEL S|\
     RENAME K K|RENAMENX K K|COPY K K|COPY K K REPLACE|KEYS *|SCAN 0 COUNT 100|DBSIZE|TOUCH K K|MULTI|EXEC|EXEC|DISCARD|WATCH K";
 
-pub(crate) fn random_command(rng: &mut fastrand::Rng, forms: &[&str]) -> String {
+pub(crate) fn random_command(rng: &mut fastrand::Rng, templates: &[&str]) -> String {
     let word = |word: &str, rng: &mut fastrand::Rng| {
         let choices = match word {
             "K" => "a b c d e f g",
@@ -201,8 +209,10 @@ pub(crate) fn random_command(rng: &mut fastrand::Rng, forms: &[&str]) -> String 
         let choices: Vec<&str> = choices.split(' ').collect();
         (*rng.choice(&choices).unwrap()).to_owned()
     };
-    let form = rng.choice(forms).unwrap();
-    form.split(' ')
+
+    let template = rng.choice(templates).unwrap();
+    template
+        .split(' ')
         .map(|part| word(part, rng))
         .collect::<Vec<_>>()
         .join(" ")
@@ -213,32 +223,37 @@ pub(crate) fn random_command(rng: &mut fastrand::Rng, forms: &[&str]) -> String 
 fn random_commands_get_the_replies_of_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
-    let forms: Vec<&str> = FORMS.split('|').collect();
-    let mut problems = Vec::new();
+    let templates: Vec<&str> = TEMPLATES.split('|').collect();
+    let mut differences = Vec::new();
+
     for seed in 0..SEEDS {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let (mut theirs, mut ours) = (Client::connect(redis.port), site.client());
+        let mut theirs = Client::connect(redis.port);
+        let mut ours = site.client();
         theirs.call("FLUSHALL");
         ours.call("FLUSHALL");
+
         let commands: Vec<String> = (0..COMMANDS)
-            .map(|_| random_command(&mut rng, &forms))
+            .map(|_| random_command(&mut rng, &templates))
             .collect();
-        let (wanted, replies) = (theirs.pipeline(&commands), ours.pipeline(&commands));
+        let wanted = theirs.pipeline(&commands);
+        let replies = ours.pipeline(&commands);
         let mut turns = commands.iter().zip(wanted.iter().zip(&replies)).enumerate();
         // Replies after the first difference can differ because of it, so only the first is reported.
         if let Some((number, (line, (wanted, reply)))) =
             turns.find(|(_, (_, (wanted, reply)))| parts(wanted) != parts(reply))
         {
-            problems.push(format!(
+            differences.push(format!(
                 "seed {seed}, command {number}: {line}\n  Redis {wanted}\n  here  {reply}"
             ));
         }
     }
+
     assert!(
-        problems.is_empty(),
-        "{} conversations differ:\n{}",
-        problems.len(),
-        problems.join("\n")
+        differences.is_empty(),
+        "{} sequences differ:\n{}",
+        differences.len(),
+        differences.join("\n")
     );
 }
 
@@ -248,14 +263,14 @@ fn events_of_keys_are_those_of_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
     // A key that is named twice in MSET has two events in Redis, and one here.
-    let forms: Vec<&str> = FORMS
+    let templates: Vec<&str> = TEMPLATES
         .split('|')
-        .filter(|form| !form.starts_with("MSET"))
+        .filter(|template| !template.starts_with("MSET"))
         .collect();
     for seed in 0..SEEDS / 4 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let commands: Vec<String> = (0..COMMANDS)
-            .map(|_| random_command(&mut rng, &forms))
+            .map(|_| random_command(&mut rng, &templates))
             .collect();
         assert_eq!(
             events(site.port, &commands),
@@ -267,16 +282,19 @@ fn events_of_keys_are_those_of_redis() {
 
 /// Executes commands, and returns all notifications about keys.
 fn events(port: u16, commands: &[String]) -> Vec<String> {
-    let (mut client, mut subscriber) = (Client::connect(port), Client::connect(port));
+    let mut client = Client::connect(port);
+    let mut subscriber = Client::connect(port);
     client.expect(&[
         ("FLUSHALL", "+OK"),
         ("CONFIG SET notify-keyspace-events KEA", "+OK"),
     ]);
+
     subscriber.call("PSUBSCRIBE __key*");
     client.pipeline(commands);
     // Ends a transaction that may be open.
     client.call("DISCARD");
     client.call("PUBLISH __key_end x");
+
     let events = std::iter::from_fn(|| {
         Some(subscriber.reply()).filter(|event| !event.contains("__key_end"))
     });

@@ -7,7 +7,7 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::Path;
 
 use crate::process::Process;
-use crate::settings::refusal;
+use crate::settings::startup_error;
 use crate::{Client, Site, TIMEOUT, TempDir, free_ports, tool_command, wait_for};
 
 fn write(dir: &TempDir, name: &str, text: &str) {
@@ -37,7 +37,8 @@ fn call_socket(path: &Path, commands: &str) -> String {
 
 #[test]
 fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
-    let (dir, port) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let port = free_ports();
     let conf = "bind 127.0.0.2 -::1\nport 1\ndaemonize yes\ndir var\npidfile quipu.pid\nlogfile quipu.log\n\
         appendonly no\nappendfsync Always\nsave 60 1\nsave 10 100\nmaxmemory 1073741824\ntimeout 7\n\
         oom-score-adj-values 0 200 800\nclient-output-buffer-limit pubsub 1mb 1kb 5\ninclude conf.d/*.conf\n";
@@ -53,8 +54,10 @@ fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
         &format!("maxclients 6\nport {port}\nprimaryauth two\n"),
     );
     write(&dir, "var/conf.d/3.conf.off", "nonsense");
+
     let systemd = UnixDatagram::bind(dir.0.join("notify")).unwrap();
     systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
+
     let flags = "serve redis.conf --supervised systemd --daemonize no --timeout 8 --save 5 5 --slowlog-log-slower-than -1";
     let env = [
         ("NOTIFY_SOCKET", "notify"),
@@ -64,6 +67,7 @@ fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
     let env = env.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let mut server = Process::spawn(&dir, "serve", &flags.split(' ').collect::<Vec<_>>(), &env);
     let mut client = server.client(port);
+
     expect_settings(
         &mut client,
         &[
@@ -83,9 +87,11 @@ fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
         ("AUTH ann one", "+OK"),
     ]);
     assert!(client.call("GET b").starts_with("-NOPERM"));
+
     let mut message = [0; 8];
     systemd.recv(&mut message).unwrap();
     assert_eq!(&message, b"READY=1\n");
+
     let read = |name: &str| fs::read_to_string(dir.0.join(name));
     assert_eq!(read("var/quipu.pid").unwrap(), format!("{}\n", server.id()));
     let log = read("var/quipu.log").unwrap();
@@ -94,6 +100,7 @@ fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
         "{log}"
     );
     assert_eq!(log.matches("no effect").count(), 1);
+
     server.stop();
     assert!(read("var/quipu.pid").is_err());
     expect_settings(
@@ -103,10 +110,10 @@ fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
 }
 
 #[test]
-fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
+fn lines_that_are_unsafe_to_ignore_are_refused_with_their_location_and_a_hint() {
     let dir = TempDir::new();
     write(&dir, "old/dump.rdb", "REDIS");
-    for (line, cure) in [
+    for (line, hint) in [
         (
             "requirepass #hunter2",
             "line 2: the text after `requirepass` is a value for Redis",
@@ -132,23 +139,26 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
         ("unixsocket redis.conf", "not a socket"),
     ] {
         write(&dir, "redis.conf", &format!("# first\n{line}\n"));
-        let refusal = refusal(&dir, "redis.conf");
+        let error = startup_error(&dir, "redis.conf");
         assert!(
-            refusal.contains(cure) && !refusal.contains("hunter2"),
-            "{line}: {refusal}"
+            error.contains(hint) && !error.contains("hunter2"),
+            "{line}: {error}"
         );
     }
-    assert!(refusal(&dir, "--replicaof 127.0.0.1 1").contains("--replicaof: "));
+
+    assert!(startup_error(&dir, "--replicaof 127.0.0.1 1").contains("--replicaof: "));
 }
 
 #[test]
 fn the_file_overrides_the_defaults_of_an_image_but_the_data_stays_in_its_volume() {
-    let (dir, port) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let port = free_ports();
     let image = [
         ("QUIPU_DEFAULT_PORT", port.to_string()),
         ("QUIPU_DEFAULT_DATA", "volume".to_owned()),
     ];
     let image = image.map(|(name, value)| (name.to_owned(), value));
+
     let mut server = Process::spawn(&dir, "first", &["serve"], &image);
     server.client(port).expect(&[("SET k v", "+OK")]);
     server.stop();
@@ -176,8 +186,10 @@ fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
         rename-command PFDEBUG \"\"\nconsistency strong\n";
     write(&dir, "redis.conf", lines);
     let file = dir.0.join("redis.conf").display().to_string();
+
     let paris = Site::start("paris", &file);
     let tokyo = Site::start("tokyo", &format!("{file} --peer 127.0.0.1:{}", paris.port));
+
     for site in [&paris, &tokyo] {
         let mut client = site.client();
         client.until("SET k v", |reply| reply == "+OK");
@@ -211,6 +223,7 @@ fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
         "",
         "--rename-command FLUSHAL \"\"",
     ];
+
     let mut server = Process::spawn(&dir, "flags", &flags, &[]);
     assert!(
         server
@@ -223,7 +236,8 @@ fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
 
 #[test]
 fn comments_in_other_encodings_are_skipped_and_survive_a_rewrite() {
-    let (dir, port) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let port = free_ports();
     let path = dir.0.join("redis.conf");
     // Latin-1, and GBK with a backslash as the second byte of a character.
     let text = |clients: &[u8]| {
@@ -234,10 +248,12 @@ fn comments_in_other_encodings_are_skipped_and_survive_a_rewrite() {
         ]
         .concat()
     };
+
     fs::write(&path, text(b"5")).unwrap();
     let mut server = Process::serve(&dir, &format!("redis.conf --port {port}"));
     let mut client = server.client(port);
     expect_settings(&mut client, &[("maxclients", "5")]);
+
     client.expect(&[
         ("CONFIG SET maxclients 6", "+OK"),
         ("CONFIG REWRITE", "+OK"),
@@ -246,24 +262,28 @@ fn comments_in_other_encodings_are_skipped_and_survive_a_rewrite() {
 
     fs::write(&path, b"# first\nrequirepass Gr\xf6\xdfe\n").unwrap();
     assert!(
-        refusal(&dir, "redis.conf").contains("line 2: only comments can have another encoding")
+        startup_error(&dir, "redis.conf")
+            .contains("line 2: only comments can have another encoding")
     );
 }
 
 #[test]
 fn a_rewritten_memory_limit_gives_each_process_its_share_again() {
-    let (dir, port) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let port = free_ports();
     write(
         &dir,
         "redis.conf",
         &format!("port {port}\ncores 2\nmaxmemory 1000mb\n"),
     );
+
     let mut server = Process::serve(&dir, "redis.conf");
     server.client(port).expect(&[
         ("CONFIG SET maxmemory 600000000", "+OK"),
         ("CONFIG REWRITE", "+OK"),
     ]);
     server.stop();
+
     let mut server = Process::serve(&dir, "redis.conf");
     expect_settings(&mut server.client(port), &[("maxmemory", "600000000")]);
     server.stop();
@@ -272,7 +292,8 @@ fn a_rewritten_memory_limit_gives_each_process_its_share_again() {
 #[test]
 fn a_hangup_does_not_end_the_server() {
     for options in ["", "--cores 2"] {
-        let (dir, port) = (TempDir::new(), free_ports());
+        let dir = TempDir::new();
+        let port = free_ports();
         let mut server = Process::serve(&dir, &format!("--port {port} {options}"));
         server.until_reported("redis-cli");
         let hangup = std::process::Command::new("kill")
@@ -287,12 +308,14 @@ fn a_hangup_does_not_end_the_server() {
 #[cfg(target_os = "linux")]
 #[test]
 fn ambiguous_lines_keep_their_meaning_with_a_warning() {
-    let (dir, port) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let port = free_ports();
     write(
         &dir,
         "quipu.conf",
         "requirepass =hunter2\nbind 127.0.0.1\nbind 127.0.0.2\nmaxmemory 2097152\n",
     );
+
     let mut server = Process::serve(&dir, &format!("--config quipu.conf --port {port}"));
     let mut client = server.client(port);
     client.expect(&[("AUTH hunter2", "+OK")]);
@@ -303,6 +326,7 @@ fn ambiguous_lines_keep_their_meaning_with_a_warning() {
             ("maxmemory", "2199023255552"),
         ],
     );
+
     let output = server.output();
     assert!(
         output.matches(" warning ").count() == 3 && !output.contains("hunter2"),
@@ -317,22 +341,23 @@ fn a_single_server_needs_no_secret_and_nobody_can_join_it() {
     let mut paris = Site::start("paris", options);
     let peer = format!("--peer 127.0.0.1:{}", paris.port);
     Site::start("stranger", &peer).until_reported("the cluster's secret");
+
     paris.stop();
     paris.options.clear();
     paris.restart();
     Site::join("tokyo", &paris).until_member();
     paris.stop();
+
     // Without its secret, a member would be cut off.
-    assert!(refusal(&paris.dir, &format!("--data data {options}")).contains("--secret"));
+    assert!(startup_error(&paris.dir, &format!("--data data {options}")).contains("--secret"));
 }
 
 #[test]
 fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
     let dir = TempDir::new();
-    let (path, options) = (
-        dir.0.join("s"),
-        "--port 0 --unixsocket s --unixsocketperm 660",
-    );
+    let path = dir.0.join("s");
+    let options = "--port 0 --unixsocket s --unixsocketperm 660";
+
     let server = Process::serve(&dir, options);
     let replies = call_socket(&path, "INCR k\r\nCLIENT INFO\r\nCONFIG GET port");
     assert!(
@@ -345,11 +370,14 @@ fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
         fs::metadata(&path).unwrap().permissions().mode() & 0o777,
         0o660
     );
-    assert!(refusal(&dir, "--unixsocket s --data other").contains("another server listens"));
+
+    assert!(startup_error(&dir, "--unixsocket s --data other").contains("another server listens"));
+
     drop(server);
     let mut server = Process::serve(&dir, options);
     server.until_reported("redis-cli -s s INCR");
     assert!(call_socket(&path, "INCR k").starts_with(":2"));
+
     server.stop();
     assert!(!path.exists());
 }
@@ -357,7 +385,9 @@ fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
 #[test]
 #[ignore = "needs redis-cli and redis-server"]
 fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
-    let (dir, port) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let port = free_ports();
+
     let mut redis = tool_command("redis-server");
     redis.args([
         "--bind",
@@ -369,11 +399,13 @@ fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
     ]);
     let mut redis = redis.current_dir(&dir.0).spawn().unwrap();
     wait_for("Redis", || Client::try_connect(port).ok());
+
     let settings = tool_command("redis-cli")
         .args(["-p", &port.to_string(), "CONFIG", "GET", "*"])
         .output();
     redis.kill().unwrap();
     redis.wait().unwrap();
+
     let settings = String::from_utf8(settings.unwrap().stdout).unwrap();
     let settings: Vec<_> = settings.lines().collect();
     assert!(settings.len() > 200);
@@ -381,6 +413,7 @@ fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
         .chunks(2)
         .map(|pair| format!("{} \"{}\"\n", pair[0], pair[1]));
     write(&dir, "redis.conf", &lines.collect::<Vec<_>>().concat());
+
     Process::serve(&dir, "redis.conf")
         .client(port)
         .expect(&[("INCR k", ":1")]);
@@ -388,11 +421,13 @@ fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
 
 #[test]
 fn flags_are_read_as_compose_files_and_charts_spell_them() {
-    let (dir, port) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let port = free_ports();
     let flags = format!(
         "serve|--port {port}|--appendonly yes|--bind|127.0.0.1|-192.0.2.1|--maxclients|5|--MAXCLIENTS|6|\
          --requirepass|-hunter2|--user|ann|on|>one|+@all|-get"
     );
+
     let mut server = Process::spawn(&dir, "serve", &flags.split('|').collect::<Vec<_>>(), &[]);
     let mut client = server.client(port);
     client.expect(&[("AUTH -hunter2", "+OK"), ("AUTH ann one", "+OK")]);

@@ -1,17 +1,18 @@
-//! Damaged directories, copies of folders, and folders that get another name.
+//! Corrupt directories, copies of directories, and directories that get another name.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::process::Command;
 
-use crate::settings::refusal;
+use crate::settings::startup_error;
 use crate::{Site, TempDir, wait_for};
 
 /// Changes a byte in the middle of a key's name in the newest file of the log.
-fn damage(site: &Site, key: &str) {
+fn corrupt(site: &Site, key: &str) {
     let file = site.newest("log-");
     let mut bytes = vec![0; usize::try_from(file.metadata().unwrap().len()).unwrap()];
     file.read_exact_at(&mut bytes, 0).unwrap();
+
     let at = bytes
         .windows(key.len())
         .position(|part| part == key.as_bytes())
@@ -22,7 +23,8 @@ fn damage(site: &Site, key: &str) {
 
 /// Repairs the data directory of a stopped site, and returns what the command prints.
 fn repair(site: &Site, options: &str) -> String {
-    assert!(refusal(&site.dir, "--data data").contains("quipu repair data"));
+    assert!(startup_error(&site.dir, "--data data").contains("quipu repair data"));
+
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command
         .args(["repair", "data"])
@@ -30,18 +32,19 @@ fn repair(site: &Site, options: &str) -> String {
         .current_dir(&site.dir.0);
     let ended = command.output().unwrap();
     assert_eq!(ended.status.code(), Some(0), "{ended:?}");
+
     fs::rename(site.dir.0.join("data"), site.dir.0.join("damaged")).unwrap();
     fs::rename(site.dir.0.join("data-repaired"), site.dir.0.join("data")).unwrap();
     String::from_utf8(ended.stdout).unwrap()
 }
 
-/// Writes three keys, each in a record of its own, and damages the second.
-fn write_and_damage(site: &mut Site) {
+/// Writes three keys, each in a record of its own, and corrupts the second.
+fn write_and_corrupt(site: &mut Site) {
     for key in ["first", "second", "third"] {
         site.client().expect(&[(&format!("SET {key} v"), "+OK")]);
     }
     site.stop();
-    damage(site, "second");
+    corrupt(site, "second");
 }
 
 #[test]
@@ -57,10 +60,12 @@ fn a_repaired_member_gets_what_is_missing_from_the_others() {
             .client()
             .expect(&[(&format!("SET {key} v"), "+OK"), ("WAIT 1 30000", ":1")]);
     }
+
     tokyo.stop();
-    damage(&tokyo, "second");
+    corrupt(&tokyo, "second");
     let report = repair(&tokyo, "");
     assert!(report.contains("lost: bytes "), "{report}");
+
     tokyo.restart();
     for key in ["first", "second", "third"] {
         tokyo
@@ -77,15 +82,18 @@ fn a_repaired_member_without_its_copy_starts_only_with_another_site() {
     tokyo
         .client()
         .expect(&[("SET l v", "+OK"), ("WAIT 1 30000", ":1")]);
+
     tokyo.stop();
     tokyo.newest("copy-").set_len(20).unwrap();
     assert!(repair(&tokyo, "").contains("lost: data older than the write-ahead log"));
     assert!(
-        refusal(&tokyo.dir, "--data data")
+        startup_error(&tokyo.dir, "--data data")
             .contains("with --peer, or repair the damaged directory with --alone")
     );
+
     tokyo.restart();
     tokyo.client().until("EXISTS k l", |reply| reply == ":2");
+
     // The directory has a copy again.
     tokyo.stop();
     tokyo.options.clear();
@@ -96,18 +104,20 @@ fn a_repaired_member_without_its_copy_starts_only_with_another_site() {
 #[test]
 fn a_repaired_site_without_others_skips_what_is_lost_and_lists_the_keys() {
     let mut site = Site::start("paris", "");
-    write_and_damage(&mut site);
+    write_and_corrupt(&mut site);
     let report = repair(&site, "--alone --json");
     assert!(
         report.contains("\"third\"") && !report.contains("\"first\""),
         "{report}"
     );
+
     site.restart();
     site.client().expect(&[
         ("GET first", "\"v\""),
         ("GET second", "$-1"),
         ("GET third", "\"v\""),
     ]);
+
     site.client().expect(&[("SET fourth v", "+OK")]);
     site.kill();
     site.restart();
@@ -119,12 +129,15 @@ fn a_repaired_site_without_others_skips_what_is_lost_and_lists_the_keys() {
 fn start_copy(of: &Site, name: &str, options: &str) -> Site {
     let mut copy = Site::start(name, "");
     copy.kill();
-    let (from, to) = (of.dir.0.join("data"), copy.dir.0.join("data"));
+
+    let from = of.dir.0.join("data");
+    let to = copy.dir.0.join("data");
     fs::remove_dir_all(&to).unwrap();
     fs::create_dir(&to).unwrap();
     for file in of.files() {
         fs::copy(from.join(&file), to.join(&file)).unwrap();
     }
+
     options.clone_into(&mut copy.options);
     copy.restart();
     copy
@@ -144,9 +157,11 @@ fn a_backup_that_is_opened_alone_does_not_touch_the_living_sites() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k old");
     let mut tokyo = Site::join("tokyo", &paris);
+
     tokyo.stop();
     let mut backup = start_copy(&tokyo, "tokyo", "--alone");
     tokyo.restart();
+
     backup.client().expect(&[("SET k changed", "+OK")]);
     assert_eq!(members(&backup), "tokyo");
     paris.client().expect(&[
@@ -155,6 +170,7 @@ fn a_backup_that_is_opened_alone_does_not_touch_the_living_sites() {
         ("GET k", "\"old\""),
     ]);
     assert_eq!(backup.client().call("GET l"), "$-1");
+
     // The flag changes nothing more at the next start.
     backup.stop();
     backup.restart();
@@ -168,6 +184,7 @@ fn a_site_that_was_opened_alone_does_not_depend_on_the_log_of_its_old_cluster() 
     paris
         .client()
         .until("QUIPU.MEMBERS", |reply| reply.contains("tokyo"));
+
     paris.stop();
     assert!(!paris.files().any(|name| name.starts_with("copy-")));
     let backup = start_copy(&paris, "paris", "--alone");
@@ -185,6 +202,7 @@ fn a_directory_under_another_name_replaces_its_site_or_runs_beside_it() {
         .client()
         .until("QUIPU.MEMBERS", |reply| reply.contains("tokyo"));
     tokyo.stop();
+
     for (options, all) in [
         ("", "paris tokyo rome"),
         ("--beside", "paris tokyo rome"),
@@ -207,6 +225,7 @@ fn a_directory_is_not_repaired_into_one_that_is_in_use() {
     fs::write(dir.0.join("something"), "").unwrap();
     let mut site = Site::start("paris", "");
     site.stop();
+
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command
         .arg("repair")
@@ -240,14 +259,16 @@ fn a_directory_that_has_lost_its_log_and_its_list_is_not_taken_for_a_new_one() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
+
     for name in site
         .files()
         .filter(|name| name == "folder" || name.starts_with("log-"))
     {
         fs::remove_file(site.dir.0.join("data").join(name)).unwrap();
     }
-    let problem = refusal(&site.dir, "--data data");
-    assert!(problem.contains("`folder` is missing"), "{problem}");
+
+    let error = startup_error(&site.dir, "--data data");
+    assert!(error.contains("`folder` is missing"), "{error}");
 }
 
 #[test]
@@ -255,12 +276,14 @@ fn a_directory_without_its_name_asks_for_it() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
+
     fs::write(site.dir.0.join("data/site"), "").unwrap();
-    let problem = refusal(&site.dir, "--data data");
+    let error = startup_error(&site.dir, "--data data");
     assert!(
-        problem.contains("`site` is missing; give the name of the site with --site"),
-        "{problem}"
+        error.contains("`site` is missing; give the name of the site with --site"),
+        "{error}"
     );
+
     // Starts with `--site paris`.
     site.restart();
     site.client().expect(&[("GET k", "\"v\"")]);

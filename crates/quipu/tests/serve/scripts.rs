@@ -9,19 +9,21 @@ fn eval(script: &str) -> String {
 #[test]
 fn a_script_can_be_killed_in_a_library_call_and_between_slow_commands() {
     let site = Site::start("paris", "");
-    let (mut boss, mut worker) = (site.client(), site.client());
-    boss.expect(&[
+    let mut admin = site.client();
+    let mut worker = site.client();
+    admin.expect(&[
         ("CONFIG SET busy-reply-threshold 1", "+OK"),
         ("SETRANGE bits 8000000 x", ":8000001"),
     ]);
+
     for script in [
         "local t = {0.1} for i = 1, 40 do t = {t, t} end return cjson.encode(t)",
         "return ('a'):rep(500):find('a.-.-.-.-.-.-b')",
         "while true do redis.call('bitcount', 'bits') end",
     ] {
         worker.send(format!("{}\r\n", eval(script)).as_bytes());
-        boss.until("GET k", |reply| reply.contains("BUSY"));
-        boss.expect(&[("PING", "+PONG"), ("SCRIPT KILL", "+OK")]);
+        admin.until("GET k", |reply| reply.contains("BUSY"));
+        admin.expect(&[("PING", "+PONG"), ("SCRIPT KILL", "+OK")]);
         let reply = worker.reply();
         assert!(reply.contains("killed by user"), "{script}: {reply}");
     }
@@ -30,11 +32,13 @@ fn a_script_can_be_killed_in_a_library_call_and_between_slow_commands() {
 #[test]
 fn a_pipeline_of_scripts_lets_others_run() {
     let site = Site::start("paris", "");
-    let (mut other, mut worker) = (site.client(), site.client());
+    let mut other = site.client();
+    let mut worker = site.client();
     // Each script is too short for a pause.
     let script = eval(
         "if redis.call('exists', 'stop') == 1 then return 0 end for i = 1, 4e5 do end return redis.call('incr', 'n')",
     );
+
     worker.send(format!("{script}\r\n").repeat(300).as_bytes());
     other.until("EXISTS n", |reply| reply == ":1");
     other.expect(&[("SET stop 1", "+OK")]);
@@ -45,6 +49,7 @@ fn a_pipeline_of_scripts_lets_others_run() {
 fn scripts_do_the_same_at_the_home_and_for_another_site() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
+
     let checks = eval(
         "local can = redis.acl_check_cmd \
          return {can('set', 'a:1', 1), can('set', 'b', 1), can('flushall'), can('publish', 'b', 1), can('config', 'get', 'x'), \
@@ -53,6 +58,7 @@ fn scripts_do_the_same_at_the_home_and_for_another_site() {
     let types = eval(
         "redis.setresp(3) return {false, {big_number = '12'}, {verbatim_string = {format = 'txt', string = 'x'}}}",
     );
+
     tokyo
         .client()
         .until(&checks, |reply| reply == "*[:1 :1 :1 :1 :1 :1 :1 $-1 :1]");
@@ -60,6 +66,7 @@ fn scripts_do_the_same_at_the_home_and_for_another_site() {
         "ACL SETUSER ana on >pw ~a:* &a +@all -flushall -time",
         "+OK",
     )]);
+
     for (name, site) in [("paris", &paris), ("tokyo", &tokyo)] {
         let mut client = site.client();
         client.until("AUTH ana pw", |reply| reply == "+OK");
@@ -67,8 +74,10 @@ fn scripts_do_the_same_at_the_home_and_for_another_site() {
             (&checks, "*[:1 $-1 $-1 $-1 :1 :1 :1 $-1 $-1]"),
             (&types, "*[:0 \"12\" \"x\"]"),
         ]);
+
         client.call("HELLO 3");
         client.until(&types, |reply| reply == "*[#f (12 \"txt:x\"]");
+
         client.expect(&[
             ("SELECT 1", "+OK"),
             (&eval("return redis.call('select', 1)"), "+OK"),
@@ -78,6 +87,7 @@ fn scripts_do_the_same_at_the_home_and_for_another_site() {
                 .call(&eval("return redis.call('select', 0)"))
                 .contains("cannot select another database")
         );
+
         client.call(&eval(&format!(
             "redis.log(redis.LOG_WARNING, 'from', '{name}')"
         )));
@@ -88,12 +98,14 @@ fn scripts_do_the_same_at_the_home_and_for_another_site() {
 #[test]
 fn monitor_shows_a_script_and_then_its_commands() {
     let site = Site::start("paris", "");
-    let (mut monitor, mut client) = (site.client(), site.client());
+    let mut monitor = site.client();
+    let mut client = site.client();
     monitor.expect(&[("MONITOR", "+OK")]);
     client.call(&eval(
         "redis.call('set', 'k', 1) redis.call('ping') redis.call('publish', 'c', 2)",
     ));
     client.call("GET k");
+
     for part in [
         "] \"EVAL\"",
         "[0 lua] \"set\" \"k\" \"1\"",
@@ -111,6 +123,7 @@ fn the_flags_of_a_script_have_their_effect() {
     let flagged = |flags: &str, body: &str| eval(&format!("#!lua flags={flags}\\n{body}"));
     let site = Site::start("paris", "");
     let mut client = site.client();
+
     let read_only = flagged("", "return 1").replace("EVAL", "EVAL_RO");
     client.expect(&[
         (
@@ -121,6 +134,7 @@ fn the_flags_of_a_script_have_their_effect() {
         ("SCRIPT DEBUG YES", "-ERR this server has no Lua debugger"),
         ("CONFIG SET maxmemory 1", "+OK"),
     ]);
+
     client.until("SET k v", |reply| reply.starts_with("-OOM"));
     assert!(
         client
@@ -139,6 +153,7 @@ fn the_flags_of_a_script_have_their_effect() {
             .call(&eval("return redis.call('set', 'k', 1)"))
             .starts_with("-OOM")
     );
+
     client.expect(&[
         ("CONFIG SET maxmemory 0", "+OK"),
         (&flagged("", "return 1"), ":1"),
@@ -148,6 +163,7 @@ fn the_flags_of_a_script_have_their_effect() {
             .call("INFO memory")
             .contains("number_of_cached_scripts:5")
     );
+
     let cluster = Site::start("tokyo", "--ranges 2");
     cluster
         .client()
@@ -160,12 +176,15 @@ fn the_flags_of_a_script_have_their_effect() {
 fn a_home_that_runs_a_script_stays_reachable() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
-    let (mut boss, mut worker, mut other) = (paris.client(), paris.client(), tokyo.client());
+    let mut admin = paris.client();
+    let mut worker = paris.client();
+    let mut other = tokyo.client();
     other.until("SETNX first 1", |reply| reply.starts_with(':'));
-    boss.expect(&[
+    admin.expect(&[
         ("CONFIG SET busy-reply-threshold 2500", "+OK"),
         ("SETRANGE bits 8000000 x", ":8000001"),
     ]);
+
     worker.send(
         format!(
             "{}\r\n",
@@ -173,10 +192,11 @@ fn a_home_that_runs_a_script_stays_reachable() {
         )
         .as_bytes(),
     );
-    boss.until("GET k", |reply| reply.contains("BUSY"));
+    admin.until("GET k", |reply| reply.contains("BUSY"));
+
     let info = other.call("INFO replication");
     assert!(info.contains("site=paris,status=up"), "{info}");
     other.send(b"SETNX lock 1\r\n");
-    boss.expect(&[("SCRIPT KILL", "+OK")]);
+    admin.expect(&[("SCRIPT KILL", "+OK")]);
     assert_eq!(other.reply(), ":1");
 }

@@ -54,13 +54,15 @@ fn values(client: &mut Client, subcommand: &str, field: &str) -> Vec<String> {
 fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
     // In this mode, subscriptions to other channels end with the home.
     let mut paris = Site::start("paris", "--consistency strong,cart:=local");
-    let (mut tokyo, oslo) = (Site::join("tokyo", &paris), Site::join("oslo", &paris));
+    let mut tokyo = Site::join("tokyo", &paris);
+    let oslo = Site::join("oslo", &paris);
     for site in [&paris, &tokyo, &oslo] {
         until_named(site, &paris);
         site.client().until("SENTINEL CKQUORUM mymaster", |reply| {
             reply.starts_with("+OK 3 usable")
         });
     }
+
     let mut client = oslo.client();
     assert_eq!(values(&mut client, "MASTERS", "num-other-sentinels"), ["2"]);
     assert_eq!(values(&mut client, "MASTER mymaster", "flags"), ["master"]);
@@ -76,6 +78,7 @@ fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
 
     let mut at_oslo = subscriber(&oslo);
     paris.kill();
+
     client.until("SENTINEL CKQUORUM mymaster", |reply| {
         reply.starts_with("+OK 2 usable")
     });
@@ -88,6 +91,7 @@ fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
         values(&mut client, "MASTERS", "flags"),
         ["s_down,master,disconnected"]
     );
+
     let mut at_tokyo = subscriber(&tokyo);
     assert_eq!(
         [at_tokyo.reply(), at_oslo.reply()],
@@ -105,6 +109,7 @@ fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
     assert_eq!(at_oslo.reply(), switch(&oslo, &tokyo));
     // The answer of tokyo has not changed, and the messages of oslo stay there.
     at_tokyo.expect(&[("PING", "*[\"pong\" \"\"]")]);
+
     tokyo.kill();
     client.until("SENTINEL CKQUORUM mymaster", |reply| {
         reply.starts_with("-NOQUORUM 1 usable")
@@ -155,6 +160,7 @@ fn on_request_the_listed_replicas_report_that_role() {
     until_named(&tokyo, &paris);
     let mut client = tokyo.client();
     assert!(client.call("ROLE").starts_with("*[\"master\""));
+
     client.expect(&[("CONFIG SET sentinel-replica-role yes", "+OK")]);
     assert!(
         client
@@ -181,6 +187,7 @@ fn the_name_is_a_setting_and_other_settings_of_a_sentinel_are_refused() {
         ("SENTINEL REPLICAS shop", "*[]"),
         ("SENTINEL SENTINELS shop", "*[]"),
     ]);
+
     for (command, part) in [
         ("CONFIG SET sentinel-master-name \"a b\"", "one word"),
         ("SENTINEL FAILOVER shop", "`quipu home SITE`"),
@@ -223,6 +230,7 @@ fn a_site_that_is_loading_or_sharded_names_no_master() {
     loading
         .client()
         .expect(&[(ASK, "*-1"), ("SENTINEL MASTERS", "*[]")]);
+
     assert_eq!(
         values(
             &mut loading.client(),
@@ -231,6 +239,7 @@ fn a_site_that_is_loading_or_sharded_names_no_master() {
         ),
         ["err"]
     );
+
     let sharded = Machine::start("--ranges 2");
     assert!(
         sharded
@@ -257,7 +266,9 @@ fn a_wildcard_address_is_never_named() {
 fn a_client_of_the_tls_port_is_never_sent_to_a_plain_one() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server"]);
-    let (files, port) = (dir.0.display(), free_ports());
+    let files = dir.0.display();
+    let port = free_ports();
+
     let paris = Site::start("paris", "");
     let tls = format!(
         "--tls-port {port} --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key"
@@ -269,6 +280,7 @@ fn a_client_of_the_tls_port_is_never_sent_to_a_plain_one() {
     tokyo
         .client(0)
         .until(ASK, |reply| reply == address(paris.port));
+
     let mut cli = Command::new("redis-cli");
     cli.args(["-p", &port.to_string(), "--tls", "--cacert", "ca.crt"])
         .args(ASK.split(' '));
@@ -290,6 +302,7 @@ fn sites_of_a_shared_log_name_the_home_and_a_read_replica_only_lists_itself() {
         reply.starts_with("+OK 2 usable")
     });
     until_named(&tokyo, &paris);
+
     let reader = Site::start("reader", &format!("{} --read-only", nats.option()));
     let mut client = reader.client();
     client.until("SENTINEL SENTINELS mymaster", |reply| {

@@ -5,12 +5,13 @@ use std::process::Command;
 use crate::{Site, TempDir};
 
 /// Runs a server that must not start, and returns its error message.
-pub(crate) fn refusal(dir: &TempDir, options: &str) -> String {
+pub(crate) fn startup_error(dir: &TempDir, options: &str) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command
         .args(["serve", "--port", "0"])
         .args(options.split_whitespace())
         .current_dir(&dir.0);
+
     // Empty variables count as not set.
     for name in [
         "REQUIREPASS",
@@ -22,6 +23,7 @@ pub(crate) fn refusal(dir: &TempDir, options: &str) -> String {
     ] {
         command.env(format!("QUIPU_{name}"), "");
     }
+
     let ended = command.output().unwrap();
     assert_eq!(ended.status.code(), Some(254), "{ended:?}");
     String::from_utf8(ended.stderr).unwrap()
@@ -35,11 +37,12 @@ fn a_server_refuses_what_would_not_be_safe() {
     assert!(client.call("AUTH wrong").starts_with("-WRONGPASS"));
     client.expect(&[("AUTH sesame", "+OK"), ("SET k v", "+OK")]);
 
-    assert!(refusal(&site.dir, "--data data").contains("another server uses"));
+    assert!(startup_error(&site.dir, "--data data").contains("another server uses"));
     for empty in ["", " --requirepass= --secret="] {
-        let problem = refusal(&site.dir, &format!("--data other --bind 0.0.0.0{empty}"));
-        assert!(problem.contains("--requirepass"), "{problem}");
+        let error = startup_error(&site.dir, &format!("--data other --bind 0.0.0.0{empty}"));
+        assert!(error.contains("--requirepass"), "{error}");
     }
+
     let members = Command::new(env!("CARGO_BIN_EXE_quipu"))
         .args(["members", "--server", &format!("127.0.0.1:{}", site.port)])
         .output()
@@ -50,7 +53,7 @@ fn a_server_refuses_what_would_not_be_safe() {
             .contains("requires a password")
     );
 
-    assert!(refusal(&site.dir, "--data other --peer 127.0.0.1").contains("HOST:PORT"));
+    assert!(startup_error(&site.dir, "--data other --peer 127.0.0.1").contains("HOST:PORT"));
 
     // A site without the secret receives no content.
     let stranger = Site::start(
@@ -64,18 +67,21 @@ fn a_server_refuses_what_would_not_be_safe() {
 fn a_file_of_settings_is_read_like_flags() {
     let dir = TempDir::new();
     let path = dir.0.join("quipu.conf");
-    for (line, problem) in [("maxclients = nine", "nine"), ("site 'north\tsea'", "tabs")] {
+    for (line, expected) in [("maxclients = nine", "nine"), ("site 'north\tsea'", "tabs")] {
         std::fs::write(&path, format!("# a comment\n{line}\n")).unwrap();
-        let refusal = refusal(&dir, "--config quipu.conf");
-        assert!(refusal.contains(problem), "{refusal}");
+        let error = startup_error(&dir, "--config quipu.conf");
+        assert!(error.contains(expected), "{error}");
     }
+
     std::fs::write(
         &path,
         "\u{feff}fsync\talways  # safe\nmaxclients 2\nrequirepass \"\"\nport =\n",
     )
     .unwrap();
+
     let site = Site::start("paris", &format!("--config {}", path.display()));
-    let (mut one, _two) = (site.client(), site.client());
+    let mut one = site.client();
+    let _two = site.client();
     one.expect(&[("CONFIG GET appendfsync", "*[\"appendfsync\" \"always\"]")]);
     assert_eq!(
         site.client().rest(),
@@ -110,6 +116,7 @@ fn commands_that_people_of_redis_type_by_habit_are_answered() {
             "-ERR CONFIG SET failed (possibly related to argument 'protected-mode') - other machines always need a password",
         ),
     ]);
+
     let info = client.call("INFO server");
     assert!(
         info.contains(&format!("config_file:{}", path.display())) && info.contains("run_id:"),
@@ -120,12 +127,14 @@ fn commands_that_people_of_redis_type_by_habit_are_answered() {
             .call("MEMORY STATS")
             .contains("\"keys.bytes-per-key\" :0")
     );
+
     // An error after a wait counts as any other.
     let mut waiting = site.client();
     let id = waiting.call("CLIENT ID").replace(':', "");
     waiting.send(b"BLPOP list 0\r\n");
     client.until(&format!("CLIENT UNBLOCK {id} ERROR"), |reply| reply == ":1");
     assert!(waiting.reply().starts_with("-UNBLOCKED"));
+
     assert!(
         client
             .call("INFO errorstats")

@@ -36,6 +36,7 @@ fn start(processes: u16, options: &str) -> Machine {
         port + HTTP
     );
     let machine = Machine::start_at(port, &options);
+
     for port in port + HTTP..port + HTTP + processes {
         wait_for("a process", || {
             std::net::TcpStream::connect(("127.0.0.1", port)).ok()
@@ -129,6 +130,7 @@ fn run(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
         .split(", ")
         .map(|line| line.split(' ').collect())
         .collect();
+
     let head = format!("Authorization: {login}\r\n");
     let response = request(
         machine.port + HTTP,
@@ -186,6 +188,7 @@ fn info(machine: &Machine, process: u16, name: &str) -> String {
 fn one_address_runs_the_commands_of_all_ranges_in_order() {
     let machine = start(3, "--requirepass sesame");
     let page = Page::at(&machine, 0);
+
     for key in ["bar", "c", "foo"] {
         assert_eq!(
             page.ask(&format!("POST /v1/counters/{key}"), &json!({ "by": 2 })),
@@ -297,6 +300,7 @@ fn a_prefix_is_refused_unless_one_server_has_all_its_keys() {
         )
         .status
     };
+
     assert_eq!([0, 1].map(|process| status(process, "cart:")), [400, 400]);
     assert_eq!(
         [0, 1].map(|process| status(process, "%7Bfoo%7D:")),
@@ -312,6 +316,7 @@ fn a_read_that_a_script_has_held_up_is_repeated() {
         let mut client = machine.client(holder);
         client.expect(&[("CONFIG SET busy-reply-threshold 1", "+OK")]);
         client.send(b"EVAL 'while true do end' 0\r\n");
+
         let is_busy = || page.request("GET /v1/counters/foo", &json!({})).body["code"] == "BUSY";
         wait_for("the script", || is_busy().then_some(()));
 
@@ -348,6 +353,7 @@ fn servers_use_tls_for_each_other() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server"]);
     let files = dir.0.display();
+
     let machine = start(
         2,
         &format!(
@@ -355,6 +361,7 @@ fn servers_use_tls_for_each_other() {
              --tls-ca-cert-file {files}/ca.crt --tls-cluster yes"
         ),
     );
+
     assert_eq!(
         Page::at(&machine, 0).ask("POST /v1/counters/foo", &json!({})),
         json!({ "value": 1 })
@@ -364,7 +371,8 @@ fn servers_use_tls_for_each_other() {
 #[test]
 fn states_and_presence_reach_the_pages_of_all_processes() {
     let machine = start(3, "");
-    let (ada, bob) = (Page::at(&machine, 0), Page::at(&machine, 1));
+    let ada = Page::at(&machine, 0);
+    let bob = Page::at(&machine, 1);
     let [of_ada, of_bob] = ["ada-0123456789abcdef", "bob-0123456789abcdef"];
     let mut events = bob.events(&format!("state=foo&presence=foo&client={of_bob}"));
     until(&mut events, &json!({ "state": "foo" }));
@@ -399,6 +407,7 @@ fn all_streams_share_one_connection() {
     machine
         .client(0)
         .expect(&[("CONFIG SET http-client-streams 0 http-client-rate 0", "+OK")]);
+
     let mut streams: Vec<_> = (0..100).map(|_| page.events("key=foo")).collect();
     for events in &mut streams {
         until(events, &json!({ "type": "none" }));
@@ -408,6 +417,7 @@ fn all_streams_share_one_connection() {
     for events in &mut streams {
         until(events, &json!({ "value": "1" }));
     }
+
     let connections: u32 = info(&machine, 1, "total_connections_received")
         .parse()
         .unwrap();
@@ -430,6 +440,7 @@ fn an_event_has_the_position_in_the_slot_of_its_key() {
             json!(["INCR", "bar"]),
         ],
     );
+
     let event = until(&mut events, &json!({ "type": "string" }));
     assert_eq!(
         (&event["value"], &event["sources"]),
@@ -456,6 +467,7 @@ fn a_transaction_stores_its_own_errors() {
         json!(["INCR", "bar"]),
         json!(["INCR", "foo"]),
     ];
+
     let error = page.send(1, &batch).remove(1);
     assert!(
         error["error"].as_str().unwrap().starts_with("WRONGTYPE"),
@@ -482,9 +494,11 @@ fn send_with_losses(seed: u64, pages: &[Page]) {
         (1, key) => json!(["GET", key]),
         (_, key) => json!(["INCR", key]),
     };
+
     let commands: Vec<_> = (0..150).map(&mut command).collect();
 
-    let (mut confirmed, mut errors) = (0, BTreeMap::new());
+    let mut confirmed = 0;
+    let mut errors = BTreeMap::new();
     while confirmed < commands.len() {
         let end = (confirmed + rng.usize(1..15)).min(commands.len());
         let results =
@@ -528,6 +542,7 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
     let machine = start(2, "");
     let page = Page::at(&machine, 0);
     page.ask("POST /v1/states/%7Bfoo%7Dcart", &json!({ "delta": MILK }));
+
     let mut events = page.events(&format!("key=foo&key=bar&source={SOURCE}"));
     let mut cart = page.events("state=%7Bfoo%7Dcart");
     until(&mut events, &json!({ "key": "foo" }));
@@ -538,13 +553,14 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
     signal("-KILL", &holder);
     let commands = [json!(["INCR", "foo"]), json!(["INCR", "bar"])];
     let batch = json!({ "first": 1, "commands": commands });
-    wait_for("a refusal", || {
+    wait_for("a rejection", || {
         (page
             .request(&format!("POST /v1/sources/{SOURCE}"), &batch)
             .status
             == 503)
             .then_some(())
     });
+
     until(
         &mut events,
         &json!({ "key": "bar", "value": "1", "sources": { SOURCE: 2 } }),
@@ -629,8 +645,10 @@ fn pages_follow_a_range_that_moves() {
             &format!("--ranges 4 --hold {held} --site {name} {}", nats.option()),
         )
     };
+
     let [ann, bob, cem] = [server("ann", "0"), server("bob", "1,2"), server("cem", "3")];
-    let (page, query) = (Page::at(&ann, 0), format!("key=foo&source={SOURCE}"));
+    let page = Page::at(&ann, 0);
+    let query = format!("key=foo&source={SOURCE}");
     let mut streams = [page.events(&query), Page::at(&cem, 0).events(&query)];
     let mut sent = 0;
 
@@ -658,7 +676,7 @@ fn pages_follow_a_range_that_moves() {
             );
         }
 
-        // The streams must also hear of a change that follows their last reads.
+        // The streams must also report a change that follows their last reads.
         sent += 1;
         page.send(sent, &[json!(["INCR", "foo"])]);
         for events in &mut streams {
@@ -677,7 +695,8 @@ fn a_new_range_reports_changes_to_earlier_streams() {
             &format!("--ranges 3 --hold {held} --site {name} {}", nats.option()),
         )
     };
-    let (ann, bob) = (server("ann", "0"), server("bob", "1,2"));
+    let ann = server("ann", "0");
+    let bob = server("bob", "1,2");
     let page = Page::at(&ann, 0);
     let mut events = page.events("key=foo");
     events.next();

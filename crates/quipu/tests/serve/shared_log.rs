@@ -22,15 +22,18 @@ fn counts_add_up_although_the_log_and_a_site_are_killed() {
             .until("INCR n", |reply| reply.starts_with(':'));
     }
     until_all(&sites.each_ref(), "GET n", "\"3\"");
-    // Without the log, every site goes on.
+
+    // Without the log, every site keeps working.
     nats.stop();
     for site in &sites {
         assert!(site.client().call("INCR n").starts_with(':'));
     }
+
     sites[1].kill();
     nats.restart();
     sites[1].restart();
     until_all(&sites.each_ref(), "GET n", "\"6\"");
+
     // Commands that one site decides work, too.
     let [paris, tokyo, _] = &sites;
     paris
@@ -52,6 +55,7 @@ fn a_killed_site_is_linked_again_at_once() {
             .until("INCR n", |reply| reply.starts_with(':'));
         site.client().until("WAIT 1 1000", |reply| reply == ":1");
     }
+
     sites[1].kill();
     sites[1].restart();
     sites[1]
@@ -66,12 +70,13 @@ fn a_killed_site_is_linked_again_at_once() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn a_server_that_only_reads_follows_the_log_and_is_no_member() {
+fn a_server_that_only_reads_follows_the_log_and_is_not_a_member() {
     let nats = Nats::start();
     let paris = Site::start("paris", &nats.option());
     paris.client().until("SET k v", |reply| reply == "+OK");
     let mut reader = Site::start("reader", &format!("{} --read-only", nats.option()));
     until_all(&[&reader], "GET k", "\"v\"");
+
     let mut client = reader.client();
     for write in [
         "SET k w",
@@ -85,6 +90,7 @@ fn a_server_that_only_reads_follows_the_log_and_is_no_member() {
             "{write}"
         );
     }
+
     assert!(client.call("QUIPU.HOME").contains("paris"));
     assert!(client.call("ROLE").contains("\"slave\" \"127.0.0.1\""));
     assert!(
@@ -92,10 +98,12 @@ fn a_server_that_only_reads_follows_the_log_and_is_no_member() {
             .call("INFO replication")
             .contains("master_link_status:up")
     );
+
     // Home and deadline are those of the others.
     assert_eq!(paris.client().call("SET lock a NX PX 2000"), "+OK");
     client.until("GET lock", |reply| reply == "\"a\"");
     client.until("GET lock", |reply| reply == "$-1");
+
     // Clients can wait for entries and messages.
     client.send(b"XREAD BLOCK 0 STREAMS s 0\r\n");
     assert!(paris.client().call("XADD s 1-1 f v").contains("1-1"));
@@ -103,6 +111,7 @@ fn a_server_that_only_reads_follows_the_log_and_is_no_member() {
     assert!(client.call("SUBSCRIBE news").contains("subscribe"));
     paris.client().call("PUBLISH news hello");
     assert!(client.reply().contains("hello"));
+
     // It needs no directory.
     reader.kill();
     std::fs::remove_dir_all(reader.dir.0.join("data")).unwrap();
@@ -123,14 +132,17 @@ fn a_server_that_only_reads_applies_an_edit_to_a_concurrent_value() {
         .client()
         .until(&format!("SET k {long}"), |reply| reply == "+OK");
     until_all(&sites.each_ref(), "STRLEN k", ":2000");
+
     nats.stop();
     // Only the difference goes into the log, after a change that replaces the rest.
     assert_eq!(sites[1].client().call("SET k tokyo"), "+OK");
     assert_eq!(sites[0].client().call("APPEND k paris"), ":2005");
     sites[0].kill();
+
     nats.restart();
     let reader = Site::start("reader", &format!("{} --read-only", nats.option()));
     until_all(&[&reader], "GET k", "\"tokyo\"");
+
     sites[1].stop();
     sites[0].restart();
     until_all(&[&reader], "GET k", "\"tokyoparis\"");
@@ -151,16 +163,16 @@ fn messages_that_nats_does_not_accept_are_named_at_once() {
 #[ignore = "needs nats-server"]
 fn a_site_that_stops_leaves_every_acknowledged_write_in_the_log() {
     let nats = Nats::start();
-    let (mut paris, tokyo) = (
-        Site::start("paris", &nats.option()),
-        Site::start("tokyo", &nats.option()),
-    );
+    let mut paris = Site::start("paris", &nats.option());
+    let tokyo = Site::start("tokyo", &nats.option());
     until_all(&[&paris, &tokyo], "EXISTS k", ":0");
+
     let port = paris.port;
     let writers: Vec<_> = (0..8)
         .map(|writer| {
             std::thread::spawn(move || {
-                let (mut client, mut count) = (Client::connect(port), 0);
+                let mut client = Client::connect(port);
+                let mut count = 0;
                 while client.try_call(&format!("INCR n{writer}")).is_ok() {
                     count += 1;
                 }
@@ -168,6 +180,7 @@ fn a_site_that_stops_leaves_every_acknowledged_write_in_the_log() {
             })
         })
         .collect();
+
     tokyo.client().until("GET n7", |count| count.len() > 3);
     assert_eq!(paris.stop(), Some(0));
     for (writer, count) in writers
@@ -200,14 +213,17 @@ fn a_site_of_another_cluster_does_not_disturb_the_log() {
     let nats = Nats::start();
     let mut sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
     until_all(&sites.each_ref(), "EXISTS k", ":0");
+
     let mut stray = Site::start("stray", "");
     assert_eq!(stray.client().call("SET own 1"), "+OK");
     stray.stop();
     stray.options = nats.option();
     stray.restart();
     stray.until_reported("the shared log belongs to another cluster");
+
     assert!(sites[0].client().call("INCR n").starts_with(':'));
     until_all(&sites.each_ref(), "GET n", "\"1\"");
+
     sites[0].stop();
     sites[0].restart();
     sites[0].client().until("INCR n", |reply| reply == ":2");
@@ -224,10 +240,12 @@ fn with_fsync_log_a_site_that_loses_its_directory_loses_no_acknowledged_write() 
     for number in 1..=100 {
         assert_eq!(client.call("INCR n"), format!(":{number}"));
     }
+
     site.kill();
     std::fs::remove_dir_all(site.dir.0.join("data")).unwrap();
     site.restart();
     until_all(&[&site], "GET n", "\"100\"");
+
     // Without the log no write is durable, but the content can be read.
     nats.stop();
     site.until_reported("no connection to NATS");
@@ -241,6 +259,7 @@ fn with_fsync_log_a_site_that_loses_its_directory_loses_no_acknowledged_write() 
             .call("INFO replication")
             .contains("shared_log:link=down")
     );
+
     nats.restart();
     client.until("INCR n", |reply| reply.starts_with(':'));
     assert!(
@@ -260,6 +279,7 @@ fn a_cluster_changes_from_links_to_a_log_and_back_while_it_counts() {
     paris
         .client()
         .until("QUIPU.MEMBERS", |members| members.contains("tokyo"));
+
     let mut count = 0;
     let mut add = |site: &Site| {
         site.client()
@@ -267,10 +287,11 @@ fn a_cluster_changes_from_links_to_a_log_and_back_while_it_counts() {
         count += 1;
         format!("\"{count}\"")
     };
+
     let links = std::mem::take(&mut tokyo.options);
     for options in [nats.option(), links] {
-        for place in 0..2 {
-            let site = if place == 0 { &mut paris } else { &mut tokyo };
+        for index in 0..2 {
+            let site = if index == 0 { &mut paris } else { &mut tokyo };
             add(site);
             assert_eq!(site.stop(), Some(0));
             site.options.clone_from(&options);
@@ -291,11 +312,13 @@ fn a_cluster_changes_from_links_to_a_log_and_back_while_it_counts() {
 pub(crate) fn check_burst(mut publisher: Client, mut subscriber: Client) {
     subscriber.call("SUBSCRIBE news");
     let large = "x".repeat(1_200_000);
+
     let payloads = || {
         (0..15_000)
             .map(|number| number.to_string())
             .chain((0..8).map(|number| format!("{large}{number}")))
     };
+
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let command = |payload: String| {
@@ -318,7 +341,7 @@ pub(crate) fn check_burst(mut publisher: Client, mut subscriber: Client) {
 /// Starts a site and a read replica. One of them reaches NATS through the proxy.
 pub(crate) fn with_replica(nats: &Nats, is_site_behind: bool) -> (Proxy, [Site; 2]) {
     let proxy = Proxy::start();
-    proxy.lead_to(nats.port);
+    proxy.set_target(nats.port);
     let option = |is_behind| Nats::option_at(if is_behind { proxy.port } else { nats.port });
     let paris = Site::start("paris", &option(is_site_behind));
     paris.client().until("SET k v", |reply| reply == "+OK");
@@ -358,11 +381,13 @@ fn publishers_wait_for_a_slow_connection_to_nats_while_writes_pass() {
     let nats = Nats::start();
     let (proxy, [paris, reader]) = with_replica(&nats, true);
     proxy.shape(5, Some(200_000));
+
     let [mut client, mut waiting] = [paris.client(), paris.client()];
     client.call(
         "EVAL \"for i = 1, 100 do redis.call('publish', 'news', string.rep('x', 100000)) end\" 0",
     );
     waiting.send(b"PUBLISH news x\r\n");
+
     assert_eq!(client.call("INCR n"), ":1");
     until_all(&[&reader], "GET n", "\"1\"");
     assert!(
@@ -370,6 +395,7 @@ fn publishers_wait_for_a_slow_connection_to_nats_while_writes_pass() {
             .call("INFO commandstats")
             .contains("cmdstat_publish:")
     );
+
     proxy.shape(0, None);
     assert_eq!(waiting.reply(), ":0");
 }
@@ -380,11 +406,10 @@ fn a_read_replica_disconnects_subscribers_that_have_missed_a_message() {
     for is_site_behind in [true, false] {
         let nats = Nats::start();
         let (proxy, [paris, reader]) = with_replica(&nats, is_site_behind);
-        let (mut subscriber, cut) = (
-            reader.client(),
-            if is_site_behind { &paris } else { &reader },
-        );
+        let mut subscriber = reader.client();
+        let cut = if is_site_behind { &paris } else { &reader };
         subscriber.call("SUBSCRIBE news");
+
         proxy.cut();
         cut.client().until("INFO replication", |info| {
             info.contains("shared_log:link=down")
@@ -395,6 +420,7 @@ fn a_read_replica_disconnects_subscribers_that_have_missed_a_message() {
                 (paris.metric("quipu_pubsub_dropped_total") > 0).then_some(())
             });
         }
+
         proxy.heal();
         assert_eq!(subscriber.rest(), "");
         assert!(cut.metric("quipu_pubsub_dropped_total") > 0);

@@ -23,15 +23,19 @@ fn messages_reach_the_subscribers_of_all_sites() {
     let mut subscriber = tokyo.client();
     subscriber.expect(&[("SUBSCRIBE news", "*[\"subscribe\" \"news\" :1]")]);
     until_linked(&paris, 1);
-    let (mut publisher, mut local) = (paris.client(), paris.client());
+
+    let mut publisher = paris.client();
+    let mut local = paris.client();
     publisher.until("PUBSUB NUMSUB news none", |reply| {
         reply == "*[\"news\" :1 \"none\" :0]"
     });
     local.call("SUBSCRIBE news");
     publisher.expect(&[("PUBLISH news hello", ":2"), ("PUBLISH none hello", ":0")]);
     assert_eq!(subscriber.reply(), "*[\"message\" \"news\" \"hello\"]");
+
     subscriber.call("PSUBSCRIBE n*");
     publisher.until("PUBLISH new hello", |reply| reply == ":1");
+
     drop(subscriber);
     publisher.until("PUBLISH news hello", |reply| reply == ":1");
     publisher.expect(&[("PUBSUB NUMSUB news", "*[\"news\" :1]")]);
@@ -47,6 +51,7 @@ fn wait_counts_the_sites_that_have_what_the_client_wrote() {
     let mut client = paris.client();
     client.expect(&[("SET k v", "+OK"), ("WAIT 1 30000", ":1")]);
     assert_eq!(tokyo.client().call("GET k"), "\"v\"");
+
     tokyo.kill();
     client.expect(&[("SET k w", "+OK"), ("WAIT 1 50", ":0"), ("WAIT 0 0", ":0")]);
     tokyo.restart();
@@ -61,6 +66,7 @@ fn waitaof_makes_sites_sync_what_the_client_wrote() {
         &format!("--fsync no --peer 127.0.0.1:{}", paris.port),
     );
     tokyo.client().until("EXISTS k", |reply| reply == ":0");
+
     let mut client = paris.client();
     client.expect(&[
         ("SET k v", "+OK"),
@@ -71,6 +77,7 @@ fn waitaof_makes_sites_sync_what_the_client_wrote() {
         ("WAITAOF 1 0 30000", "*[:1 :0]"),
         ("WAITAOF 1 1 30000", "*[:1 :1]"),
     ]);
+
     tokyo.kill();
     client.expect(&[("SET k w", "+OK"), ("WAITAOF 0 1 50", "*[:0 :0]")]);
     tokyo.restart();
@@ -82,6 +89,7 @@ fn only_one_site_wins_a_compare_and_set() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let mut clients = [paris.client(), tokyo.client()];
+
     for (command, won, lost) in [
         ("SET k b IFEQ a", "+OK", "$-1"),
         ("DELEX k IFEQ a", ":1", ":0"),
@@ -112,10 +120,12 @@ fn fields_expire_at_all_sites_and_after_a_restart() {
         "HSETEX h PXAT 4000000000000 FIELDS 2 goes 1 stays 2",
         |reply| reply == ":1",
     );
+
     client.expect(&[
         ("HPEXPIRE h 200 FIELDS 1 goes", "*[:1]"),
         ("WAIT 1 30000", ":1"),
     ]);
+
     tokyo.kill();
     tokyo.restart();
     tokyo
@@ -133,6 +143,7 @@ fn a_client_that_travels_reads_what_it_wrote() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     let mut at_paris = paris.client();
+
     for number in 1..=100 {
         assert_eq!(at_paris.call("INCR n"), format!(":{number}"));
         let token = at_paris.call("QUIPU.TOKEN").replace('"', "");
@@ -143,11 +154,13 @@ fn a_client_that_travels_reads_what_it_wrote() {
         );
         assert_eq!(at_tokyo.call("GET n"), format!("\"{number}\""));
     }
+
     tokyo.kill();
     at_paris.expect(&[("INCR n", ":101")]);
     let token = at_paris.call("QUIPU.TOKEN").replace('"', "");
     drop(paris);
     tokyo.restart();
+
     let mut at_tokyo = tokyo.client();
     assert!(
         at_tokyo
@@ -175,12 +188,13 @@ fn sites_that_were_cut_off_from_each_other_add_up() {
                 format!(" --peer 127.0.0.1:{}", proxies[0].port)
             };
             let site = Site::start(name, &(announce + &peer));
-            proxy.lead_to(site.port);
+            proxy.set_target(site.port);
             site.client()
                 .until("EXISTS k", |reply| reply.starts_with(':'));
             site
         })
         .collect();
+
     for site in &sites {
         until_linked(site, 2);
     }
@@ -190,11 +204,13 @@ fn sites_that_were_cut_off_from_each_other_add_up() {
         if round % 2 == 1 {
             proxies.iter().for_each(Proxy::cut);
         }
+
         std::thread::scope(|scope| {
             for site in &sites {
                 scope.spawn(move || change(site, round));
             }
         });
+
         if round % 2 == 1 {
             let all = format!("\"{}\"", 7 * CHANGES * sites.len() * (round + 1));
             assert!(
@@ -206,6 +222,7 @@ fn sites_that_were_cut_off_from_each_other_add_up() {
             proxies.iter().for_each(Proxy::heal);
         }
     }
+
     let changes = CHANGES * sites.len() * rounds;
     for site in &sites {
         let mut client = site.client();
@@ -248,11 +265,13 @@ fn a_flush_empties_all_sites_and_their_memory() {
     let mut tokyo = Site::join("tokyo", &paris);
     paris.until_reported("link to tokyo: in sync");
     let empty = [&paris, &tokyo].map(memory);
+
     let keys: Vec<String> = (0..KEYS)
         .map(|key| format!("SET key:{key} {}", "v".repeat(100)))
         .collect();
     paris.client().pipeline(&keys);
     paris.client().expect(&[("WAIT 1 30000", ":1")]);
+
     let log = || paris.newest("log-").metadata().unwrap().len();
     let before = log();
     paris.client().expect(&[
@@ -265,12 +284,14 @@ fn a_flush_empties_all_sites_and_their_memory() {
         "the log has grown from {before} to {} bytes",
         log()
     );
+
     for (site, empty) in [&paris, &tokyo].into_iter().zip(empty) {
         assert_eq!(site.client().call("DBSIZE"), ":1");
         wait_for("the memory is free", || {
             (memory(site) < empty + 3_000_000).then_some(())
         });
     }
+
     tokyo.kill();
     tokyo.restart();
     tokyo
@@ -284,6 +305,7 @@ fn a_flush_empties_all_sites_and_their_memory() {
 fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
     const MB: u64 = 1 << 20;
     let paris = Site::start("paris", "");
+
     // Asking the server would keep it busy.
     let resident = || {
         let status = std::fs::read_to_string(format!("/proc/{}/status", paris.child.id())).unwrap();
@@ -293,13 +315,16 @@ fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
             .unwrap();
         line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10
     };
+
     let empty = resident();
-    let (mut client, value) = (paris.client(), "v".repeat(30_000));
+    let mut client = paris.client();
+    let value = "v".repeat(30_000);
     for key in 1000..4000 {
         client.send(format!("*3\r\n$3\r\nSET\r\n$4\r\n{key}\r\n$30000\r\n{value}\r\n").as_bytes());
         assert_eq!(client.reply(), "+OK");
     }
     assert!(resident() > empty + 80 * MB);
+
     client.expect(&[("FLUSHALL", "+OK")]);
     wait_for("the memory is returned", || {
         (resident() < empty + 40 * MB).then_some(())
@@ -316,6 +341,7 @@ fn a_new_site_is_filled_while_the_others_serve() {
             .map(|key| format!("INCRBY key:{key} {key}"))
             .collect::<Vec<_>>(),
     );
+
     let tokyo = std::thread::scope(|scope| {
         let joining = scope.spawn(|| Site::join("tokyo", &paris));
         wait_for("the copy", || {
@@ -324,6 +350,7 @@ fn a_new_site_is_filled_while_the_others_serve() {
         });
         joining.join().unwrap()
     });
+
     let meanwhile = client.call("GET meanwhile");
     let mut there = tokyo.client();
     there.until("GET meanwhile", |reply| reply == meanwhile);
@@ -337,6 +364,7 @@ fn a_new_site_is_filled_while_the_others_serve() {
 fn a_site_reports_each_time_that_another_one_is_in_sync_again() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
+
     let reports = || {
         paris
             .log
@@ -345,6 +373,7 @@ fn a_site_reports_each_time_that_another_one_is_in_sync_again() {
             .matches("link to tokyo: in sync")
             .count()
     };
+
     wait_for("the first report", || (reports() == 1).then_some(()));
     tokyo.kill();
     tokyo.restart();
@@ -360,6 +389,7 @@ fn a_site_that_cannot_join_says_why() {
     for site in [&second, &paris] {
         site.until_reported("two sites have the name tokyo");
     }
+
     let members = Command::new(env!("CARGO_BIN_EXE_quipu"))
         .args(["members", "--server", &format!("127.0.0.1:{}", second.port)])
         .output()
@@ -387,16 +417,20 @@ fn a_forgotten_site_that_returns_is_filled_again_and_keeps_its_writes() {
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.client().expect(&[("INCR n", ":1")]);
     paris.client().until("GET n", |reply| reply == "\"1\"");
+
     tokyo.stop();
     paris
         .client()
         .expect(&[("SET k v", "+OK"), ("QUIPU.FORGET tokyo", ":1")]);
+
     // The log of a new site begins after the copy that it has received.
     let oslo = Site::join("oslo", &paris);
     paris.stop();
+
     tokyo.options = format!("--peer 127.0.0.1:{}", oslo.port);
     tokyo.restart();
     tokyo.client().expect(&[("INCR n", ":2")]);
+
     for site in [&oslo, &tokyo] {
         site.until_reported("tokyo lacks changes");
         let mut client = site.client();
@@ -413,6 +447,7 @@ fn a_forgotten_site_that_returns_soon_is_a_member_again() {
     let mut tokyo = Site::join("tokyo", &paris);
     let mut client = paris.client();
     client.until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\""));
+
     tokyo.kill();
     client.until("QUIPU.FORGET tokyo", |reply| reply == ":1");
     tokyo.restart();
@@ -443,14 +478,17 @@ fn a_site_with_a_long_name_can_be_forgotten_and_renamed() {
     client.until("QUIPU.MEMBERS", |members| {
         members.contains("\"tokyo.example.com\"")
     });
+
     tokyo.kill();
     client.until("QUIPU.FORGET tokyo.example.com", |reply| reply == ":1");
     tokyo.restart();
     client.until("QUIPU.MEMBERS", |members| {
         members.contains("\"tokyo.example.com\"")
     });
+
     tokyo.stop();
-    (tokyo.name, tokyo.options) = ("tokyo".to_owned(), "--rename".to_owned());
+    "tokyo".clone_into(&mut tokyo.name);
+    "--rename".clone_into(&mut tokyo.options);
     tokyo.restart();
     client.until("QUIPU.MEMBERS", |members| {
         members.contains("\"tokyo\"") && !members.contains("\"tokyo.example.com\"")
@@ -465,11 +503,13 @@ fn a_site_with_a_long_name_is_shown_and_made_the_home_by_that_name() {
     client.until("QUIPU.MEMBERS", |members| {
         members.matches("checkout-prod-quipu-").count() == 2
     });
+
     client.expect(&[("QUIPU.HOME * checkout-prod-quipu-1", "+OK")]);
     second.client().until("QUIPU.HOME", |homes| {
         homes == "*[*[\"*\" \"checkout-prod-quipu-1\"]]"
     });
     assert!(!client.call("INFO replication").contains('~'));
+
     drop(second);
     first.until_reported("the home checkout-prod-quipu-1 is unreachable");
 }
@@ -483,8 +523,9 @@ fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
     sites.push(Site::join("tokyo", &sites[0]));
     sites[1].until_member();
     sites.iter_mut().for_each(Site::kill);
-    let mut heirs = Vec::new();
-    for (site, (other, heir)) in sites.iter_mut().zip([("tokyo", "oslo"), ("paris", "rome")]) {
+
+    let mut successors = Vec::new();
+    for (site, (other, successor)) in sites.iter_mut().zip([("tokyo", "oslo"), ("paris", "rome")]) {
         site.options.clear();
         site.restart();
         let name = &site.name;
@@ -497,27 +538,34 @@ fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
                 ":1",
             ),
         ]);
+
         // The log of a new site begins after the snapshot that it has received.
-        let heir = Site::join(heir, site);
+        let successor = Site::join(successor, site);
         site.kill();
         // Snapshots are not merged while a member may still have the frames.
-        heir.client()
+        successor
+            .client()
             .until(&format!("QUIPU.FORGET {}", site.name), |reply| {
                 reply == ":1"
             });
-        heirs.push(heir);
+        successors.push(successor);
     }
-    heirs[1].stop();
-    heirs[1].options = format!("--peer 127.0.0.1:{}", heirs[0].port);
-    heirs[1].restart();
-    for site in &heirs {
+
+    successors[1].stop();
+    successors[1].options = format!("--peer 127.0.0.1:{}", successors[0].port);
+    successors[1].restart();
+
+    for site in &successors {
         let mut client = site.client();
         client.until("GET n", |reply| reply == "\"11\"");
         client.until("SORT_RO set ALPHA", |reply| {
             reply == "*[\"paris\" \"tokyo\"]"
         });
     }
-    heirs[1].kill();
-    heirs[1].restart();
-    heirs[1].client().until("GET n", |reply| reply == "\"11\"");
+
+    successors[1].kill();
+    successors[1].restart();
+    successors[1]
+        .client()
+        .until("GET n", |reply| reply == "\"11\"");
 }

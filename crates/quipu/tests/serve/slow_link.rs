@@ -1,4 +1,4 @@
-//! The life of a cluster on a slow link, under load: a migration from Redis, clean stops, and restores from old backups.
+//! The life cycle of a cluster on a slow link, under load: a migration from Redis, clean stops, and restores from old backups.
 //!
 //! Other tests show each rule alone. This one shows that nothing is lost or repeated when they meet.
 
@@ -31,7 +31,7 @@ impl Distant {
             name,
             &format!("--announce 127.0.0.1:{} {options}", proxy.port),
         );
-        proxy.lead_to(site.port);
+        proxy.set_target(site.port);
         site.client().until("LPOP none", |reply| reply == "$-1");
         Self { site, proxy }
     }
@@ -52,7 +52,7 @@ impl Distant {
             fs::rename(directory.join("backup"), directory.join("data")).unwrap();
         }
         self.site.restart();
-        self.proxy.lead_to(self.site.port);
+        self.proxy.set_target(self.site.port);
     }
 }
 
@@ -139,15 +139,15 @@ fn set_large(key: &str) -> String {
 /// Follows a Redis over a slow link while it extends its sessions, and takes over from it.
 fn migrate(site: &Site) {
     let redis = Redis::start_with(&["--repl-diskless-sync-delay", "0"]);
-    let (proxy, mut source) = (
-        Proxy::slow(redis.port, DELAY_MS, BYTES_PER_SECOND),
-        Client::connect(redis.port),
-    );
+    let proxy = Proxy::slow(redis.port, DELAY_MS, BYTES_PER_SECOND);
+    let mut source = Client::connect(redis.port);
+
     let mut client = site.client();
     client.expect(&[(&format!("REPLICAOF 127.0.0.1 {}", proxy.port), "+OK")]);
     client.until("INFO replication", |info| {
         info.contains("master_link_status:up")
     });
+
     // The large value delays the new TTL until after the old one.
     source.pipeline(&[
         "SET session x PX 300".to_owned(),
@@ -175,12 +175,15 @@ fn fencing_token(site: &Site, lock: usize) -> u64 {
 fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
     let paris = Distant::start("paris", "");
     let tokyo = Distant::start("tokyo", &format!("--peer 127.0.0.1:{}", paris.proxy.port));
-    let (mut sites, load) = ([paris, tokyo], Load::default());
+    let mut sites = [paris, tokyo];
+    let load = Load::default();
     migrate(&sites[1].site);
+
     // The site that stops has just become the home in the third step, and in the fourth.
     let steps = [(1, false), (0, false), (1, true), (0, true)];
     std::thread::scope(|scope| {
-        let (load, _ending) = (&load, Ending(&load));
+        let load = &load;
+        let _ending = Ending(load);
         for (index, distant) in sites.iter().enumerate() {
             distant.back_up();
             load.ports[index].store(distant.site.port, SeqCst);
@@ -188,6 +191,7 @@ fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
                 scope.spawn(move || load.repeat(index, work));
             }
         }
+
         let mut token = fencing_token(&sites[0].site, steps.len());
         for (step, (index, from_backup)) in steps.into_iter().enumerate() {
             load.wait_for_progress();
@@ -197,17 +201,17 @@ fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
                 .expect(&[(&set_large(&format!("large:{step}")), "+OK")]);
             sites[index].restart(from_backup);
             load.ports[index].store(sites[index].site.port, SeqCst);
-            let earlier = std::mem::replace(&mut token, fencing_token(&sites[index].site, step));
+
+            let previous = std::mem::replace(&mut token, fencing_token(&sites[index].site, step));
             assert!(
-                token > earlier,
-                "step {step}: the token {token} follows {earlier}"
+                token > previous,
+                "step {step}: the token {token} follows {previous}"
             );
         }
     });
-    let (mut pushed, mut popped) = (
-        load.pushed.into_inner().unwrap(),
-        load.popped.into_inner().unwrap(),
-    );
+
+    let mut pushed = load.pushed.into_inner().unwrap();
+    let mut popped = load.popped.into_inner().unwrap();
     for Distant { site, .. } in &sites {
         let mut client = site.client();
         client.until("GET n", |reply| {
@@ -221,6 +225,7 @@ fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
         let rest = client.until("LPOP jobs 100000", |reply| !reply.starts_with('-'));
         popped.extend(rest.split('"').skip(1).step_by(2).map(str::to_owned));
     }
+
     pushed.sort_unstable();
     popped.sort_unstable();
     assert_eq!(pushed, popped);

@@ -36,10 +36,8 @@ impl<'a> Page<'a> {
             .unwrap()
             .as_secs()
             + seconds;
-        let (read, write) = (
-            vec!["public:*".into()],
-            vec!["cart".into(), "likes*".into()],
-        );
+        let read = vec!["public:*".into()];
+        let write = vec!["cart".into(), "likes*".into()];
         Self {
             site,
             token: Claims {
@@ -100,14 +98,17 @@ fn two_sites() -> [Site; 2] {
 #[test]
 fn a_state_reaches_other_sites_survives_a_crash_and_stays_removed() {
     let [mut paris, tokyo] = two_sites();
-    let (ada, bob) = (Page::new(&paris, "ada"), Page::new(&tokyo, "bob"));
+    let ada = Page::new(&paris, "ada");
+    let bob = Page::new(&tokyo, "bob");
     let mut events = bob.events("state=cart");
     assert_eq!(events.next(), json!({ "state": "cart", "version": null }));
+
     let generation = ada.exchange(&json!({ "delta": MILK }), 200)["generation"].clone();
     assert_eq!(events.next(), json!({ "state": "cart", "version": MILK }));
     let exchanged =
         json!({ "news": false, "generation": generation, "delta": MILK, "version": MILK });
     assert_eq!(bob.exchange(&json!({ "version": "" }), 200), exchanged);
+
     let offer = json!({ "delta": TEA, "generation": generation });
     assert_eq!(
         ada.exchange(&offer, 200),
@@ -126,6 +127,7 @@ fn a_state_reaches_other_sites_survives_a_crash_and_stays_removed() {
         ada.ask("GET /v1/states/cart", &json!({}), 200),
         json!({ "value": ["milk", "tea"] })
     );
+
     let mut events = bob.events("state=cart");
     events.next();
     ada.ask("DELETE /v1/states/cart", &json!({}), 204);
@@ -158,9 +160,11 @@ fn sites_agree_on_a_state_after_two_pages_have_shared_a_writer_id() {
         "AQUBBnNoYXJlZAEBAAABBnNoYXJlZAEBAARtaWxr",
         "AQUBBnNoYXJlZAEBAAABBnNoYXJlZAEBAAN0ZWE=",
     ];
+
     let [mut paris, mut tokyo] = two_sites();
     tokyo.until_member();
     tokyo.kill();
+
     Page::new(&paris, "ada").exchange(&json!({ "delta": milk }), 200);
     paris.kill();
     tokyo.restart();
@@ -181,6 +185,7 @@ fn a_refused_exchange_changes_nothing() {
     ada.exchange(&json!({ "delta": MILK }), 200);
     site.client()
         .expect(&[("CONFIG SET http-max-key-size 10", "+OK")]);
+
     for (offer, status, code) in [
         (json!({ "delta": "AQQBBG1p" }), 400, json!("BADSTATE")),
         (
@@ -194,6 +199,7 @@ fn a_refused_exchange_changes_nothing() {
     ] {
         assert_eq!(ada.exchange(&offer, status)["code"], code, "{offer}");
     }
+
     assert_eq!(
         ada.ask("GET /v1/states/cart", &json!({}), 200),
         json!({ "value": ["milk"] })
@@ -213,6 +219,7 @@ fn a_saved_file_keeps_states() {
         200,
     );
     site.client().expect(&[("SAVE", "+OK")]);
+
     let other = Site::start("tokyo", "--http 0");
     let (code, output) = Process::run(
         &site.dir,
@@ -228,12 +235,15 @@ fn a_saved_file_keeps_states() {
 #[test]
 fn commands_of_a_source_count_once_at_any_site() {
     let [paris, tokyo] = two_sites();
-    let (here, there) = (Page::new(&paris, "ada"), Page::new(&tokyo, "ada"));
+    let here = Page::new(&paris, "ada");
+    let there = Page::new(&tokyo, "ada");
+
     let like = json!(["INCR", "likes"]);
     assert_eq!(
         here.send(1, &json!([like])),
         json!({ "position": 1, "results": [{ "result": 1 }] })
     );
+
     let refused = [
         json!(["INCR", "other"]),
         json!(["SADD", "likes", "a"]),
@@ -244,40 +254,45 @@ fn commands_of_a_source_count_once_at_any_site() {
         &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]),
     );
     let codes: Vec<_> = (1..5)
-        .map(|at| &results["results"][at]["error"].as_str().unwrap()[..3])
+        .map(|index| &results["results"][index]["error"].as_str().unwrap()[..3])
         .collect();
     assert_eq!(codes, ["NOP", "WRO", "ERR", "ERR"], "{results}");
     assert_eq!(
         [&results["results"][0], &results["results"][5]],
         [&json!({ "repeated": true }), &json!({ "result": 2 })]
     );
+
     // The response was lost.
     let again = here.send(
         1,
         &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]),
     );
     assert!(
-        (1..5).all(|at| again["results"][at] == results["results"][at]),
+        (1..5).all(|index| again["results"][index] == results["results"][index]),
         "{again}"
     );
+
     assert_eq!(
         here.send(6, &json!([like])),
         json!({ "position": 6, "results": [{ "repeated": true }] })
     );
+
     // The client has dropped commands that were too old.
     assert_eq!(
         here.send(9, &json!([like])),
         json!({ "position": 9, "results": [{ "result": 3 }] })
     );
+
     let ttl = paris.client().call(&format!("TTL quipu:source:{SOURCE}"));
     assert!(ttl.starts_with(":259"), "{ttl}");
 }
 
 #[test]
-fn a_refusal_is_reported_until_a_response_arrives_although_its_batch_grows() {
+fn a_rejection_is_reported_until_a_response_arrives_although_its_batch_grows() {
     let site = Site::start("paris", OPTIONS);
     let ada = Page::new(&site, "ada");
-    let (like, denied) = (json!(["INCR", "likes"]), json!(["INCR", "other"]));
+    let like = json!(["INCR", "likes"]);
+    let denied = json!(["INCR", "other"]);
     let error = ada.send(1, &json!([denied]))["results"][0].clone();
     ada.send(1, &json!([denied, like, denied]));
 
@@ -296,19 +311,21 @@ fn a_refusal_is_reported_until_a_response_arrives_although_its_batch_grows() {
 }
 
 #[test]
-fn a_refusal_is_stored_although_the_client_leaves_during_its_batch() {
+fn a_rejection_is_stored_although_the_client_leaves_during_its_batch() {
     let [to_paris, to_tokyo] = [Proxy::start(), Proxy::start()];
     let home = Site::start(
         "paris",
         &format!("{OPTIONS} --announce 127.0.0.1:{}", to_paris.port),
     );
-    to_paris.lead_to(home.port);
+    to_paris.set_target(home.port);
+
     let options = format!(
         "{OPTIONS} --announce 127.0.0.1:{} --peer 127.0.0.1:{}",
         to_tokyo.port, to_paris.port
     );
     let tokyo = Site::start("tokyo", &options);
-    to_tokyo.lead_to(tokyo.port);
+    to_tokyo.set_target(tokyo.port);
+
     tokyo
         .client()
         .until("SETNX likes:text words", |reply| reply.starts_with(':'));
@@ -317,6 +334,7 @@ fn a_refusal_is_stored_although_the_client_leaves_during_its_batch() {
 
     let batch =
         json!({ "first": 1, "commands": [["INCR", "likes:text"], ["INCR", "likes"]] }).to_string();
+
     let token = Page::new(&tokyo, "ada").token;
     let page = open(
         tokyo.http_port("openapi.json"),
@@ -324,6 +342,7 @@ fn a_refusal_is_stored_although_the_client_leaves_during_its_batch() {
         "",
         &batch,
     );
+
     home.client().until("GET likes", |reply| reply == "\"1\"");
     drop(page);
     home.client()
@@ -335,7 +354,8 @@ fn a_refusal_is_stored_although_the_client_leaves_during_its_batch() {
 #[test]
 fn an_error_of_the_execution_is_stored_with_its_batch() {
     let sites = two_sites();
-    let (like, wrong) = (json!(["INCR", "likes"]), json!(["SADD", "likes", "a"]));
+    let like = json!(["INCR", "likes"]);
+    let wrong = json!(["SADD", "likes", "a"]);
     let batch = json!([like, wrong, ["INCR", "other"], like, wrong]);
 
     // One of the sites is the home, and the other one forwards its batch.
@@ -354,10 +374,11 @@ fn an_error_of_the_execution_is_stored_with_its_batch() {
         site.client()
             .expect(&[(&format!("DEL quipu:source:{SOURCE}:refused"), ":1")]);
 
-        let (error, repeated) = (&results[1], json!({ "repeated": true }));
+        let error = &results[1];
+        let repeated = json!({ "repeated": true });
         let again = ada.send(first, &batch)["results"].take();
         assert_eq!(
-            [0, 1, 3, 4].map(|at| &again[at]),
+            [0, 1, 3, 4].map(|index| &again[index]),
             [&repeated, error, &repeated, error]
         );
     }
@@ -369,10 +390,8 @@ fn an_outbox_is_never_evicted() {
         "paris",
         &format!("{OPTIONS} --maxmemory-policy volatile-lru"),
     );
-    let (ada, batch) = (
-        Page::new(&site, "ada"),
-        json!([["INCR", "likes"], ["INCR", "other"]]),
-    );
+    let ada = Page::new(&site, "ada");
+    let batch = json!([["INCR", "likes"], ["INCR", "other"]]);
     let error = ada.send(1, &batch)["results"][1].clone();
 
     let mut client = site.client();
@@ -396,6 +415,7 @@ fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
         OPTIONS,
         OPTIONS,
     ]);
+
     let [leader, one, other] = voters.roles();
     let like = json!(["INCR", "likes"]);
     let page = Page::new(&voters.sites[leader], "ada");
@@ -404,6 +424,7 @@ fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
         page.send(1, &json!([like])),
         json!({ "position": 1, "results": [{ "result": 1 }] })
     );
+
     voters.sites[leader].kill();
 
     let page = Page::new(&voters.sites[one], "ada");
@@ -412,11 +433,13 @@ fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
         page.send(1, &json!([like, like])),
         json!({ "position": 2, "results": results })
     );
+
     let offer = json!({ "delta": TEA, "generation": generation });
     assert_eq!(
         page.exchange(&offer, 200),
         json!({ "news": true, "generation": generation })
     );
+
     let reader = Page::new(&voters.sites[other], "bob");
     assert_eq!(
         reader.ask("GET /v1/states/cart", &json!({}), 200),
@@ -434,9 +457,12 @@ fn a_value_always_matches_the_positions_in_its_event() {
     let ada = Page::new(&tokyo, "ada");
     let query = format!("key=likes&source={SOURCE}");
     let mut streams = [Page::new(&paris, "ada").events(&query), ada.events(&query)];
+
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            (1..=LIKES).for_each(|number| _ = ada.send(number, &json!([["INCR", "likes"]])));
+            for number in 1..=LIKES {
+                ada.send(number, &json!([["INCR", "likes"]]));
+            }
         });
         for events in &mut streams {
             let mut position = 0;
@@ -456,15 +482,18 @@ fn a_value_always_matches_the_positions_in_its_event() {
 #[test]
 fn presence_reaches_other_sites_and_ends_with_the_last_stream() {
     let [paris, tokyo] = two_sites();
-    let (ada, bob) = (Page::new(&paris, "ada"), Page::new(&tokyo, "bob"));
+    let ada = Page::new(&paris, "ada");
+    let bob = Page::new(&tokyo, "bob");
     let query = |client: &str| format!("presence=public:note&client={client}-0123456789abcdef");
     let mut watcher = bob.events(&query("bob"));
     assert_eq!(watcher.next()["joined"], true);
+
     paris
         .client()
         .until("PUBLISH quipu:presence:public:note junk", |receivers| {
             receivers == ":1"
         });
+
     let streams = [(); 2].map(|()| ada.events(&query("ada")));
     let about = |name: &str, value: Value| {
         let mut event =
@@ -476,11 +505,13 @@ fn presence_reaches_other_sites_and_ends_with_the_last_stream() {
         [watcher.next(), watcher.next()],
         [(); 2].map(|()| about("joined", true.into()))
     );
+
     let [first, second] = streams;
     drop(first);
     wait_for("the end of the first stream", || {
         (paris.metric("quipu_http_event_streams") == 1).then_some(())
     });
+
     let value = json!({ "client": "ada-0123456789abcdef", "number": 1, "value": "a\nb" });
     ada.ask("POST /v1/presence/public:note", &value, 204);
     assert_eq!(watcher.next()["value"], "a\nb");
@@ -493,6 +524,7 @@ fn a_token_gives_its_rights_and_no_others() {
     let site = Site::start("paris", &format!("{OPTIONS} --requirepass sesame"));
     let ada = Page::new(&site, "ada");
     let presence = json!({ "client": SOURCE, "number": 1, "value": 1 });
+
     for (line, body, status) in [
         ("POST /v1/counters/likes", json!({}), 200),
         ("GET /v1/counters/public:views", json!({}), 200),
@@ -510,12 +542,14 @@ fn a_token_gives_its_rights_and_no_others() {
     ] {
         ada.ask(line, &body, status);
     }
+
     assert!(ada.send(1, &json!([["DEL", "likes", "private"]]))["results"][0]["error"].is_string());
     site.ask(
         &format!("GET /v1/events?prefix=likes&token={}", ada.token),
         "",
         403,
     );
+
     let mut events = ada.events(&format!(
         "key=private&state=private&presence=private&client={SOURCE}&key=likes"
     ));
@@ -558,6 +592,7 @@ fn a_stream_ends_when_its_token_expires() {
     .read_to_string(&mut text)
     .unwrap();
     assert!(text.contains("data: "), "{text}");
+
     let line = format!("GET /v1/counters/likes?token={}", ada.token);
     wait_for("the expiry", || {
         (site.request(&line, "", "").body["code"] == "EXPIRED").then_some(())
@@ -572,6 +607,7 @@ fn rates_sizes_and_streams_are_limited() {
             .expect(&[(&format!("CONFIG SET {settings}"), "+OK")]);
     };
     let [ada, bob] = ["ada", "bob"].map(|user| Page::new(&site, user));
+
     set("http-max-key-size 1kb http-client-streams 1");
     let add = |number: usize| json!(["SADD", "likes:by", format!("{number:0300}")]);
     let results = ada.send(
@@ -583,6 +619,7 @@ fn rates_sizes_and_streams_are_limited() {
         results[0]["result"] == 1 && results[3]["error"].is_string() && results[4]["result"] == 0,
         "{results}"
     );
+
     ada.ask(
         "POST /v1/sets/likes:by",
         &json!({ "members": ["x".repeat(500)] }),
@@ -601,18 +638,21 @@ fn rates_sizes_and_streams_are_limited() {
         let line = format!("POST /v1/counters/{key}?token={}", page.token);
         (0..20).any(|_| site.request(&line, "", "").body["code"] == "RATELIMIT")
     };
+
     set("http-key-rate 1");
     assert!(is_limited(&ada, "likes:1"));
     ada.ask("POST /v1/counters/likes:2", &json!({}), 200);
     set("http-key-rate 0 http-client-rate 1");
     assert!(is_limited(&ada, "likes:3"));
     bob.ask("POST /v1/counters/likes:3", &json!({}), 200);
+
     // A batch counts as several requests, and still gets its turn.
     let batch = json!({ "first": 1, "commands": vec![["INCR", "likes:4"]; 5] }).to_string();
     let line = format!("POST /v1/sources/batch-0123456789?token={}", ada.token);
     wait_for("the batch", || {
         (site.request(&line, "", &batch).status == 200).then_some(())
     });
+
     // A stream of many keys uses up the rate, too.
     let cy = Page::new(&site, "cy");
     cy.events(&["key=likes"; 500].join("&")).next();
@@ -632,6 +672,7 @@ fn the_program_signs_tokens_that_the_server_accepts() {
         token: token.trim().to_owned(),
     }
     .ask("POST /v1/counters/likes", &json!({}), 200);
+
     let (code, output) = Process::run(&TempDir::new(), "serve --port 0 --token-secret hunter2");
     assert!(
         code != Some(0) && output.contains("32 bytes") && !output.contains("hunter2"),

@@ -27,6 +27,7 @@ fn sell_out(sites: &[&Site]) -> usize {
 fn each_unit_is_sold_once_and_at_every_site() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
+
     paris
         .client()
         .expect(&[("QUIPU.STOCK ADD tickets 300", ":300")]);
@@ -38,6 +39,7 @@ fn each_unit_is_sold_once_and_at_every_site() {
         site.client()
             .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
     }
+
     // What another site holds can be bought once that is linked.
     let mut client = tokyo.client();
     client.expect(&[
@@ -47,11 +49,13 @@ fn each_unit_is_sold_once_and_at_every_site() {
     paris
         .client()
         .until("QUIPU.STOCK SHOW tickets", |reply| reply.contains(":4"));
+
     tokyo.kill();
     let mut client = paris.client();
     client.until("QUIPU.STOCK TAKE tickets 1", |reply| {
         reply == "-UNREACHABLE 0 left here; no link to tokyo (4)"
     });
+
     tokyo.restart();
     client.until("QUIPU.STOCK TAKE tickets 4", |reply| reply == ":0");
 }
@@ -64,33 +68,37 @@ fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_non
         ("QUIPU.STOCK ADD tickets 5", ":5"),
         ("QUIPU.STOCK TAKE tickets 2", ":3"),
     ]);
+
     paris.kill();
     paris.restart();
     paris
         .client()
         .expect(&[("QUIPU.STOCK TAKE tickets 1", ":2")]);
+
     assert_eq!(paris.stop(), Some(0));
     let dir = paris.dir.0.clone();
-    for words in [
+    for args in [
         ["cp", "-a", "data", "copy"],
         ["mv", "-T", "data", "original"],
         ["mv", "-T", "copy", "data"],
     ] {
         assert!(
-            Command::new(words[0])
-                .args(&words[1..])
+            Command::new(args[0])
+                .args(&args[1..])
                 .current_dir(&dir)
                 .status()
                 .unwrap()
                 .success()
         );
     }
+
     paris.restart();
     let shown = r#"*["left" :0 "here" :0 "others" *[] "lost" :2]"#;
     paris.client().expect(&[
         ("QUIPU.STOCK SHOW tickets", shown),
         ("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left"),
     ]);
+
     paris.kill();
     // The operator says that the original is never used again.
     "--moved".clone_into(&mut paris.options);

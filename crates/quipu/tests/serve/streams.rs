@@ -19,6 +19,7 @@ fn clients_wait_at_their_own_site_for_entries_of_all() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let sites = [&paris, &tokyo];
+
     let mut waiting = sites.map(|site| {
         let mut client = site.client();
         client.send(b"XREAD BLOCK 0 STREAMS none x 0 $\r\n");
@@ -26,10 +27,12 @@ fn clients_wait_at_their_own_site_for_entries_of_all() {
             .until("INFO clients", |info| info.contains("blocked_clients:1\\r"));
         client
     });
+
     tokyo.client().call("XADD x * job one");
     for client in &mut waiting {
         assert_eq!(jobs(&client.reply()), ["one"]);
     }
+
     let mut client = paris.client();
     client.expect(&[
         ("XREAD BLOCK 10 STREAMS x $", "*-1"),
@@ -46,12 +49,14 @@ fn nobody_waits_for_a_group_that_is_gone() {
         let mut client = paris.client();
         client.call("DEL x");
         client.expect(&[("XGROUP CREATE x g $ MKSTREAM", "+OK")]);
+
         let mut waiting = tokyo.client();
         waiting.send(b"XREADGROUP GROUP g c BLOCK 0 STREAMS x >\r\n");
         client.until("INFO clients", |info| {
             info.contains("clients_waiting_at_home:1\\r")
         });
         assert_eq!(tokyo.info("total_blocking_keys_on_nokey"), 1);
+
         client.call(removal);
         let reply = waiting.reply();
         let code = if removal.starts_with("SET") {
@@ -71,9 +76,11 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
     tokyo
         .client()
         .expect(&[("XGROUP CREATE x g $ MKSTREAM", "+OK")]);
+
     let taken: Vec<String> = std::thread::scope(|scope| {
         let take = |site: &Site, name: &str| {
-            let (mut client, mut taken) = (site.client(), Vec::new());
+            let mut client = site.client();
+            let mut taken = Vec::new();
             let line = format!(
                 "XREADGROUP GROUP g {}-{name} COUNT 2 BLOCK 3000 STREAMS x >",
                 site.name
@@ -86,10 +93,12 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
                 taken.extend(new);
             }
         };
+
         let workers: Vec<_> = sites
             .into_iter()
             .flat_map(|site| ["a", "b"].map(|name| scope.spawn(move || take(site, name))))
             .collect();
+
         for site in sites {
             scope.spawn(move || {
                 let mut client = site.client();
@@ -101,11 +110,13 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
                 }
             });
         }
+
         workers
             .into_iter()
             .flat_map(|worker| worker.join().unwrap())
             .collect()
     });
+
     assert_eq!(
         (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
         (200, 200)

@@ -56,6 +56,7 @@ pub(crate) fn certificates(dir: &Path, names: &[&str]) {
             String::from_utf8_lossy(&output.stderr)
         );
     };
+
     if !dir.join("ca.crt").exists() {
         make("ca", "-batch");
     }
@@ -91,6 +92,7 @@ fn clients_use_tls() {
         .local_addr()
         .unwrap()
         .port();
+
     let site = Site::start(
         "paris",
         &format!(
@@ -101,6 +103,7 @@ fn clients_use_tls() {
     // With --port 0, as in Redis, there is no port without TLS.
     assert_eq!(site.port, free);
     let port = free.to_string();
+
     let cli = |options: &str| {
         let mut command = Command::new("redis-cli");
         command
@@ -109,12 +112,14 @@ fn clients_use_tls() {
         command.current_dir(&dir.0);
         command
     };
+
     says_hello(&mut cli("--cert client.crt --key client.key ECHO hello"));
     let output = cli("PING").output().unwrap();
     assert!(
         !String::from_utf8_lossy(&output.stdout).contains("PONG"),
         "a client needs a certificate"
     );
+
     says_hello(
         Command::new(tools().join("python/bin/python"))
             .args(["-c", PYTHON, &port])
@@ -127,6 +132,7 @@ fn clients_use_tls() {
             .args(["-e", NODE, &port])
             .arg(&dir.0),
     );
+
     let mut plain = Client::connect(free);
     plain.send(b"PING\r\n");
     assert!(!plain.rest().contains("PONG"));
@@ -144,12 +150,14 @@ fn commands_say_what_a_port_with_tls_needs() {
         .local_addr()
         .unwrap()
         .port();
+
     let identity = format!("--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let plain = Site::start("oslo", "");
     let site = Site::start(
         "paris",
         &format!("--tls-port {free} {identity} --tls-ca-cert-file {files}/ca.crt"),
     );
+
     let run = |line: &str, port: u16| {
         let server = format!("127.0.0.1:{port}");
         let mut command = Command::new(program());
@@ -163,8 +171,9 @@ fn commands_say_what_a_port_with_tls_needs() {
             String::from_utf8(output.stdout).unwrap() + &String::from_utf8_lossy(&output.stderr),
         )
     };
+
     std::fs::write(dir.0.join("dump.rdb"), b"REDIS0011\xff").unwrap();
-    for (line, port, cure) in [
+    for (line, port, hint) in [
         ("members", site.port, "accepts only TLS: set --cacert"),
         ("home paris", site.port, "accepts only TLS: set --cacert"),
         ("forget tokyo", site.port, "accepts only TLS: set --cacert"),
@@ -191,10 +200,11 @@ fn commands_say_what_a_port_with_tls_needs() {
     ] {
         let (code, text) = run(line, port);
         assert!(
-            code == Some(254) && text.contains(cure),
+            code == Some(254) && text.contains(hint),
             "{line}: {code:?} {text}"
         );
     }
+
     let (code, text) = run(
         "members --cacert ca.crt --cert client.crt --key client.key",
         site.port,
@@ -212,6 +222,7 @@ fn certificates_are_read_again() {
         "paris",
         &format!("--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key"),
     );
+
     // The ordinary port accepts both.
     let mut client = site.client();
     let shown = || {
@@ -228,6 +239,7 @@ fn certificates_are_read_again() {
         )
         .unwrap()
     };
+
     assert_eq!(shown().trim(), "subject=CN = server");
     for kind in ["crt", "key"] {
         std::fs::copy(
@@ -239,6 +251,7 @@ fn certificates_are_read_again() {
     wait_for("the new certificate", || {
         shown().contains("other").then_some(())
     });
+
     certificates(&dir.0, &["third"]);
     let change = format!("CONFIG SET tls-cert-file {files}/third.crt");
     assert!(
@@ -247,6 +260,7 @@ fn certificates_are_read_again() {
             .contains("Unable to update TLS configuration"),
         "its key is missing"
     );
+
     client.expect(&[
         (&format!("{change} tls-key-file {files}/third.key"), "+OK"),
         ("CONFIG GET tls-port", "*[\"tls-port\" \"0\"]"),
@@ -260,6 +274,7 @@ fn sites_change_to_tls_one_after_the_other() {
     let dir = TempDir::new();
     certificates(&dir.0, &["paris", "tokyo"]);
     let files = dir.0.display();
+
     let change = |site: &mut Site, rule: &str| {
         let name = &site.name;
         site.options = format!(
@@ -269,9 +284,11 @@ fn sites_change_to_tls_one_after_the_other() {
         site.stop();
         site.restart();
     };
+
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let mut sites = [paris, tokyo];
+
     let count = |sites: &[Site; 2]| {
         let total = sites[0]
             .client()
@@ -282,18 +299,22 @@ fn sites_change_to_tls_one_after_the_other() {
                 .until("GET n", |reply| reply == format!("\"{total}\""));
         }
     };
+
     // At first, the other site has no TLS.
     for (site, rule) in [(1, "optional"), (0, "optional"), (1, "yes"), (0, "yes")] {
         change(&mut sites[site], rule);
         count(&sites);
     }
+
     let [paris, tokyo] = &sites;
     tokyo.client().until("INFO replication", |text| {
         text.contains("link=up") && text.contains("tls=1")
     });
+
     let oslo = Site::start("oslo", &format!("--peer 127.0.0.1:{}", paris.port));
     paris.until_reported("link to oslo: refused, because it does not use TLS with a certificate");
     assert!(oslo.client().call("GET n").starts_with("-LOADING"));
+
     let server = format!("127.0.0.1:{}", paris.port);
     let mut members = Command::new(program());
     members

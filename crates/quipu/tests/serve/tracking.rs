@@ -1,11 +1,11 @@
-//! Clients that keep copies of what they read, and hear when these are out of date.
+//! Clients that keep copies of what they read, and get an invalidation when these are out of date.
 
 use crate::failover::Voters;
 use crate::proxy::Proxy;
 use crate::{Client, Site, free_ports};
 
 /// Returns the messages that a client receives before the reply to `PING`.
-fn news(client: &mut Client) -> Vec<String> {
+fn pending_messages(client: &mut Client) -> Vec<String> {
     client.send(b"PING\r\n");
     std::iter::from_fn(|| Some(client.reply()).filter(|reply| reply != "+PONG")).collect()
 }
@@ -18,9 +18,11 @@ fn tracker(site: &Site, options: &str) -> Client {
 }
 
 #[test]
-fn readers_hear_once_of_every_kind_of_change() {
+fn readers_are_notified_once_of_every_kind_of_change() {
     let site = Site::start("paris", "");
-    let (mut reader, mut writer) = (tracker(&site, ""), site.client());
+    let mut reader = tracker(&site, "");
+    let mut writer = site.client();
+
     let changes = [
         "SET k v",
         "SADD set a",
@@ -37,15 +39,21 @@ fn readers_hear_once_of_every_kind_of_change() {
         writer.call(line);
         let key = if line.starts_with("SADD") { "set" } else { "k" };
         assert_eq!(
-            news(&mut reader),
+            pending_messages(&mut reader),
             [format!(">[\"invalidate\" *[\"{key}\"]]")],
             "{line}"
         );
     }
+
     for line in ["FLUSHALL", "FLUSHDB", "SWAPDB 0 1"] {
         writer.call(line);
-        assert_eq!(news(&mut reader), [">[\"invalidate\" _]"], "{line}");
+        assert_eq!(
+            pending_messages(&mut reader),
+            [">[\"invalidate\" _]"],
+            "{line}"
+        );
     }
+
     reader.expect(&[
         ("MULTI", "+OK"),
         ("SET k v PX 20", "+QUEUED"),
@@ -53,6 +61,7 @@ fn readers_hear_once_of_every_kind_of_change() {
     ]);
     reader.expect(&[("EXEC", "*[+OK \"v\"]")]);
     assert_eq!(reader.reply(), ">[\"invalidate\" *[\"k\"]]");
+
     reader.expect(&[
         ("GET k", "_"),
         ("MULTI", "+OK"),
@@ -60,7 +69,11 @@ fn readers_hear_once_of_every_kind_of_change() {
         ("SET k w", "+QUEUED"),
     ]);
     reader.expect(&[("EXEC", "*[_ +OK]")]);
-    assert_eq!(news(&mut reader), [">[\"invalidate\" *[\"k\"]]"]);
+    assert_eq!(
+        pending_messages(&mut reader),
+        [">[\"invalidate\" *[\"k\"]]"]
+    );
+
     let script = "EVAL \"redis.call('SET', 'k', 'two') return redis.call('GET', 'k')\" 0";
     reader.expect(&[
         ("SELECT 2", "+OK"),
@@ -68,9 +81,10 @@ fn readers_hear_once_of_every_kind_of_change() {
         ("GET k", "\"two\""),
         ("SELECT 0", "+OK"),
     ]);
+
     reader.expect(&[("GET k", "\"w\""), ("CLIENT TRACKING OFF", "+OK")]);
     writer.expect(&[("SET k v", "+OK")]);
-    assert!(news(&mut reader).is_empty());
+    assert!(pending_messages(&mut reader).is_empty());
 }
 
 #[test]
@@ -85,7 +99,10 @@ fn options_choose_the_keys_and_the_receiver() {
         ("SET b 1", "+OK"),
     ]);
     writer.expect(&[("MSET a 1 c 1", "+OK")]);
-    assert_eq!(news(&mut reader), [">[\"invalidate\" *[\"c\"]]"]);
+    assert_eq!(
+        pending_messages(&mut reader),
+        [">[\"invalidate\" *[\"c\"]]"]
+    );
 
     let mut follower = tracker(&site, "BCAST PREFIX user: PREFIX x");
     writer.expect(&[
@@ -93,6 +110,7 @@ fn options_choose_the_keys_and_the_receiver() {
         ("SELECT 1", "+OK"),
         ("SET x 1", "+OK"),
     ]);
+
     let mut messages = vec![follower.reply()];
     while !messages.iter().any(|message| message.contains("\"x\"")) {
         messages.push(follower.reply());
@@ -118,29 +136,33 @@ fn options_choose_the_keys_and_the_receiver() {
         receiver.reply(),
         "*[\"message\" \"__redis__:invalidate\" *[\"k\"]]"
     );
+
     reader.call("HELLO 3");
     drop(receiver);
     writer.until("CLIENT LIST", |list| !list.contains(&format!("id={id} ")));
     reader.expect(&[("GET k", "\"v\""), ("SET k w", "+OK")]);
     assert_eq!(
-        news(&mut reader),
+        pending_messages(&mut reader),
         [format!(">[\"tracking-redir-broken\" :{id}]")]
     );
 }
 
 #[test]
-fn readers_hear_of_changes_at_other_sites() {
+fn readers_are_notified_of_changes_at_other_sites() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
-    let (mut reader, mut follower) = (tracker(&tokyo, ""), tracker(&tokyo, "BCAST"));
+    let mut reader = tracker(&tokyo, "");
+    let mut follower = tracker(&tokyo, "BCAST");
     reader.expect(&[("GET k", "_"), ("GET n", "_")]);
     paris.client().expect(&[("SET k v", "+OK")]);
     for client in [&mut reader, &mut follower] {
         assert_eq!(client.reply(), ">[\"invalidate\" *[\"k\"]]");
     }
     reader.expect(&[("GET k", "\"v\"")]);
+
     paris.client().expect(&[("INCR n", ":1")]);
     assert_eq!(reader.reply(), ">[\"invalidate\" *[\"n\"]]");
+
     paris.client().expect(&[("FLUSHALL", "+OK")]);
     // Sites that have just met remove the keys one by one.
     assert!(reader.reply().starts_with(">[\"invalidate\" "));
@@ -154,7 +176,7 @@ fn strong_sites() -> (Site, Site, Proxy) {
         "paris",
         &format!("--consistency strong --announce 127.0.0.1:{}", proxy.port),
     );
-    proxy.lead_to(paris.port);
+    proxy.set_target(paris.port);
     let tokyo = Site::start(
         "tokyo",
         &format!(
@@ -173,13 +195,13 @@ fn stale(key: &str) -> String {
 
 /// Takes and renews a lock as rueidis does, and expects only the changes of another client to invalidate it.
 fn hold_lock(site: &Site, other: &Site) {
-    let (mut holder, mut waiter) = (
-        tracker(site, "OPTOUT NOLOOP"),
-        tracker(site, "OPTOUT NOLOOP"),
-    );
+    let mut holder = tracker(site, "OPTOUT NOLOOP");
+    let mut waiter = tracker(site, "OPTOUT NOLOOP");
+
     let script = |call: &str| {
         format!("EVAL \"redis.call({call}) return redis.call('GET', KEYS[1])\" 1 lock")
     };
+
     holder.expect(&[(
         &script("'SET', KEYS[1], 'me', 'NX', 'PX', 600000"),
         "\"me\"",
@@ -187,13 +209,15 @@ fn hold_lock(site: &Site, other: &Site) {
     waiter.expect(&[(&script("'SET', KEYS[1], 'you', 'NX'"), "\"me\"")]);
     holder.expect(&[(&script("'PEXPIRE', KEYS[1], 700000"), "\"me\"")]);
     assert_eq!(waiter.reply(), stale("lock"));
+
     holder.expect(&[
         ("GET n", "_"),
         ("INCR n", ":1"),
         ("PEXPIRE n 600000", ":1"),
         ("INCR n", ":2"),
     ]);
-    assert_eq!(news(&mut holder), [""; 0]);
+    assert_eq!(pending_messages(&mut holder), [""; 0]);
+
     other
         .client()
         .expect(&[("DEL lock", ":1"), ("DEL n", ":1")]);
@@ -207,7 +231,8 @@ fn hold_lock(site: &Site, other: &Site) {
 fn read_undeclared(site: &Site, other: &Site) {
     let script = |body: &str| format!("EVAL \"{body}\" 1 declared");
     let get = |key: &str| script(&format!("return redis.call('GET', '{key}')"));
-    let (mut reader, mut writer) = (tracker(site, "OPTIN"), other.client());
+    let mut reader = tracker(site, "OPTIN");
+    let mut writer = other.client();
     let caching = ("CLIENT CACHING YES", "+OK");
 
     writer.expect(&[("MSET alone 1 queued 2 uncached 3", "+OK")]);
@@ -222,7 +247,7 @@ fn read_undeclared(site: &Site, other: &Site) {
         (&get("queued"), "+QUEUED"),
         ("EXEC", "*[\"2\"]"),
     ]);
-    assert_eq!(news(&mut reader), [""; 0]);
+    assert_eq!(pending_messages(&mut reader), [""; 0]);
     for key in ["uncached", "alone", "queued"] {
         writer.expect(&[(&format!("DEL {key}"), ":1")]);
     }
@@ -269,6 +294,7 @@ fn scripts_track_at_every_voter_and_a_lost_majority_invalidates_all_keys() {
     hold_lock(&voters.sites[leader], &voters.sites[other]);
     voters.sites[one].client().expect(&[("GET lock", "$-1")]);
     hold_lock(&voters.sites[one], &voters.sites[other]);
+
     let mut reader = tracker(&voters.sites[one], "");
     reader.expect(&[("GET flag", "_")]);
     voters.sites[other].kill();
@@ -279,7 +305,8 @@ fn scripts_track_at_every_voter_and_a_lost_majority_invalidates_all_keys() {
 #[test]
 fn a_lost_home_invalidates_its_strong_keys() {
     let (_paris, tokyo, proxy) = strong_sites();
-    let (mut reader, mut follower) = (tracker(&tokyo, ""), tracker(&tokyo, "BCAST PREFIX flag"));
+    let mut reader = tracker(&tokyo, "");
+    let mut follower = tracker(&tokyo, "BCAST PREFIX flag");
     reader.expect(&[("GET flag", "_")]);
     proxy.cut();
     assert_eq!(
@@ -294,6 +321,7 @@ fn tracked_reads_share_a_round_trip() {
     let mut reader = tracker(&tokyo, "OPTIN");
     // A round trip for each read would take longer than a test may wait.
     proxy.shape(100, None);
+
     let read = |key| {
         [
             "CLIENT CACHING YES".to_owned(),
@@ -302,10 +330,12 @@ fn tracked_reads_share_a_round_trip() {
         ]
     };
     let lines: Vec<_> = (0..200).flat_map(read).collect();
+
     let replies = std::thread::spawn(move || (reader.pipeline(&lines), reader));
     crate::wait_for("the replies", || replies.is_finished().then_some(()));
     let (replies, mut reader) = replies.join().unwrap();
     assert_eq!(replies, ["+OK", "_", "_"].repeat(200));
+
     paris
         .client()
         .expect(&[("SET uncached 1", "+OK"), ("SET 7 1", "+OK")]);
@@ -317,6 +347,7 @@ fn an_invalidation_never_overtakes_the_reply_that_it_outdates() {
     let (_paris, tokyo, proxy) = strong_sites();
     proxy.shape(20, None);
     let mut reader = tracker(&tokyo, "");
+
     // The change arrives with the result of the read, and `PING` makes the connection write its messages.
     reader.send(b"GET k\r\nSET k 1\r\n");
     let mut seen = Vec::new();

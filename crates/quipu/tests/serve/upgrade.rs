@@ -12,10 +12,13 @@ const OLDER_FORMAT: &str = "quipu-a41cb8c";
 
 /// Runs `change` while clients write at these sites. Returns the number of acknowledged writes.
 fn under_load(sites: [&Site; 2], change: impl FnOnce()) -> i64 {
-    let (count, is_over) = (AtomicI64::new(0), AtomicBool::new(false));
+    let count = AtomicI64::new(0);
+    let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for site in sites {
-            let (mut client, count, is_over) = (site.client(), &count, &is_over);
+            let mut client = site.client();
+            let count = &count;
+            let is_over = &is_over;
             scope.spawn(move || {
                 while !is_over.load(Ordering::Relaxed) {
                     assert!(client.call("INCR n").starts_with(':'));
@@ -39,19 +42,24 @@ fn writes_format(site: &Site, format: u8) -> bool {
 fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
     let paris = Site::start_as(previous, "paris", "");
     paris.client().call("INCRBY k 1");
+
     let join = |name: &str| {
         let site = Site::start_as(previous, name, &format!("--peer 127.0.0.1:{}", paris.port));
         site.client()
             .until("EXISTS k", |reply| reply.starts_with(':'));
         site
     };
-    let (tokyo, oslo) = (join("tokyo"), join("oslo"));
-    let (mut sites, mut total) = (vec![paris, tokyo, oslo], 0);
+    let tokyo = join("tokyo");
+    let oslo = join("oslo");
+    let mut sites = vec![paris, tokyo, oslo];
+    let mut total = 0;
+
     let new = program();
     let new = new.as_os_str();
-    for (at, release) in [(0, new), (1, new), (0, previous), (0, new), (2, new)] {
+    for (index, release) in [(0, new), (1, new), (0, previous), (0, new), (2, new)] {
         check(&sites);
-        let mut changed = sites.remove(at);
+
+        let mut changed = sites.remove(index);
         total += under_load([&sites[0], &sites[1]], || {
             changed.stop();
             changed.restart_as(release);
@@ -59,12 +67,14 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
                 info.matches("link=up").count() == 2
             });
         });
-        sites.insert(at, changed);
+        sites.insert(index, changed);
+
         for site in &sites {
             site.client()
                 .until("GET n", |reply| reply == format!("\"{total}\""));
         }
     }
+
     for site in &sites {
         wait_for("the newest format", || {
             writes_format(site, FORMAT).then_some(())
@@ -98,7 +108,8 @@ fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
                 .all(|site| !writes_format(site, 5) && !writes_format(site, FORMAT))
         );
     });
-    // An older site is refused, and both operators hear why.
+
+    // An older site is refused, and both sites log why.
     let old = Site::start_as(
         &previous,
         "rome",
@@ -106,6 +117,7 @@ fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
     );
     old.until_reported("install the newer Quipu for rome");
     sites[0].until_reported("install the newer Quipu for rome");
+
     // A cluster of the earlier release has no home, so each site decides alone.
     sites[0].kill();
     sites[1].client().expect(&[
@@ -124,6 +136,7 @@ fn sites_of_two_releases_read_the_secret_of_one_file() {
     let path = dir.0.join("quipu.conf");
     std::fs::write(&path, "secret \"one # two\"  # for all sites\n").unwrap();
     let options = format!("--config {}", path.display());
+
     let paris = Site::start_as(&previous, "paris", &options);
     let tokyo = Site::start(
         "tokyo",

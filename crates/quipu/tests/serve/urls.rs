@@ -8,10 +8,8 @@ use crate::{Site, TempDir, free_ports};
 
 #[test]
 fn urls_log_in_and_no_message_shows_their_passwords() {
-    let (dir, site) = (
-        TempDir::new(),
-        Site::start("paris", "--requirepass hunter2@ --secret one"),
-    );
+    let dir = TempDir::new();
+    let site = Site::start("paris", "--requirepass hunter2@ --secret one");
     let port = site.port;
     for (line, code, text) in [
         (
@@ -73,12 +71,13 @@ fn urls_log_in_and_no_message_shows_their_passwords() {
             "nats://HOST:PORT",
         ),
     ] {
-        let (ended, output) = Process::run(&dir, &line);
+        let (exit_code, output) = Process::run(&dir, &line);
         assert!(
-            ended == Some(code) && output.contains(text) && !output.contains("hunter2"),
+            exit_code == Some(code) && output.contains(text) && !output.contains("hunter2"),
             "{line}: {output}"
         );
     }
+
     let own = free_ports();
     let mut tokyo = Process::serve(
         &dir,
@@ -90,6 +89,7 @@ fn urls_log_in_and_no_message_shows_their_passwords() {
             .until_reported("link to paris: in sync")
             .contains("hunter2")
     );
+
     assert!(
         client
             .call("REPLICAOF redis://:hunter2@127.0.0.1 1")
@@ -100,10 +100,14 @@ fn urls_log_in_and_no_message_shows_their_passwords() {
 #[test]
 #[ignore = "needs openssl and redis-server"]
 fn migrations_use_tls_and_users_at_both_ends() {
-    let (dir, port) = (TempDir::new(), free_ports());
-    let (redis_tls, own_tls, second) = (port + 1, port + 2, port + 3);
+    let dir = TempDir::new();
+    let port = free_ports();
+    let redis_tls = port + 1;
+    let own_tls = port + 2;
+    let second = port + 3;
     certificates(&dir.0, &["server", "client"]);
     let identity = "--tls-cert-file server.crt --tls-key-file server.key --tls-ca-cert-file ca.crt";
+
     let mut redis = Process::of_tool(
         &dir,
         "redis-server",
@@ -111,6 +115,7 @@ fn migrations_use_tls_and_users_at_both_ends() {
             "--bind 127.0.0.1 --port {port} --tls-port {redis_tls} {identity} --repl-diskless-sync-delay 0"
         ),
     );
+
     let mut source = redis.client(port);
     source.expect(&[
         ("SETRANGE large 3000000 x", ":3000001"),
@@ -137,6 +142,7 @@ fn migrations_use_tls_and_users_at_both_ends() {
         ("AUTH ann three", "+OK"),
         (&format!("REPLICAOF 127.0.0.1 {redis_tls}"), "+OK"),
     ]);
+
     client.until("INFO replication", |info| {
         info.contains("master_link_status:up")
     });
@@ -152,6 +158,7 @@ fn migrations_use_tls_and_users_at_both_ends() {
         &format!("--port 0 --tls-port {own_tls} --aclfile users --unixsocket s {identity}"),
     );
     site.until_reported("listens on");
+
     let import = |more: &str| Process::run(&dir, &format!("import dump.rdb --replace {more}"));
     for access in [
         format!(
@@ -168,6 +175,7 @@ fn migrations_use_tls_and_users_at_both_ends() {
             "{access}: {output}"
         );
     }
+
     // A certificate from one of the system's authorities must name the server.
     let (code, output) = import(&format!(
         "--server rediss://ann:three@[::ffff:127.0.0.1]:{own_tls}"
@@ -180,9 +188,10 @@ fn migrations_use_tls_and_users_at_both_ends() {
 
 #[test]
 fn a_misplaced_url_does_not_show_its_password() {
-    let (dir, port) = (TempDir::new(), free_ports());
+    let dir = TempDir::new();
+    let port = free_ports();
     let address = format!("127.0.0.1:{port}");
-    for (line, cure) in [
+    for (line, hint) in [
         (
             format!("serve --port 0 --peer {address}"),
             "--peer before each address",
@@ -195,7 +204,7 @@ fn a_misplaced_url_does_not_show_its_password() {
     ] {
         let (code, output) = Process::run(&dir, &format!("{line} redis://:hunter2@{address}"));
         assert!(
-            code == Some(254) && output.contains(cure) && !output.contains("hunter2"),
+            code == Some(254) && output.contains(hint) && !output.contains("hunter2"),
             "{output}"
         );
     }

@@ -11,8 +11,9 @@ const NO_KEY: &str =
 fn all_sites_have_the_same_users() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
-    let (mut boss, mut client) = (paris.client(), tokyo.client());
-    boss.expect(&[("ACL SETUSER ana on >pw ~a:* &a +@all -flushall", "+OK")]);
+    let mut admin = paris.client();
+    let mut client = tokyo.client();
+    admin.expect(&[("ACL SETUSER ana on >pw ~a:* &a +@all -flushall", "+OK")]);
     client.until("AUTH ana pw", |reply| reply == "+OK");
     client.expect(&[
         ("SET a:1 v", "+OK"),
@@ -27,6 +28,7 @@ fn all_sites_have_the_same_users() {
         ),
         ("ACL WHOAMI", "\"ana\""),
     ]);
+
     // These run at the home, which is paris.
     client.expect(&[
         ("SETNX a:2 v", ":1"),
@@ -37,6 +39,7 @@ fn all_sites_have_the_same_users() {
         ),
         ("EVAL \"return redis.pcall('PUBLISH', 'a', 'v')\" 0", ":0"),
     ]);
+
     for call in ["'SET', 'b:3', 'v'", "'FLUSHALL'", "'PUBLISH', 'b', 'v'"] {
         let reply = client.call(&format!("EVAL \"return redis.call({call})\" 0"));
         assert!(
@@ -44,7 +47,9 @@ fn all_sites_have_the_same_users() {
             "{reply}"
         );
     }
-    boss.expect(&[("FLUSHALL", "+OK"), ("EXISTS a:3 b:3", ":0")]);
+
+    admin.expect(&[("FLUSHALL", "+OK"), ("EXISTS a:3 b:3", ":0")]);
+
     tokyo.kill();
     tokyo.restart();
     let mut client = tokyo.client();
@@ -53,7 +58,8 @@ fn all_sites_have_the_same_users() {
         "-WRONGPASS invalid username-password pair or user is disabled.",
     )]);
     client.until("AUTH ana pw", |reply| reply == "+OK");
-    boss.expect(&[("ACL DELUSER ana", ":1")]);
+
+    admin.expect(&[("ACL DELUSER ana", ":1")]);
     assert!(client.rest().is_empty(), "the client is disconnected");
 }
 
@@ -70,6 +76,7 @@ fn users_come_from_a_file() {
         ("ACL SETUSER bob on nopass +get ~*", "+OK"),
         ("ACL USERS", "*[\"ana\" \"bob\" \"default\"]"),
     ]);
+
     // The file has not changed, so the later change stays.
     assert_eq!(site.stop(), Some(0));
     site.restart();
@@ -80,11 +87,13 @@ fn users_come_from_a_file() {
         ("AUTH ana pw", "+OK"),
         ("ACL SAVE", "+OK"),
     ]);
+
     let text = fs::read_to_string(&file).unwrap();
     assert!(
         text.contains("user bob on nopass ~* resetchannels -@all +get\n"),
         "{text}"
     );
+
     fs::write(&file, "user ana on >pw ~* &* +@all\n").unwrap();
     client.expect(&[("ACL LOAD", "+OK"), ("ACL USERS", "*[\"ana\" \"default\"]")]);
 }
@@ -99,6 +108,7 @@ fn the_home_checks_the_script_of_a_user_who_was_just_created() {
         ("ACL SETUSER ana on nopass ~* -@all +eval +get", "+OK"),
         ("AUTH ana x", "+OK"),
     ]);
+
     let reply = client.call("EVAL \"return redis.call('SET', 'b', 1)\" 1 b");
     assert!(
         reply.contains("The user executing the script can't run this command"),
@@ -110,20 +120,23 @@ fn the_home_checks_the_script_of_a_user_who_was_just_created() {
 #[test]
 fn denials_are_numbered_and_counted() {
     let site = Site::start("paris", "");
-    let (mut boss, mut client) = (site.client(), site.client());
-    boss.expect(&[("ACL SETUSER ana on nopass ~* +@all", "+OK")]);
+    let mut admin = site.client();
+    let mut client = site.client();
+    admin.expect(&[("ACL SETUSER ana on nopass ~* +@all", "+OK")]);
     assert!(
         client
             .call("HELLO 2 AUTH ana x nonsense")
             .starts_with("-ERR Syntax")
     );
+
     client.expect(&[("ACL WHOAMI", "\"default\""), ("AUTH ana x", "+OK")]);
     client.send(b"BLPOP jobs 0\r\n");
-    boss.until("INFO clients", |info| info.contains("blocked_clients:1"));
-    boss.expect(&[("ACL SETUSER ana resetkeys", "+OK"), ("RPUSH jobs a", ":1")]);
+    admin.until("INFO clients", |info| info.contains("blocked_clients:1"));
+    admin.expect(&[("ACL SETUSER ana resetkeys", "+OK"), ("RPUSH jobs a", ":1")]);
     assert_eq!(client.reply(), NO_KEY);
+
     client.expect(&[("GET a", NO_KEY), ("GET b", NO_KEY), ("GET a", NO_KEY)]);
-    let latest = boss.call("ACL LOG 1");
+    let latest = admin.call("ACL LOG 1");
     assert!(
         latest.contains("\"count\" :2") && latest.contains("\"entry-id\" :0"),
         "{latest}"

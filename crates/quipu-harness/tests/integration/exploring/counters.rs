@@ -79,6 +79,7 @@ fn a_killed_gossip_node_loses_adds_unless_they_were_durable() {
         ..stock()
     };
     assert_caught(&options, &node(NodeKind::Gossip), 60, "lost updates");
+
     let durable = with(
         NodeKind::Gossip,
         Settings {
@@ -94,7 +95,7 @@ fn a_killed_gossip_node_loses_adds_unless_they_were_durable() {
     );
 }
 
-/// Adds without an answer may hide lost ones, so a seed without a verdict is no failure.
+/// Adds without an answer may hide lost ones, so a seed without a verdict is not a failure.
 #[test]
 fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_write() {
     let kills = Options {
@@ -116,11 +117,14 @@ fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_w
         NodeKind::Gossip.into(),
         NodeKind::BoundedCounter.into(),
     ];
+
     for workload in [Workload::GCounter, Workload::Counters] {
-        let by_key = spread
-            .into_iter()
-            .filter(|_| workload == Workload::Counters);
-        for kind in right.into_iter().chain(by_key) {
+        let mut kinds = right.to_vec();
+        if workload == Workload::Counters {
+            kinds.extend(spread);
+        }
+
+        for kind in kinds {
             for options in [&kills, &pauses, &links] {
                 let options = Options {
                     workload,
@@ -134,6 +138,7 @@ fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_w
                 );
             }
         }
+
         let options = Options {
             workload,
             ..stock()
@@ -177,6 +182,7 @@ fn retrying_blindly_counts_twice_and_reporting_does_not() {
         fence: Fence::Fresh,
         ..Settings::default()
     };
+
     assert_caught(
         &options,
         &with(
@@ -189,6 +195,7 @@ fn retrying_blindly_counts_twice_and_reporting_does_not() {
         10,
         "counted twice",
     );
+
     let found = explored(&options, &with(NodeKind::Cas, fresh), 20);
     assert!(
         found
@@ -210,6 +217,7 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
         strict: false,
         ..stock()
     };
+
     let unfenced = with(
         NodeKind::Locked,
         Settings {
@@ -218,6 +226,7 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
         },
     );
     assert_caught(&options, &unfenced, 60, "lost updates");
+
     let found = explored(&options, &node(NodeKind::Locked), 20);
     assert!(
         found
@@ -256,7 +265,8 @@ fn a_seed_gives_the_same_run_twice() {
                 .expect("it runs")
                 .0
         };
-        let (first, second) = (run(), run());
+        let first = run();
+        let second = run();
         assert_eq!(first.history, second.history);
         assert_eq!(first.trace, second.trace);
     }
@@ -273,10 +283,12 @@ fn a_run_written_down_does_the_same_as_the_run_it_was_drawn_as() {
             nemesis: vec![NemesisKind::Partition],
             ..stock()
         };
+
         let make = node(kind);
         let (drawn, _) = simulate(&options, &Plan::Random, 11, &make, false).expect("it runs");
         let plan = Plan::Script(drawn.script());
         let (scripted, _) = simulate(&options, &plan, 11, &make, false).expect("it runs");
+
         let without_finals = |run: &Run| -> Vec<_> {
             run.history
                 .iter()
@@ -298,6 +310,7 @@ fn the_shortest_failing_cas_run_is_one_add_on_one_node_and_one_read_on_another()
         &node(NodeKind::Cas),
         "",
     );
+
     let operations = &shortest.script.operations;
     assert_eq!(
         (operations.len(), shortest.script.final_reads.len()),
@@ -322,12 +335,14 @@ fn every_request_is_answered_in_time_whatever_the_network_does() {
             time_limit: 5,
             ..stock()
         };
+
         for (kind, seed) in OVER_A_STORE
             .into_iter()
             .flat_map(|kind| [(kind, 0), (kind, 1)])
         {
             let (run, _) =
                 simulate(&options, &Plan::Random, seed, &node(kind), false).expect("it runs");
+
             let unanswered = run
                 .history
                 .iter()

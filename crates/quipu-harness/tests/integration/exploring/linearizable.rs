@@ -12,7 +12,7 @@ use quipu_node::nodes::{Fence, NodeKind, Remedy, Settings};
 
 use crate::exploring::{explored_until, lossy_links, node, stock, times, with, without};
 
-/// Judges a run as if one node had served all its operations.
+/// Checks a run as if one node had served all its operations.
 fn as_one_node(options: &Options, run: &Run, _: Checked) -> Checked {
     let history: Vec<_> = run
         .history
@@ -22,6 +22,7 @@ fn as_one_node(options: &Options, run: &Run, _: Checked) -> Checked {
             ..op.clone()
         })
         .collect();
+
     check(
         &Options {
             node_count: 1,
@@ -68,6 +69,7 @@ fn chain_is_linearizable_on_every_store_and_through_every_fault() {
         ..rough.clone()
     };
     let stores = [SeqKv::Strict, SeqKv::Adversary].map(|seq_kv| Options { seq_kv, ..stock() });
+
     for options in [stock(), busy, rough, with_signs].into_iter().chain(stores) {
         assert_linearizable(&options, &node(NodeKind::Chain), 6);
     }
@@ -85,6 +87,7 @@ fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
             4,
         );
     }
+
     let fresh = Settings {
         fence: Fence::Fresh,
         ..Settings::default()

@@ -27,6 +27,7 @@ fn the_shortest_run_that_loses_a_message_is_two_sends_and_a_final_poll() {
         time_limit: 5,
         ..stock()
     };
+
     let shortest = shortest(&options, &node(NodeKind::LossyKafka), "lost");
     let keys: Vec<_> = shortest
         .script
@@ -34,6 +35,7 @@ fn the_shortest_run_that_loses_a_message_is_two_sends_and_a_final_poll() {
         .iter()
         .map(|op| &op.action)
         .collect();
+
     let [
         Action::Send { key: first, .. },
         Action::Send { key: second, .. },

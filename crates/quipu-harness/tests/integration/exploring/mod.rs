@@ -5,8 +5,8 @@
 mod counters;
 mod linearizable;
 mod logs;
-mod remedies;
 mod replicated;
+mod safeguards;
 mod versioned;
 
 use std::ops::ControlFlow;
@@ -29,11 +29,11 @@ fn node(kind: impl Into<BuiltIn>) -> MakeNode {
     with(kind, Settings::default())
 }
 
-fn without(kind: NodeKind, remedy: Remedy) -> MakeNode {
+fn without(kind: NodeKind, safeguard: Remedy) -> MakeNode {
     with(
         kind,
         Settings {
-            without: Some(remedy),
+            without: Some(safeguard),
             ..Settings::default()
         },
     )
@@ -65,18 +65,19 @@ fn explored_until(
     options: &Options,
     make: &MakeNode,
     (seeds, jobs): (u64, usize),
-    judge: fn(&Options, &Run, Checked) -> Checked,
+    recheck: fn(&Options, &Run, Checked) -> Checked,
     enough: &(dyn Fn(&Exploration) -> bool + Sync),
 ) -> Exploration {
-    let judge = |seed| -> Result<Judged, SetupError> {
+    let run_seed = |seed| -> Result<Judged, SetupError> {
         let options = Options {
             seed,
             ..options.clone()
         };
         let (run, checked) = simulate(&options, &Plan::Random, world_seed(seed), make, false)?;
-        let checked = judge(&options, &run, checked);
+        let checked = recheck(&options, &run, checked);
         Ok(Judged::of(&run, checked))
     };
+
     let watch = |found: &Exploration| {
         if enough(found) {
             ControlFlow::Break(())
@@ -84,7 +85,8 @@ fn explored_until(
             ControlFlow::Continue(())
         }
     };
-    explore(0, seeds, jobs, &judge, &watch).expect("built-in nodes answer the set-up")
+
+    explore(0, seeds, jobs, &run_seed, &watch).expect("built-in nodes answer the set-up")
 }
 
 fn explored(options: &Options, make: &MakeNode, seeds: u64) -> Exploration {
@@ -143,8 +145,10 @@ fn shortest(options: &Options, make: &MakeNode, kind: &str) -> Failing {
         })
     });
     let failing = failing.expect("one of 20 seeds fails");
+
     let (shortest, effort) = shrink(failing, make, 30_000, &mut |_, _| ControlFlow::Continue(()));
     assert!(!effort.exhausted);
+
     let plan = Plan::Script(shortest.script.clone());
     let (_, again) =
         simulate(&shortest.options, &plan, shortest.world_seed, make, false).expect("it runs");

@@ -1,4 +1,4 @@
-//! The replicated types on a cluster under every fault, and their failures without the remedy for their specific
+//! The replicated types on a cluster under every fault, and their failures without the safeguard against their specific
 //! problem.
 
 use quipu_harness::history::{LatencyDistribution, NemesisKind, Options, Plan, Workload};
@@ -74,14 +74,14 @@ fn every_type_is_right_where_messages_overtake_one_another_and_come_twice() {
 }
 
 #[test]
-fn what_each_part_is_there_for_is_found_by_leaving_it_out() {
-    for (workload, kind, remedy, failure) in TYPES {
-        assert_caught(&options(workload), &without(kind, remedy), 30, failure);
+fn leaving_out_a_safeguard_causes_the_failure_that_it_prevents() {
+    for (workload, kind, safeguard, failure) in TYPES {
+        assert_caught(&options(workload), &without(kind, safeguard), 30, failure);
     }
 }
 
 #[test]
-fn a_node_that_comes_back_as_who_it_was_without_what_it_knew_is_found_with_every_type() {
+fn a_restart_without_a_new_incarnation_is_found_with_every_type() {
     for (workload, kind, _, _) in TYPES {
         assert_caught(
             &options(workload),
@@ -136,6 +136,7 @@ fn the_shortest_run_that_loses_a_broadcast_has_a_crash_and_a_final_read() {
         nemesis_interval: 2.0,
         ..stock()
     };
+
     let shortest = shortest(&options, &node(NodeKind::Broadcast), "");
     assert_eq!(
         (
@@ -159,7 +160,9 @@ fn a_seed_gives_the_same_run_twice() {
                 .expect("it runs")
                 .0
         };
-        let (first, second) = (run(), run());
+
+        let first = run();
+        let second = run();
         assert_eq!(first.history, second.history, "{workload}");
         assert_eq!(first.trace, second.trace, "{workload}");
     }

@@ -7,25 +7,27 @@ use quipu_harness::world::process::{Launch, ProcessConfig, ProcessWorld};
 use quipu_maelstrom::ReplyShape;
 use quipu_node::Request;
 
-use super::Folder;
+use super::TempDir;
 
-/// The harness's report about a node that is initialized and then asked to add. `patience` limits the wait for silent
+/// The harness's report about a node that is initialized and then asked to add. `timeout` limits the wait for silent
 /// nodes.
-fn told(script: &str, patience: Duration) -> String {
-    let folder = Folder::new();
-    let program = folder.file("beginner", script, 0o755);
+fn first_mistake(script: &str, timeout: Duration) -> String {
+    let dir = TempDir::new();
+    let program = dir.file("beginner", script, 0o755);
     let launch = Launch::new(&program, Vec::new()).unwrap();
     let config = ProcessConfig {
         launch,
-        init_within: patience,
-        ..folder.config("", 1)
+        init_within: timeout,
+        ..dir.config("", 1)
     };
+
     let mut world = match ProcessWorld::start(config) {
         Ok(world) => world,
         Err(error) => return error.to_string().lines().next().unwrap().to_owned(),
     };
+
     world.request(9, 0, 1, &Request::Add(3), ReplyShape::Add);
-    let end = world.now() + patience;
+    let end = world.now() + timeout;
     // Four messages arrive: `init`, its answer, `add`, and the node's answer.
     while world.network_stats().all.recv_count < 4
         && world.process_ids()[0].is_some()
@@ -34,6 +36,7 @@ fn told(script: &str, patience: Duration) -> String {
         let until = world.now() + Duration::from_millis(20);
         world.run_until(until);
     }
+
     world
         .finish()
         .first()
@@ -64,11 +67,17 @@ fn a_node_whose_output_does_not_arrive_is_asked_whether_it_flushes() {
             "n0 has printed a message without a line feed at its end, so nobody has received it: {}".into(),
         ),
     ];
+
     std::thread::scope(|scope| {
         for (answer, expected) in &cases {
             let script =
                 format!("#!/bin/sh\nread -r init\n{answer}\nwhile read -r line; do :; done\n");
-            scope.spawn(move || assert_eq!(told(&script, Duration::from_millis(1500)), *expected));
+            scope.spawn(move || {
+                assert_eq!(
+                    first_mistake(&script, Duration::from_millis(1500)),
+                    *expected
+                )
+            });
         }
     });
 }
@@ -145,8 +154,9 @@ fn mistakes_in_python_are_named() {
             "exited by itself: exit status: 1",
         ),
     ];
+
     for (answer, expected) in cases {
-        let told = told(&python(&answer), Duration::from_secs(30));
-        assert!(told.contains(expected), "{answer}\n{told}");
+        let report = first_mistake(&python(&answer), Duration::from_secs(30));
+        assert!(report.contains(expected), "{answer}\n{report}");
     }
 }

@@ -15,14 +15,14 @@ use quipu_node::{Reply, Request};
 use quipu_sim::{Fault, Partition, TraceKind};
 
 #[cfg(target_os = "linux")]
-use super::lives;
-use super::{Folder, next, only, read};
+use super::is_running;
+use super::{TempDir, next, only, read};
 
 #[test]
 #[ignore = "needs python3"]
-fn a_node_that_ends_in_the_middle_is_told_and_the_others_go_on() {
-    let folder = Folder::new();
-    let mut world = folder.start(
+fn a_node_that_ends_in_the_middle_is_reported_and_the_others_continue() {
+    let dir = TempDir::new();
+    let mut world = dir.start(
         r#"
 def handle(message):
     if me == "n0":
@@ -34,12 +34,14 @@ def handle(message):
 main(handle)"#,
         2,
     );
+
     assert_eq!(read(&mut world, 9, 0).reply, Ok(Reply::Counter(0)));
     assert_eq!(read(&mut world, 10, 1).reply, Ok(Reply::Counter(0)));
     while world.process_ids()[0].is_some() {
         let until = world.now() + Duration::from_millis(20);
         world.run_until(until);
     }
+
     let mistakes = world.finish();
     assert_eq!(
         (only(&mistakes).kind, &*only(&mistakes).node),
@@ -52,15 +54,16 @@ main(handle)"#,
         example.contains(middle) && example.ends_with("line 29"),
         "{example}"
     );
+
     assert!(
-        fs::read_to_string(folder.0.join("n0.log"))
+        fs::read_to_string(dir.0.join("n0.log"))
             .unwrap()
             .starts_with("line 0\nline 1\n")
     );
 }
 
 /// Sends each add to all other nodes, which do not reply.
-const TELLER: &str = r#"
+const BROADCASTER: &str = r#"
 def handle(message):
     global counter
     if message["body"]["type"] == "told":
@@ -87,19 +90,22 @@ fn add_and_settle(world: &mut ProcessWorld, client: u32) {
 #[test]
 #[ignore = "needs python3"]
 fn a_partition_cuts_nodes_off_from_each_other_but_not_from_clients_until_it_is_healed() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let config = ProcessConfig {
         trace: true,
-        ..folder.config(TELLER, 3)
+        ..dir.config(BROADCASTER, 3)
     };
     let mut world = ProcessWorld::start(config).unwrap();
+
     world.inject(&Fault::Partition(Partition::isolating(&[2], 3)));
     add_and_settle(&mut world, 10);
     assert_eq!(read(&mut world, 11, 1).reply, Ok(Reply::Counter(1)));
     assert_eq!(read(&mut world, 12, 2).reply, Ok(Reply::Counter(0)));
+
     world.inject(&Fault::Heal);
     add_and_settle(&mut world, 13);
     assert_eq!(read(&mut world, 14, 2).reply, Ok(Reply::Counter(1)));
+
     assert_eq!(world.finish(), []);
     let trace = world.take_trace();
     let lost: Vec<String> = trace
@@ -108,6 +114,7 @@ fn a_partition_cuts_nodes_off_from_each_other_but_not_from_clients_until_it_is_h
         .map(|event| format!("{} {} {}", event.from, event.to, event.label))
         .collect();
     assert_eq!(lost, ["n0 n2 told 1"]);
+
     let faults: Vec<&str> = trace
         .iter()
         .filter(|event| event.kind == TraceKind::Fault)
@@ -120,19 +127,21 @@ fn a_partition_cuts_nodes_off_from_each_other_but_not_from_clients_until_it_is_h
 #[test]
 #[ignore = "needs python3"]
 fn a_killed_node_forgets_loses_what_is_sent_to_it_and_is_initialised_again() {
-    let folder = Folder::new();
-    let mut world = folder.start("main(serve)", 2);
+    let dir = TempDir::new();
+    let mut world = dir.start("main(serve)", 2);
     world.request(10, 0, 1, &Request::Add(5), ReplyShape::Add);
     next(&mut world);
+
     let before = world.process_ids()[0].unwrap();
     world.inject(&Fault::Kill(vec![0]));
-    assert!(!lives(before));
+    assert!(!is_running(before));
     world.request(11, 0, 1, &Request::Add(7), ReplyShape::Add);
     assert_eq!(
         read(&mut world, 12, 1).reply,
         Ok(Reply::Counter(0)),
         "the other node answers"
     );
+
     world.close_client(11);
     world.inject(&Fault::Restart(vec![0, 1]));
     assert_ne!(world.process_ids()[0], Some(before));
@@ -143,9 +152,10 @@ fn a_killed_node_forgets_loses_what_is_sent_to_it_and_is_initialised_again() {
 #[cfg(target_os = "linux")]
 #[test]
 #[ignore = "needs python3"]
-fn a_paused_node_answers_once_it_goes_on() {
-    let folder = Folder::new();
-    let mut world = folder.start("main(serve)", 2);
+fn a_paused_node_answers_once_it_resumes() {
+    let dir = TempDir::new();
+    let mut world = dir.start("main(serve)", 2);
+
     world.inject(&Fault::Pause(vec![0]));
     world.request(10, 0, 1, &Request::Read, ReplyShape::ReadCounter);
     let stat = PathBuf::from(format!("/proc/{}/stat", world.process_ids()[0].unwrap()));
@@ -155,13 +165,15 @@ fn a_paused_node_answers_once_it_goes_on() {
     assert_eq!(read(&mut world, 11, 1).client, 11);
     let until = world.now() + Duration::from_millis(100);
     assert_eq!(world.run_until(until), None);
+
     world.inject(&Fault::Resume(vec![0, 1]));
     assert_eq!(next(&mut world).client, 10);
+
     world.inject(&Fault::Pause(vec![1]));
     let pids = world.process_ids();
     assert_eq!(world.finish(), []);
     assert!(
-        pids.into_iter().flatten().all(|pid| !lives(pid)),
+        pids.into_iter().flatten().all(|pid| !is_running(pid)),
         "paused nodes are ended too"
     );
 }
@@ -169,7 +181,7 @@ fn a_paused_node_answers_once_it_goes_on() {
 #[test]
 #[ignore = "needs python3"]
 fn half_a_line_of_a_node_that_was_killed_is_nobodys_mistake_but_one_of_a_node_that_ended_is() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let script = r#"
 def handle(message):
     serve(message)
@@ -178,16 +190,18 @@ def handle(message):
     if me == "n1":
         sys.exit(0)
 main(handle)"#;
-    let mut world = folder.start(script, 2);
+    let mut world = dir.start(script, 2);
     read(&mut world, 10, 0);
     read(&mut world, 11, 1);
     while world.process_ids()[1].is_some() {
         let until = world.now() + Duration::from_millis(20);
         world.run_until(until);
     }
+
     world.inject(&Fault::Kill(vec![0]));
     let until = world.now() + Duration::from_millis(100);
     world.run_until(until);
+
     let kinds: Vec<_> = world
         .finish()
         .iter()
@@ -203,7 +217,7 @@ main(handle)"#;
 }
 
 #[cfg(target_os = "linux")]
-fn settle(done: impl Fn() -> bool) {
+fn wait_until(done: impl Fn() -> bool) {
     while !done() {
         std::thread::yield_now();
     }
@@ -214,17 +228,18 @@ fn settle(done: impl Fn() -> bool) {
 #[test]
 #[ignore = "needs python3"]
 fn faults_reach_a_program_behind_a_shell_wrapper() {
-    let folder = Folder::new();
-    let mut config = folder.config(
+    let dir = TempDir::new();
+    let mut config = dir.config(
         "print(os.getpid(), file=sys.stderr, flush=True)\nmain(serve)",
         1,
     );
-    let wrapper = format!("#!/bin/sh\n{}/node\necho never\n", folder.0.display());
-    config.launch = Launch::new(&folder.file("wrapper", &wrapper, 0o755), Vec::new()).unwrap();
+    let wrapper = format!("#!/bin/sh\n{}/node\necho never\n", dir.0.display());
+    config.launch = Launch::new(&dir.file("wrapper", &wrapper, 0o755), Vec::new()).unwrap();
     let mut world = ProcessWorld::start(config).unwrap();
+
     let node_of_start = |start: usize| -> u32 {
-        let log = || fs::read_to_string(folder.0.join("n0.log")).unwrap();
-        settle(|| log().matches('\n').count() == start);
+        let log = || fs::read_to_string(dir.0.join("n0.log")).unwrap();
+        wait_until(|| log().matches('\n').count() == start);
         log().lines().last().unwrap().parse().unwrap()
     };
     let node = node_of_start(1);
@@ -234,15 +249,19 @@ fn faults_reach_a_program_behind_a_shell_wrapper() {
             .unwrap()
             .contains(") T ")
     };
+
     world.inject(&Fault::Pause(vec![0]));
-    settle(is_stopped);
+    wait_until(is_stopped);
     world.inject(&Fault::Resume(vec![0]));
     assert_eq!(read(&mut world, 10, 0).reply, Ok(Reply::Counter(0)));
+
     world.inject(&Fault::Kill(vec![0]));
-    settle(|| !lives(node));
+    wait_until(|| !is_running(node));
+
     world.inject(&Fault::Restart(vec![0]));
     assert_eq!(read(&mut world, 11, 0).reply, Ok(Reply::Counter(0)));
     let node = node_of_start(2);
+
     assert_eq!(world.finish(), []);
-    settle(|| !lives(node));
+    wait_until(|| !is_running(node));
 }

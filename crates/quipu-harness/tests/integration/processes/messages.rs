@@ -10,13 +10,13 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Value};
 use quipu_sim::{Fault, Partition};
 
-use super::{Folder, next, only, read};
+use super::{TempDir, next, only, read};
 
 #[test]
 #[ignore = "needs python3"]
 fn a_node_in_another_language_answers_and_makes_no_mistakes() {
-    let folder = Folder::new();
-    let mut world = folder.start("main(serve)", 3);
+    let dir = TempDir::new();
+    let mut world = dir.start("main(serve)", 3);
     for node in 0..3 {
         world.request(
             10 + u32::from(node),
@@ -34,6 +34,7 @@ fn a_node_in_another_language_answers_and_makes_no_mistakes() {
         assert_eq!(next(&mut world), expected);
     }
     assert_eq!(read(&mut world, 20, 1).reply, Ok(Reply::Counter(5)));
+
     let stats = world.network_stats();
     assert_eq!(
         (
@@ -49,8 +50,8 @@ fn a_node_in_another_language_answers_and_makes_no_mistakes() {
 #[test]
 #[ignore = "needs python3"]
 fn a_second_answer_and_one_to_an_earlier_request_are_passed_over() {
-    let folder = Folder::new();
-    let mut world = folder.start(
+    let dir = TempDir::new();
+    let mut world = dir.start(
         r#"
 def handle(message):
     send(message["src"], {"type": "read_ok", "value": 7, "in_reply_to": 0})
@@ -70,7 +71,7 @@ main(handle)"#,
 #[test]
 #[ignore = "needs python3"]
 fn a_message_is_from_whoever_wrote_it_whatever_name_it_bears() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let script = r#"
 def handle(message):
     if me == "n0":
@@ -78,13 +79,14 @@ def handle(message):
     else:
         serve(message)
 main(handle)"#;
-    let mut world = folder.start(script, 2);
+    let mut world = dir.start(script, 2);
     assert_eq!(read(&mut world, 10, 0).reply, Ok(Reply::Counter(0)));
     assert_eq!(
         world.network_stats().servers.send_count,
         1,
         "it counts as a message between nodes"
     );
+
     world.inject(&Fault::Partition(Partition::isolating(&[1], 2)));
     world.request(11, 0, 1, &Request::Read, ReplyShape::ReadCounter);
     while world.network_stats().servers.send_count < 2 {
@@ -97,6 +99,7 @@ main(handle)"#;
         None,
         "the partition stands between n0 and n1"
     );
+
     let mistakes = world.finish();
     assert_eq!(
         (only(&mistakes).kind, only(&mistakes).count),
@@ -112,8 +115,8 @@ main(handle)"#;
 #[test]
 #[ignore = "needs python3"]
 fn replies_that_come_together_are_handed_out_without_waiting_for_anything_else() {
-    let folder = Folder::new();
-    let mut world = folder.start(
+    let dir = TempDir::new();
+    let mut world = dir.start(
         r#"
 held = []
 def handle(message):
@@ -125,9 +128,11 @@ def handle(message):
 main(handle)"#,
         1,
     );
+
     for client in 10..15 {
         world.request(client, 0, 1, &Request::Add(1), ReplyShape::Add);
     }
+
     let began = world.now();
     let clients: Vec<u32> = (0..5).map(|_| next(&mut world).client).collect();
     assert_eq!(clients, [10, 11, 12, 13, 14]);
@@ -154,10 +159,10 @@ main(handle)"#;
 #[test]
 #[ignore = "needs python3"]
 fn services_answer_through_the_network_and_what_they_do_not_know_is_named() {
-    let folder = Folder::new();
-    let mut world = folder.start(STORE, 1);
-    let exchange = |world: &mut ProcessWorld, msg_id: i64, question: &str| {
-        let payload: Value = serde_json::from_str(question).unwrap();
+    let dir = TempDir::new();
+    let mut world = dir.start(STORE, 1);
+    let exchange = |world: &mut ProcessWorld, msg_id: i64, request: &str| {
+        let payload: Value = serde_json::from_str(request).unwrap();
         world.request(9, 0, msg_id, &Request::Echo(payload), ReplyShape::Echo);
     };
     let cases = [
@@ -181,17 +186,20 @@ fn services_answer_through_the_network_and_what_they_do_not_know_is_named() {
             r#""value":0.30000000000000004}"#,
         ),
     ];
-    for (msg_id, (question, expected)) in (1..).zip(cases) {
-        exchange(&mut world, msg_id, question);
+
+    for (msg_id, (request, expected)) in (1..).zip(cases) {
+        exchange(&mut world, msg_id, request);
         let Ok(Reply::Echo(answer)) = next(&mut world).reply else {
-            panic!("no answer to {question}")
+            panic!("no answer to {request}")
         };
         let answer = serde_json::to_string(&answer).unwrap();
-        assert!(answer.contains(expected), "{question}: {answer}");
+        assert!(answer.contains(expected), "{request}: {answer}");
     }
+
     exchange(&mut world, 20, r#"["lin-kv",{"type":"delete","key":[1]}]"#);
     exchange(&mut world, 21, r#"["lin-tso",{"type":"ts"}]"#);
     assert_eq!(next(&mut world).msg_id, 21);
+
     let mistakes = world.finish();
     assert_eq!(only(&mistakes).kind, MistakeKind::UnknownServiceRequest);
     assert!(only(&mistakes).examples[0].starts_with("lin-kv never answers such a request: {"));
@@ -201,7 +209,7 @@ fn services_answer_through_the_network_and_what_they_do_not_know_is_named() {
 #[test]
 #[ignore = "needs python3"]
 fn a_bit_mask_of_any_length_comes_back_from_the_store_as_it_was() {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let script = r#"
 mask, client = 1, None
 def handle(message):
@@ -218,7 +226,7 @@ def handle(message):
     elif body["type"] == "read_ok" and body["value"] == mask | 1:
         reply(client, {"type": "add_ok"})
 main(handle)"#;
-    let mut world = folder.start(script, 1);
+    let mut world = dir.start(script, 1);
     for client in 10..13 {
         world.request(client, 0, 1, &Request::Add(1), ReplyShape::Add);
         assert_eq!(next(&mut world).reply, Ok(Reply::AddOk));
@@ -229,8 +237,8 @@ main(handle)"#;
 #[test]
 #[ignore = "needs python3"]
 fn a_node_that_floods_its_stdout_does_not_stop_the_others() {
-    let folder = Folder::new();
-    let mut world = folder.start(
+    let dir = TempDir::new();
+    let mut world = dir.start(
         r#"
 def handle(message):
     while me == "n0":
@@ -240,17 +248,20 @@ def handle(message):
 main(handle)"#,
         2,
     );
+
     world.request(10, 0, 1, &Request::Read, ReplyShape::ReadCounter);
-    while !fs::read_to_string(folder.0.join("n0.log"))
+    while !fs::read_to_string(dir.0.join("n0.log"))
         .unwrap()
         .contains("flooding")
     {
         let until = world.now() + Duration::from_millis(10);
         assert_eq!(world.run_until(until), None);
     }
+
     for client in 11..31 {
         assert_eq!(read(&mut world, client, 1).client, client);
     }
+
     let mistakes = world.finish();
     assert_eq!(only(&mistakes).kind, MistakeKind::Garbage);
     assert_eq!(only(&mistakes).examples.len(), 5);

@@ -10,7 +10,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request};
 use quipu_sim::Fault;
 
-use super::{Folder, next, only, read};
+use super::{TempDir, next, only, read};
 
 /// Prints lines that are not valid messages before each answer.
 const BABBLER: &str = r#"
@@ -28,13 +28,14 @@ main(handle)"#;
 
 #[test]
 #[ignore = "needs python3"]
-fn what_is_no_message_is_named_with_its_line_and_the_node_is_heard_all_the_same() {
-    let folder = Folder::new();
-    let mut world = folder.start(BABBLER, 1);
+fn a_line_that_is_not_a_message_is_reported_and_later_messages_still_arrive() {
+    let dir = TempDir::new();
+    let mut world = dir.start(BABBLER, 1);
     for msg_id in 1..=2 {
         world.request(9, 0, msg_id, &Request::Add(1), ReplyShape::Add);
         assert_eq!(next(&mut world).reply, Ok(Reply::AddOk));
     }
+
     let mistakes = world.finish();
     let counts: Vec<_> = mistakes
         .iter()
@@ -46,6 +47,7 @@ fn what_is_no_message_is_named_with_its_line_and_the_node_is_heard_all_the_same(
         (MistakeKind::UnknownDestination, 2),
     ];
     assert_eq!(counts, expected);
+
     assert_eq!(
         mistakes[0].examples[0],
         "line 2 of its stdout: not JSON at column 1: expected value: Hello, world"
@@ -54,6 +56,7 @@ fn what_is_no_message_is_named_with_its_line_and_the_node_is_heard_all_the_same(
         mistakes[0].examples[1],
         "line 3 of its stdout: an empty line"
     );
+
     let malformed: Vec<&str> = mistakes[1].examples.iter().map(String::as_str).collect();
     assert!(
         malformed[0].starts_with("line 5 of its stdout: extra top-level key `time`"),
@@ -76,26 +79,28 @@ fn what_is_no_message_is_named_with_its_line_and_the_node_is_heard_all_the_same(
 
 #[test]
 #[ignore = "needs python3"]
-fn like_maelstrom_a_node_is_not_heard_after_its_first_line_that_is_no_message() {
-    let folder = Folder::new();
+fn like_maelstrom_a_node_is_ignored_after_its_first_line_that_is_not_a_message() {
+    let dir = TempDir::new();
     let config = ProcessConfig {
         like_maelstrom: true,
-        ..folder.config(BABBLER, 1)
+        ..dir.config(BABBLER, 1)
     };
     let mut world = ProcessWorld::start(config).unwrap();
     world.request(9, 0, 1, &Request::Add(1), ReplyShape::Add);
+
     let pause = |world: &mut ProcessWorld, millis: u64| {
         let until = world.now() + Duration::from_millis(millis);
         assert_eq!(world.run_until(until), None);
     };
     // The line on stderr shows that the answer has been sent.
-    while !fs::read_to_string(folder.0.join("n0.log"))
+    while !fs::read_to_string(dir.0.join("n0.log"))
         .unwrap()
         .contains("answered")
     {
         pause(&mut world, 10);
     }
     pause(&mut world, 100);
+
     let mistakes = world.finish();
     assert_eq!(
         (only(&mistakes).kind, only(&mistakes).count),
@@ -106,8 +111,8 @@ fn like_maelstrom_a_node_is_not_heard_after_its_first_line_that_is_no_message() 
 #[test]
 #[ignore = "needs python3"]
 fn an_answer_to_a_client_that_has_given_up_is_a_late_reply_that_says_to_what() {
-    let folder = Folder::new();
-    let mut world = folder.start(
+    let dir = TempDir::new();
+    let mut world = dir.start(
         r#"
 held = []
 def handle(message):
@@ -120,9 +125,11 @@ def handle(message):
 main(handle)"#,
         1,
     );
+
     world.request(9, 0, 4, &Request::Add(3), ReplyShape::Add);
     world.close_client(9);
     assert_eq!(read(&mut world, 10, 0).reply, Ok(Reply::Counter(3)));
+
     let mistakes = world.finish();
     assert_eq!(only(&mistakes).kind, MistakeKind::LateReply);
     let example = &only(&mistakes).examples[0];
@@ -139,8 +146,8 @@ main(handle)"#,
 #[test]
 #[ignore = "needs python3"]
 fn a_reply_to_an_earlier_request_is_a_mistake_only_if_the_right_one_never_comes() {
-    let folder = Folder::new();
-    let mut world = folder.start(
+    let dir = TempDir::new();
+    let mut world = dir.start(
         r#"
 def handle(message):
     if message["body"]["type"] == "add":
@@ -149,34 +156,38 @@ def handle(message):
 main(handle)"#,
         1,
     );
+
     for msg_id in 1..=2 {
         world.request(9, 0, msg_id, &Request::Add(3), ReplyShape::Add);
         assert_eq!(next(&mut world).reply, Ok(Reply::AddOk));
     }
+
     world.request(9, 0, 3, &Request::Read, ReplyShape::ReadCounter);
     // Messages from one node arrive in order, so the answer to the second client comes after the one to the first.
     world.request(10, 0, 1, &Request::Add(3), ReplyShape::Add);
     assert_eq!(next(&mut world).client, 10);
+
     world.close_client(9);
     let mistakes = world.finish();
-    let told = only(&mistakes).to_string();
+    let report = only(&mistakes).to_string();
     assert_eq!(
-        told,
+        report,
         "n0 sent again with in_reply_to 1 instead of 3 (asked by c9: `read`)"
     );
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn a_reply_of_the_wrong_form_reaches_the_client_as_such() {
-    let folder = Folder::new();
-    let mut world = folder.start(
+fn a_reply_of_the_wrong_shape_reaches_the_client_as_such() {
+    let dir = TempDir::new();
+    let mut world = dir.start(
         "main(lambda m: reply(m, {'type': 'read_ok', 'value': 1.0}))",
         1,
     );
     let text = read(&mut world, 9, 0).reply.unwrap_err().to_string();
     let expected = "`value` is not of the right type (integer): expected {type: \"read_ok\", value: integer}, got ";
     assert!(text.starts_with(expected), "{text}");
+
     let mistakes = world.finish();
     assert_eq!(only(&mistakes).kind, MistakeKind::MalformedReply);
     assert!(only(&mistakes).examples[0].starts_with("the answer to `read` of c9: `value` is not"));
@@ -185,14 +196,15 @@ fn a_reply_of_the_wrong_form_reaches_the_client_as_such() {
 /// The answer is late because the harness paused the node.
 #[test]
 #[ignore = "needs python3"]
-fn an_answer_that_is_late_because_its_node_was_paused_is_no_mistake() {
-    let folder = Folder::new();
-    let mut world = folder.start("main(serve)", 1);
+fn an_answer_that_is_late_because_its_node_was_paused_is_not_a_mistake() {
+    let dir = TempDir::new();
+    let mut world = dir.start("main(serve)", 1);
     world.inject(&Fault::Pause(vec![0]));
     world.request(9, 0, 1, &Request::Add(3), ReplyShape::Add);
     let until = world.now() + Duration::from_millis(20);
     assert_eq!(world.run_until(until), None);
     world.close_client(9);
+
     world.inject(&Fault::Resume(vec![0]));
     assert_eq!(read(&mut world, 10, 0).reply, Ok(Reply::Counter(3)));
     assert_eq!(world.finish(), []);
@@ -201,17 +213,18 @@ fn an_answer_that_is_late_because_its_node_was_paused_is_no_mistake() {
 #[test]
 #[ignore = "needs python3"]
 fn a_reply_with_half_a_character_reaches_the_client_as_one_that_cannot_be_read() {
-    let folder = Folder::new();
-    let mut world = folder.start(
+    let dir = TempDir::new();
+    let mut world = dir.start(
         r"main(lambda m: reply(m, {'type': 'echo_ok', 'echo': '\ud800'}))",
         1,
     );
     world.request(9, 0, 1, &Request::Echo("hi".into()), ReplyShape::Echo);
-    let problem = next(&mut world).reply.unwrap_err().to_string();
+    let error = next(&mut world).reply.unwrap_err().to_string();
     assert!(
-        problem.contains("(half a character: a surrogate without its pair): {"),
-        "{problem}"
+        error.contains("(half a character: a surrogate without its pair): {"),
+        "{error}"
     );
+
     let mistakes = world.finish();
     assert_eq!(only(&mistakes).kind, MistakeKind::MalformedReply);
     assert!(

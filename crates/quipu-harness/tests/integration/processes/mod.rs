@@ -2,11 +2,11 @@
 //!
 //! No test relies on sleeping. Every step waits for a message or for the end of something.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod beginners;
+mod directories;
 mod faults;
-mod folders;
 mod messages;
 mod mistakes;
 mod start;
@@ -55,10 +55,10 @@ def main(handle, on_init=lambda message: reply(message, {"type": "init_ok"})):
             handle(message)
 "#;
 
-/// A folder for one test, removed at the end.
-struct Folder(PathBuf);
+/// A temporary directory for one test, removed at the end.
+struct TempDir(PathBuf);
 
-impl Folder {
+impl TempDir {
     fn new() -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
@@ -101,7 +101,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
@@ -125,6 +125,6 @@ fn only(mistakes: &[Mistake]) -> &Mistake {
 
 /// True if the process is running. A zombie does not count as running.
 #[cfg(target_os = "linux")]
-fn lives(pid: u32) -> bool {
+fn is_running(pid: u32) -> bool {
     fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }

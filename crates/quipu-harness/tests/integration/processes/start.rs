@@ -8,20 +8,20 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Value};
 
 #[cfg(target_os = "linux")]
-use super::lives;
-use super::{Folder, next, only};
+use super::is_running;
+use super::{TempDir, next, only};
 
 #[test]
-fn a_program_that_cannot_be_started_is_told_in_one_line_before_anything_runs() {
-    let folder = Folder::new();
-    let plain = folder.file("plain", "hello", 0o644);
+fn a_program_that_cannot_be_started_is_reported_in_one_line_before_anything_runs() {
+    let dir = TempDir::new();
+    let plain = dir.file("plain", "hello", 0o644);
     let cases = [
-        (folder.0.join("none"), "there is no file `"),
+        (dir.0.join("none"), "there is no file `"),
         (
             PathBuf::from("no-such-program"),
             "program `no-such-program` was not found in this directory or on the PATH",
         ),
-        (folder.0.clone(), "is a directory, not a program"),
+        (dir.0.clone(), "is a directory, not a program"),
         (plain, "is not executable (try: chmod +x "),
     ];
     for (program, expected) in cases {
@@ -32,8 +32,9 @@ fn a_program_that_cannot_be_started_is_told_in_one_line_before_anything_runs() {
             "{text}"
         );
     }
-    let orphan = folder.file("orphan", "#!/no/such/interpreter\n", 0o755);
-    let mut config = folder.config("", 1);
+
+    let orphan = dir.file("orphan", "#!/no/such/interpreter\n", 0o755);
+    let mut config = dir.config("", 1);
     config.launch = Launch::new(&orphan, Vec::new()).unwrap();
     let error = ProcessWorld::start(config).unwrap_err();
     assert!(error.is_usage());
@@ -48,14 +49,15 @@ fn a_program_that_cannot_be_started_is_told_in_one_line_before_anything_runs() {
 #[test]
 #[ignore = "needs python3"]
 fn an_interpreter_is_found_on_the_path_and_arguments_are_passed_on() {
-    let folder = Folder::new();
-    let mut config = folder.config(
+    let dir = TempDir::new();
+    let mut config = dir.config(
         "main(lambda m: reply(m, {'type': 'echo_ok', 'echo': sys.argv[1:]}))",
         1,
     );
-    let program = folder.0.join("node").to_string_lossy().into_owned();
+    let program = dir.0.join("node").to_string_lossy().into_owned();
     let arguments = vec![program, "--a".into(), "b c".into()];
     config.launch = Launch::new(Path::new("python3"), arguments).unwrap();
+
     let mut world = ProcessWorld::start(config).unwrap();
     world.request(9, 0, 1, &Request::Echo(Value::Null), ReplyShape::Echo);
     let expected = Value::List(["--a", "b c"].map(Value::from).into());
@@ -66,11 +68,12 @@ fn an_interpreter_is_found_on_the_path_and_arguments_are_passed_on() {
 #[test]
 #[ignore = "needs python3"]
 fn text_on_stdout_before_init_ok_ends_the_set_up_at_once() {
-    let folder = Folder::new();
-    let config = folder.config(
+    let dir = TempDir::new();
+    let config = dir.config(
         "main(serve, lambda m: (say('Starting...'), me == 'n1' or reply(m, {'type': 'init_ok'})))",
         2,
     );
+
     let error = ProcessWorld::start(config).unwrap_err();
     assert!(!error.is_usage());
     let text = error.to_string();
@@ -85,8 +88,8 @@ fn text_on_stdout_before_init_ok_ends_the_set_up_at_once() {
 #[test]
 #[ignore = "needs python3"]
 fn a_node_that_answers_init_otherwise_ends_the_set_up() {
-    let folder = Folder::new();
-    let config = folder.config("main(serve, lambda m: reply(m, {'type': 'ok'}))", 1);
+    let dir = TempDir::new();
+    let config = dir.config("main(serve, lambda m: reply(m, {'type': 'ok'}))", 1);
     let error = ProcessWorld::start(config).unwrap_err();
     let text = error.to_string();
     assert!(
@@ -99,12 +102,13 @@ fn a_node_that_answers_init_otherwise_ends_the_set_up() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_node_that_ends_before_init_ok_is_told_with_status_and_last_words() {
-    let folder = Folder::new();
-    let config = folder.config(
+fn a_node_that_ends_before_init_ok_is_reported_with_its_status_and_last_output() {
+    let dir = TempDir::new();
+    let config = dir.config(
         "sys.stderr.write('cannot find my config\\n'); sys.exit(3)",
         1,
     );
+
     let error = ProcessWorld::start(config).unwrap_err();
     let StartError::NoInitOk { mistakes, .. } = &error else {
         panic!("{error}")
@@ -121,9 +125,9 @@ fn a_node_that_ends_before_init_ok_is_told_with_status_and_last_words() {
 #[test]
 #[ignore = "needs python3"]
 fn a_world_that_is_dropped_leaves_no_process_behind() {
-    let folder = Folder::new();
-    let world = folder.start("main(serve)", 2);
+    let dir = TempDir::new();
+    let world = dir.start("main(serve)", 2);
     let pids = world.process_ids();
     drop(world);
-    assert!(pids.into_iter().flatten().all(|pid| !lives(pid)));
+    assert!(pids.into_iter().flatten().all(|pid| !is_running(pid)));
 }

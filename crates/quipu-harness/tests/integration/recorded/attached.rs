@@ -1,4 +1,4 @@
-//! Histories in the forms in which people save and attach them.
+//! Histories in the encodings in which people save and attach them.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -16,12 +16,12 @@ use quipu_harness::text_file;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-use crate::recorded::place;
+use crate::recorded::fixture;
 
-/// A temporary folder, which is removed at the end.
-struct Folder(PathBuf);
+/// A temporary directory, which is removed at the end.
+struct TempDir(PathBuf);
 
-impl Folder {
+impl TempDir {
     fn new(name: &str) -> Self {
         let path =
             std::env::temp_dir().join(format!("quipu-attached-{name}-{}", std::process::id()));
@@ -48,13 +48,13 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-fn judged(path: &Path) -> (Recorded, Validity) {
+fn load_and_check(path: &Path) -> (Recorded, Validity) {
     let recorded =
         Recorded::load(path, &Given::default()).unwrap_or_else(|error| panic!("{error}"));
     let verdict = recorded.judge().verdict;
@@ -62,13 +62,13 @@ fn judged(path: &Path) -> (Recorded, Validity) {
 }
 
 /// The error of reading a history, without the name of its file.
-fn problem(path: &Path) -> String {
+fn load_error(path: &Path) -> String {
     let error = Recorded::load(path, &Given::default())
         .unwrap_err()
         .to_string();
     error
         .split_once(&format!("{}: ", path.display()))
-        .map_or(error.clone(), |(_, problem)| problem.into())
+        .map_or(error.clone(), |(_, message)| message.into())
 }
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
@@ -89,7 +89,7 @@ fn tar(files: &[(&str, &str)]) -> Vec<u8> {
 }
 
 fn samples() -> impl Iterator<Item = (String, String)> {
-    fs::read_dir(place("samples")).unwrap().map(|entry| {
+    fs::read_dir(fixture("samples")).unwrap().map(|entry| {
         let path = entry.unwrap().path();
         (
             path.file_stem().unwrap().to_str().unwrap().to_owned(),
@@ -117,6 +117,7 @@ fn printed(events: &str) -> String {
                 .unwrap()
                 .to_owned()
         };
+
         let rest = after(line, ":value ").unwrap_or_else(|| "nil}".into());
         let value = [
             ", :error",
@@ -132,6 +133,7 @@ fn printed(events: &str) -> String {
         } else {
             value
         };
+
         let error =
             after(line, ":error ").map(|error| format!("\t{}", error.trim_end_matches('}')));
         let error = error.unwrap_or_default();
@@ -142,17 +144,18 @@ fn printed(events: &str) -> String {
 }
 
 #[test]
-fn the_verdict_does_not_depend_on_the_form() {
-    let folder = Folder::new("forms");
+fn the_verdict_does_not_depend_on_the_encoding() {
+    let dir = TempDir::new("forms");
     for (name, text) in samples() {
         let expected = if name.ends_with("-valid") {
             Validity::Valid
         } else {
             Validity::Invalid
         };
+
         let units: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let lines = text.replace('\n', "\r\n");
-        let forms: [(&str, Vec<u8>); 11] = [
+        let encodings: [(&str, Vec<u8>); 11] = [
             ("no-extension", text.clone().into()),
             ("mark.edn", [b"\xef\xbb\xbf", text.as_bytes()].concat()),
             ("utf-16.edn", [b"\xff\xfe", units.as_slice()].concat()),
@@ -171,21 +174,23 @@ fn the_verdict_does_not_depend_on_the_form() {
             ("history.txt", printed(&text).into()),
             ("copied.txt", printed(&text).replace('\t', "  ").into()),
         ];
-        for (form, bytes) in forms {
-            let file = folder.write(&format!("{name}/{form}"), bytes);
-            assert_eq!(judged(&file).1, expected, "{name}: {form}");
+
+        for (encoding, bytes) in encodings {
+            let file = dir.write(&format!("{name}/{encoding}"), bytes);
+            assert_eq!(load_and_check(&file).1, expected, "{name}: {encoding}");
         }
-        let file = folder.zip(
+
+        let file = dir.zip(
             "whole.zip",
             &[("run/history.edn", &text), ("run/results.edn", "{}")],
         );
-        assert_eq!(judged(&file).1, expected, "{name} in a zip");
+        assert_eq!(load_and_check(&file).1, expected, "{name} in a zip");
     }
 }
 
 #[test]
 fn a_log_shows_its_operations() {
-    let folder = Folder::new("log");
+    let dir = TempDir::new("log");
     let log = |end: &str| {
         format!(
             "2026-01-02 03:04:05,100{{GMT}}\tINFO\t[jepsen test runner] jepsen.core: Running test:\n{{:args []}}\n\
@@ -195,26 +200,29 @@ fn a_log_shows_its_operations() {
              2026-01-02 03:04:05,100{{GMT}}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:ok\t:read\t0\n{end}"
         )
     };
-    let whole = folder.write(
+
+    let whole = dir.write(
         "whole.log",
         log("... [jepsen test runner] jepsen.core: Run complete, writing\n"),
     );
-    assert_eq!(judged(&whole).1, Validity::Invalid);
+    assert_eq!(load_and_check(&whole).1, Validity::Invalid);
+
     // Without the end of the run, nobody knows whether this was the last read.
     assert_eq!(
-        judged(&folder.write("begun.log", log(""))).1,
+        load_and_check(&dir.write("begun.log", log(""))).1,
         Validity::Unknown
     );
 }
 
 #[test]
 fn a_history_without_times_has_no_latencies() {
-    let folder = Folder::new("untimed");
-    let file = folder.write(
+    let dir = TempDir::new("untimed");
+    let file = dir.write(
         "history.txt",
         "0\t:invoke\t:echo\t\"a\"\n0\t:ok\t:echo\t\"a\"\n",
     );
-    let Recorded { options, run, .. } = &judged(&file).0;
+
+    let Recorded { options, run, .. } = &load_and_check(&file).0;
     let checked = judge(options, run);
     let summary = summary::lines(options, run, &checked);
     let latencies: Vec<_> = summary
@@ -225,7 +233,9 @@ fn a_history_without_times_has_no_latencies() {
         latencies,
         ["latency      unknown, because the history has no times"]
     );
+
     assert!(results::to_json(options, "", run, &checked)["latency-ms"].is_null());
+
     let labels = RunLabels {
         node: "",
         command: "",
@@ -243,82 +253,97 @@ fn a_history_without_times_has_no_latencies() {
 
 #[test]
 fn a_last_event_without_its_end_is_left_out() {
-    let folder = Folder::new("cut");
+    let dir = TempDir::new("cut");
     let events = "{:type :invoke, :process 0, :f :generate, :time 1}\n\
                   {:type :ok, :process 0, :f :generate, :value \"é7\", :time 2}\n";
     let more = "{:type :invoke, :process 0, :f :generate, :value \"é\", :time 3}";
     for end in 1..more.len() {
-        let file = folder.write(
+        let file = dir.write(
             "history.edn",
             [events.as_bytes(), &more.as_bytes()[..end]].concat(),
         );
-        let (recorded, verdict) = judged(&file);
+        let (recorded, verdict) = load_and_check(&file);
         assert_eq!(
             (recorded.cut_off, verdict),
             (Some(3), Validity::Valid),
             "after {end} bytes"
         );
     }
+
     let units: Vec<u8> = format!("{events}{{:note \"😀")
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
     for missing in 0..6 {
-        let file = folder.write(
+        let file = dir.write(
             "utf-16.edn",
             [b"\xff\xfe", &units[..units.len() - missing]].concat(),
         );
-        assert_eq!(judged(&file).0.cut_off, Some(3), "without {missing} bytes");
+        assert_eq!(
+            load_and_check(&file).0.cut_off,
+            Some(3),
+            "without {missing} bytes"
+        );
     }
-    let listed = folder.write("list.edn", format!("[{events}{{:type"));
-    assert_eq!(judged(&listed).0.cut_off, Some(3));
+
+    let listed = dir.write("list.edn", format!("[{events}{{:type"));
+    assert_eq!(load_and_check(&listed).0.cut_off, Some(3));
+
     let json = "{\"type\":\"invoke\",\"process\":0,\"f\":\"generate\"}\n{\"type\":\"o";
     assert_eq!(
-        judged(&folder.write("history.jsonl", json)).0.cut_off,
+        load_and_check(&dir.write("history.jsonl", json)).0.cut_off,
         Some(2)
     );
+
     let text = "0\t:invoke\t:generate\tnil\n0\t:ok\t:gen";
     assert_eq!(
-        judged(&folder.write("history.txt", text)).0.cut_off,
+        load_and_check(&dir.write("history.txt", text)).0.cut_off,
         Some(2)
     );
+
     // An operation whose answer was cut off shows nothing about the node.
     let text = "0\t:invoke\t:echo\t\"a\"\n0\t:ok\t:echo\t\"a";
-    assert_eq!(judged(&folder.write("echo.txt", text)).1, Validity::Unknown);
+    assert_eq!(
+        load_and_check(&dir.write("echo.txt", text)).1,
+        Validity::Unknown
+    );
+
     let packed = gzip(events.repeat(1000).as_bytes());
-    let file = folder.write("history.edn.gz", &packed[..packed.len() - 20]);
-    assert!(judged(&file).0.cut_off.is_some());
+    let file = dir.write("history.edn.gz", &packed[..packed.len() - 20]);
+    assert!(load_and_check(&file).0.cut_off.is_some());
 
     // In the middle, the missing end would hide all later events.
-    let file = folder.write("middle.edn", format!("{events}{{:type :invoke\n{events}"));
-    assert_eq!(problem(&file), "line 3: this event has no end");
+    let file = dir.write("middle.edn", format!("{events}{{:type :invoke\n{events}"));
+    assert_eq!(load_error(&file), "line 3: this event has no end");
 }
 
 #[test]
 fn json_may_have_any_layout() {
-    let folder = Folder::new("layout");
+    let dir = TempDir::new("layout");
     let event = |kind: &str| {
         format!(
             "{{\n  \"type\": \"{kind}\",\n  \"process\": 0,\n  \"f\": \"generate\",\n  \"value\": 7\n}}"
         )
     };
+
     let [invoke, ok] = ["invoke", "ok"].map(event);
     let invoke = invoke.replace('7', "null");
     for text in [format!("{invoke}\n{ok}\n"), format!("[{invoke},\n{ok}]")] {
         assert_eq!(
-            judged(&folder.write("history.json", text)).1,
+            load_and_check(&dir.write("history.json", text)).1,
             Validity::Valid
         );
     }
+
     assert!(
-        problem(&folder.write("history.json", format!("{invoke}\n{{7}}")))
+        load_error(&dir.write("history.json", format!("{invoke}\n{{7}}")))
             .starts_with("line 7, column 2: ")
     );
 }
 
 #[test]
 fn jepsens_history_of_one_key_is_one_of_registers() {
-    let folder = Folder::new("key");
+    let dir = TempDir::new("key");
     let event = |kind: &str, f: &str, value: &str| {
         format!("{{:type :{kind}, :process 0, :f :{f}, :value {value}}}\n")
     };
@@ -327,11 +352,13 @@ fn jepsens_history_of_one_key_is_one_of_registers() {
         event("invoke", "cas", "[3 4]") + &event("ok", "cas", "[3 4]"),
         event("invoke", "read", "nil"),
     ];
+
     let file = "lin-kv/20260102T030405.000Z/independent/12/history.edn";
-    let right = folder.write(file, text.concat() + &event("ok", "read", "4"));
-    assert_eq!(judged(&right).1, Validity::Valid);
-    let wrong = folder.write(file, text.concat() + &event("ok", "read", "3"));
-    let (recorded, verdict) = judged(&wrong);
+    let right = dir.write(file, text.concat() + &event("ok", "read", "4"));
+    assert_eq!(load_and_check(&right).1, Validity::Valid);
+
+    let wrong = dir.write(file, text.concat() + &event("ok", "read", "3"));
+    let (recorded, verdict) = load_and_check(&wrong);
     assert_eq!(verdict, Validity::Invalid);
     assert!(
         recorded
@@ -342,30 +369,32 @@ fn jepsens_history_of_one_key_is_one_of_registers() {
             .unwrap()
             .starts_with("key 12: ")
     );
-    // Without its folder, the content tells the workload.
-    let alone = folder.write(
+
+    // Without its directory, the workload is inferred from the content.
+    let alone = dir.write(
         "alone.edn",
         text[0].clone() + &text[2] + &event("ok", "read", "7"),
     );
-    assert_eq!(judged(&alone).1, Validity::Invalid);
+    assert_eq!(load_and_check(&alone).1, Validity::Invalid);
 }
 
 #[test]
 fn symbolic_numbers_are_read() {
-    let folder = Folder::new("symbolic");
+    let dir = TempDir::new("symbolic");
     let text = "{:type :invoke, :process 0, :f :generate, :ratio ##NaN}\n\
                 {:type :ok, :process 0, :f :generate, :value ##-Inf, :note \"##\"}\n";
-    let (recorded, verdict) = judged(&folder.write("history.edn", text));
+    let (recorded, verdict) = load_and_check(&dir.write("history.edn", text));
     assert_eq!(verdict, Validity::Valid);
     assert_eq!(recorded.run.history[0].outcome.to_string(), "-inf");
+
     let text = "0\t:invoke\t:generate\tnil\n0\t:ok\t:generate\t##-Inf\n";
-    let (recorded, _) = judged(&folder.write("history.txt", text));
+    let (recorded, _) = load_and_check(&dir.write("history.txt", text));
     assert_eq!(recorded.run.history[0].outcome.to_string(), "-inf");
 }
 
 #[test]
 fn several_histories_are_listed_and_one_can_be_named() {
-    let folder = Folder::new("several");
+    let dir = TempDir::new("several");
     let samples: Vec<_> = samples()
         .filter(|(name, _)| name.starts_with("g-set"))
         .collect();
@@ -380,57 +409,65 @@ fn several_histories_are_listed_and_one_can_be_named() {
             .unwrap();
         (file, text.1.as_str())
     });
-    let zip = folder.zip("runs.zip", &files);
-    let tar = folder.write("runs.tar.gz", gzip(&tar(&files)));
+
+    let zip = dir.zip("runs.zip", &files);
+    let tar = dir.write("runs.tar.gz", gzip(&tar(&files)));
     for archive in [&zip, &tar] {
         let expected = format!(
             "it contains 2 histories: bad/history.edn, good/history.edn; name one, for example {}/bad/history.edn",
             archive.display()
         );
-        assert_eq!(problem(archive), expected);
-        assert_eq!(judged(&archive.join("good/history.edn")).1, Validity::Valid);
-        assert_eq!(judged(&archive.join("bad")).1, Validity::Invalid);
+        assert_eq!(load_error(archive), expected);
         assert_eq!(
-            problem(&archive.join("none.edn")),
+            load_and_check(&archive.join("good/history.edn")).1,
+            Validity::Valid
+        );
+        assert_eq!(load_and_check(&archive.join("bad")).1, Validity::Invalid);
+        assert_eq!(
+            load_error(&archive.join("none.edn")),
             "the archive has no such file"
         );
     }
-    let other = folder.zip("other.zip", &[("a.png", ""), ("b.png", "")]);
-    assert_eq!(problem(&other), "it contains no history");
+
+    let other = dir.zip("other.zip", &[("a.png", ""), ("b.png", "")]);
+    assert_eq!(load_error(&other), "it contains no history");
 }
 
 #[test]
 fn a_store_means_its_latest_run() {
-    let folder = Folder::new("store");
+    let dir = TempDir::new("store");
     let [old, new] = ["store/echo/1", "store/echo/2"];
     for (run, echo) in [(old, "b"), (new, "a")] {
         let text = format!(
             "{{:type :invoke, :process 0, :f :echo, :value \"a\"}}\n\
              {{:type :ok, :process 0, :f :echo, :value {{:type \"echo_ok\", :echo \"{echo}\"}}}}\n"
         );
-        folder.write(&format!("{run}/history.edn"), text);
+        dir.write(&format!("{run}/history.edn"), text);
     }
-    let store = folder.0.join("store");
+
+    let store = dir.0.join("store");
     assert!(
-        problem(&store)
+        load_error(&store)
             .starts_with("it contains 2 histories: echo/1/history.edn, echo/2/history.edn;")
     );
     #[cfg(unix)]
     {
         std::os::unix::fs::symlink("echo/2", store.join("latest")).unwrap();
         std::os::unix::fs::symlink("2", store.join("echo/latest")).unwrap();
-        assert_eq!(judged(&store).1, Validity::Valid);
-        assert_eq!(judged(&store.join("echo")).1, Validity::Valid);
+        assert_eq!(load_and_check(&store).1, Validity::Valid);
+        assert_eq!(load_and_check(&store.join("echo")).1, Validity::Valid);
     }
-    assert_eq!(judged(&store.join("echo/1")).1, Validity::Invalid);
-    fs::create_dir(folder.0.join("empty")).unwrap();
+
+    assert_eq!(load_and_check(&store.join("echo/1")).1, Validity::Invalid);
+
+    fs::create_dir(dir.0.join("empty")).unwrap();
     let expected = "the directory has none of history.jsonl, history.edn, history.txt";
-    assert_eq!(problem(&folder.0.join("empty")), expected);
+    assert_eq!(load_error(&dir.0.join("empty")), expected);
 }
 
 #[test]
 fn other_files_get_a_reason() {
-    let folder = Folder::new("other");
+    let dir = TempDir::new("other");
     for (bytes, expected) in [
         (
             &b"JEPSEN\0\0"[..],
@@ -451,25 +488,26 @@ fn other_files_get_a_reason() {
             "line 2 is not text: save the file as UTF-8",
         ),
     ] {
-        let problem = problem(&folder.write("file", bytes));
-        assert!(problem.starts_with(expected), "{problem}");
+        let error = load_error(&dir.write("file", bytes));
+        assert!(error.starts_with(expected), "{error}");
     }
 }
 
 /// Names of nodes, settings and saved runs are read like this.
 #[test]
-fn other_texts_take_the_same_forms() {
-    let folder = Folder::new("texts");
+fn other_texts_take_the_same_encodings() {
+    let dir = TempDir::new("texts");
     let text = "\u{feff}alpha\r\nbeta\n";
     for bytes in [text.into(), gzip(text.as_bytes()), tar(&[("nodes", text)])] {
         assert_eq!(
-            text_file::read(&folder.write("nodes", bytes)).unwrap(),
+            text_file::read(&dir.write("nodes", bytes)).unwrap(),
             "alpha\r\nbeta\n"
         );
     }
-    let fenced = folder.write("nodes.md", "The nodes:\n```\nalpha\n```\n");
+
+    let fenced = dir.write("nodes.md", "The nodes:\n```\nalpha\n```\n");
     assert_eq!(text_file::read(&fenced).unwrap(), "\n\nalpha\n\n");
-    let several = text_file::read(&folder.zip("nodes.zip", &[("a", ""), ("b", "")]));
+    let several = text_file::read(&dir.zip("nodes.zip", &[("a", ""), ("b", "")]));
     assert_eq!(
         several.unwrap_err().to_string(),
         "it holds 2 files: unpack it, and name one"

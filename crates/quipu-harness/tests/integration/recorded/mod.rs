@@ -1,6 +1,6 @@
-//! Judges histories in the form in which Maelstrom writes them.
+//! Checks histories in the format in which Maelstrom writes them.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod attached;
 
@@ -14,14 +14,14 @@ use quipu_harness::report::results;
 use quipu_harness::report::summary::lines;
 use quipu_harness::text_file::FileError;
 
-fn place(name: &str) -> PathBuf {
+fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/recorded")
         .join(name)
 }
 
-fn judged(name: &str, given: &Given) -> (Recorded, Checked) {
-    let recorded = Recorded::load(&place(name), given).unwrap();
+fn load_and_check(name: &str, given: &Given) -> (Recorded, Checked) {
+    let recorded = Recorded::load(&fixture(name), given).unwrap();
     let checked = recorded.judge();
     (recorded, checked)
 }
@@ -29,17 +29,19 @@ fn judged(name: &str, given: &Given) -> (Recorded, Checked) {
 /// The name of a sample is its workload and its verdict. The workload is guessed from the content.
 #[test]
 fn samples_of_every_workload_get_their_verdict() {
-    let mut samples: Vec<_> = fs::read_dir(place("samples"))
+    let mut samples: Vec<_> = fs::read_dir(fixture("samples"))
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();
     samples.sort();
     assert_eq!(samples.len(), 17);
+
     for sample in samples {
         let name = sample.file_stem().unwrap().to_str().unwrap();
         let (workload, verdict) = name.rsplit_once('-').unwrap();
         let recorded = Recorded::load(&sample, &Given::default()).unwrap();
         let checked = recorded.judge();
+
         assert_eq!(recorded.options.workload.to_string(), workload, "{name}");
         let expected = if verdict == "valid" {
             Validity::Valid
@@ -52,9 +54,9 @@ fn samples_of_every_workload_get_their_verdict() {
 }
 
 #[test]
-fn the_folder_and_its_log_tell_the_options() {
+fn the_options_are_read_from_the_directory_and_its_log() {
     let run = "store/txn-rw-register/20260102T030405.000Z";
-    let (recorded, checked) = judged(run, &Given::default());
+    let (recorded, checked) = load_and_check(run, &Given::default());
     let options = &recorded.options;
     assert_eq!(
         (options.workload, options.node_count, options.concurrency),
@@ -69,7 +71,7 @@ fn the_folder_and_its_log_tell_the_options() {
 
     // An old read breaks only the stronger model.
     let models = Some("strict-serializable".parse().unwrap());
-    let (_, checked) = judged(
+    let (_, checked) = load_and_check(
         run,
         &Given {
             consistency_models: models,
@@ -80,11 +82,12 @@ fn the_folder_and_its_log_tell_the_options() {
 }
 
 #[test]
-fn results_leave_out_what_the_files_do_not_tell() {
+fn results_leave_out_what_the_files_do_not_record() {
     let results = |name: &str| {
-        let (recorded, checked) = judged(name, &Given::default());
+        let (recorded, checked) = load_and_check(name, &Given::default());
         results::to_json(&recorded.options, "", &recorded.run, &checked)
     };
+
     let bare = results("samples/broadcast-valid.edn");
     let known: Vec<_> = bare["options"].as_object().unwrap().keys().collect();
     assert_eq!(known, ["concurrency", "strict", "workload"]);
@@ -104,29 +107,30 @@ fn results_leave_out_what_the_files_do_not_tell() {
 
 #[test]
 fn a_check_of_what_maelstrom_does_not_record_has_not_passed() {
-    let (recorded, checked) = judged("samples/kafka-valid.edn", &Given::default());
+    let (recorded, checked) = load_and_check("samples/kafka-valid.edn", &Given::default());
     let offsets = checked
         .reads
         .iter()
         .find(|check| check.name == "committed-offsets")
         .unwrap();
     assert_eq!((offsets.is_recorded, offsets.checked), (false, 0));
-    let told = lines(&recorded.options, &recorded.run, &checked);
+
+    let summary = lines(&recorded.options, &recorded.run, &checked);
     assert!(
-        told.contains(&"not recorded committed-offsets".into()),
-        "{told:?}"
+        summary.contains(&"not recorded committed-offsets".into()),
+        "{summary:?}"
     );
     assert!(
-        !told
+        !summary
             .iter()
             .any(|line| line.contains("passed") && line.contains("offsets")),
-        "{told:?}"
+        "{summary:?}"
     );
 }
 
 #[test]
 fn partitions_are_those_of_the_nemesis() {
-    let (recorded, _) = judged("samples/broadcast-valid.edn", &Given::default());
+    let (recorded, _) = load_and_check("samples/broadcast-valid.edn", &Given::default());
     let faults: Vec<_> = recorded
         .run
         .faults
@@ -147,7 +151,7 @@ type Changes<'a> = &'a [(&'a str, &'a str)];
 /// Polls of the valid sample are changed, so that each history has one anomaly, or several with the same cause.
 #[test]
 fn anomalies_of_logs_are_found() {
-    let valid = fs::read_to_string(place("samples/kafka-valid.edn")).unwrap();
+    let valid = fs::read_to_string(fixture("samples/kafka-valid.edn")).unwrap();
     let cases: [(Changes<'_>, &[&str]); 5] = [
         (
             &[("{\"0\" [[1 2]]}", "{}"), ("[0 1] [1 2]", "[0 1]")],
@@ -162,11 +166,13 @@ fn anomalies_of_logs_are_found() {
             &["nonmonotonic-poll"],
         ),
     ];
+
     for (changes, expected) in cases {
         let text = changes.iter().fold(valid.clone(), |text, (from, to)| {
             assert!(text.contains(from), "{from}");
             text.replace(from, to)
         });
+
         let checked = read("kafka.edn", &text).unwrap().judge();
         let problems = checked.workload().details["problems"].as_array().unwrap();
         let found: Vec<_> = problems
@@ -202,9 +208,9 @@ fn read_text(text: &str) -> Validity {
 
 /// Writes a history and reads it.
 fn read(name: &str, text: &str) -> Result<Recorded, FileError> {
-    let folder = std::env::temp_dir().join(format!("quipu-recorded-{}", std::process::id()));
-    fs::create_dir_all(&folder).unwrap();
-    let file = folder.join(name);
+    let dir = std::env::temp_dir().join(format!("quipu-recorded-{}", std::process::id()));
+    fs::create_dir_all(&dir).unwrap();
+    let file = dir.join(name);
     fs::write(&file, text).unwrap();
     let recorded = Recorded::load(&file, &Given::default());
     fs::remove_file(&file).unwrap();
@@ -220,12 +226,13 @@ fn error_of(name: &str, text: &str) -> String {
 /// Extreme numbers, times that run backwards, and values of the wrong type must not end in a panic.
 #[test]
 fn strange_histories_get_some_verdict() {
-    let folder = std::env::temp_dir().join(format!("quipu-strange-{}", std::process::id()));
-    fs::create_dir_all(&folder).unwrap();
-    let file = folder.join("history.edn");
-    let most = u64::MAX;
+    let dir = std::env::temp_dir().join(format!("quipu-strange-{}", std::process::id()));
+    fs::create_dir_all(&dir).unwrap();
+    let file = dir.join("history.edn");
+    let max = u64::MAX;
+
     let histories = [
-        format!("{{:type :invoke, :process 99999, :f :add, :value -9223372036854775808, :time {most}N}}"),
+        format!("{{:type :invoke, :process 99999, :f :add, :value -9223372036854775808, :time {max}N}}"),
         "{:type :invoke, :process 4294967295, :f :generate}".into(),
         "{:type :invoke, :process 3, :f :generate, :time 9} {:type :ok, :process 3, :f :generate, :time 1}\
          {:type :invoke, :process 3, :f :generate, :time 8} {:type :ok, :process 3, :f :generate, :time 0}"
@@ -242,6 +249,7 @@ fn strange_histories_get_some_verdict() {
          {:type :invoke, :process 1, :f :read} {:type :ok, :process 1, :f :read, :value #{nil {} \"a\"}, :final? true}"
             .into(),
     ];
+
     for text in histories {
         fs::write(&file, &text).unwrap();
         match Recorded::load(
@@ -255,7 +263,8 @@ fn strange_histories_get_some_verdict() {
             Err(error) => assert!(error.to_string().contains(": "), "{text}"),
         }
     }
-    fs::remove_dir_all(&folder).unwrap();
+
+    fs::remove_dir_all(&dir).unwrap();
 }
 
 #[test]
@@ -317,6 +326,7 @@ fn broken_histories_are_explained() {
             "line 2: `poll` cannot return null",
         ),
     ];
+
     for (index, (text, expected)) in cases.iter().enumerate() {
         assert_eq!(error_of(&format!("{index}.edn"), text), *expected);
     }

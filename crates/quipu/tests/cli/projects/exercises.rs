@@ -8,7 +8,7 @@ use quipu_lessons::grade::PROGRAM_RUNS;
 use quipu_lessons::task::{Exercise, Language};
 
 use super::quipu;
-use crate::Folder;
+use crate::TempDir;
 
 /// The evidence that a starter fails for the reason that its exercise teaches.
 enum Reason {
@@ -96,15 +96,16 @@ fn wrong_reads(verdict: &str) -> Option<(Vec<i64>, i64)> {
 
 /// Checks that the starter fails for its reason, and that the solution passes `seeds` runs.
 fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String> {
-    let folder = Folder::new();
+    let dir = TempDir::new();
     let created = quipu(
-        &folder,
+        &dir,
         &format!("new {} --lang {} p", exercise.id(), language.name()),
     );
     if created.code != Some(0) || !created.stdout.contains("\nMessages\n") {
         return Err(format!("no project: {created:?}"));
     }
-    let start = quipu(&folder, "check p --no-shrink");
+
+    let start = quipu(&dir, "check p --no-shrink");
     if start.code != Some(1) || !reason(exercise).is_in(&start.stdout) {
         return Err(format!(
             "the starter does not fail for its reason:\n{}{}",
@@ -120,9 +121,10 @@ fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String
         Exercise::Challenge(_) if exercise.id() == "4" => ("--json".to_owned(), "solved"),
         Exercise::Challenge(_) => return Ok(()),
     };
-    let solution = quipu(&folder, "check p --solution").stdout;
-    fs::write(folder.path("p").join(language.source_path()), solution).unwrap();
-    let solved = quipu(&folder, &format!("check p {flags}"));
+
+    let solution = quipu(&dir, "check p --solution").stdout;
+    fs::write(dir.path("p").join(language.source_path()), solution).unwrap();
+    let solved = quipu(&dir, &format!("check p {flags}"));
     // No compiler may warn about a solution.
     if solved.stdout.is_empty()
         || solved.json()["result"] != result
@@ -152,7 +154,8 @@ fn take_all(language: Language) {
         Err(_) => Exercise::all().collect(),
     };
 
-    let (mut failed, mut previous) = (Vec::new(), None);
+    let mut failed = Vec::new();
+    let mut previous = None;
     for exercise in chosen {
         if previous
             .replace(exercise)
@@ -161,31 +164,35 @@ fn take_all(language: Language) {
         {
             continue;
         }
+
         let outcome = take(exercise, language, seeds);
         println!(
             "{} in {language}: {}",
             exercise.label(),
             outcome.as_ref().err().map_or("ok", String::as_str)
         );
-        failed.extend(outcome.is_err().then(|| exercise.id()));
+        if outcome.is_err() {
+            failed.push(exercise.id());
+        }
     }
+
     assert!(failed.is_empty(), "in {language}: {failed:?}");
 }
 
 #[test]
 #[ignore = "run by the step runtimes"]
-fn a_rust_project_is_never_judged_by_the_binary_of_another() {
-    let folder = Folder::new();
-    quipu(&folder, "new lost-update --lang rust wrong");
-    quipu(&folder, "new lost-update --lang rust right");
+fn a_rust_project_is_never_checked_with_the_binary_of_another() {
+    let dir = TempDir::new();
+    quipu(&dir, "new lost-update --lang rust wrong");
+    quipu(&dir, "new lost-update --lang rust right");
     fs::write(
-        folder.path("right/src/main.rs"),
-        quipu(&folder, "check right --solution").stdout,
+        dir.path("right/src/main.rs"),
+        quipu(&dir, "check right --solution").stdout,
     )
     .unwrap();
 
     // Both sources are older than the first build.
-    let code = |name| quipu(&folder, &format!("check {name} --seeds 1 --no-shrink")).code;
+    let code = |name| quipu(&dir, &format!("check {name} --seeds 1 --no-shrink")).code;
     assert_eq!(
         ["right", "wrong", "right"].map(code),
         [Some(2), Some(1), Some(2)]

@@ -10,7 +10,7 @@ use crate::proxy::Proxy;
 fn far_apart() -> (Site, Site, Proxy) {
     let proxy = Proxy::start();
     let paris = Site::start("paris", &format!("--announce 127.0.0.1:{}", proxy.port));
-    proxy.lead_to(paris.port);
+    proxy.set_target(paris.port);
     // Paris must not reach tokyo past the proxy.
     let tokyo = Site::start(
         "tokyo",
@@ -46,9 +46,11 @@ fn jobs_in_transit_reach_their_clients_when_these_clients_site_stops() {
         ("RPUSH ready job job", ":2"),
     ]);
     producer.expect(&[("SADD set job", ":1")]);
+
     let mut workers = Vec::from(WAITS.map(|(line, _)| send(&tokyo, line)));
     let idle = send(&tokyo, "BLPOP later 0");
     until_waiting(&paris, 5);
+
     proxy.shape(250, None);
     let takes = [
         "LPOP ready",
@@ -58,6 +60,7 @@ fn jobs_in_transit_reach_their_clients_when_these_clients_site_stops() {
     workers.extend(takes.map(|line| send(&tokyo, line)));
     producer.until("EXISTS ready set", |reply| reply == ":0");
     producer.pipeline(&WAITS.map(|(_, line)| line.to_owned()));
+
     assert_eq!(tokyo.stop(), Some(0));
     for worker in workers {
         let reply = worker.rest();
@@ -80,6 +83,7 @@ fn a_job_for_a_client_that_has_gone_returns_to_the_home_before_its_site_stops() 
     paris
         .client()
         .expect(&[("RPUSH jobs a", ":1"), ("LLEN jobs", ":0")]);
+
     drop(worker);
     tokyo
         .client()
@@ -94,6 +98,7 @@ fn a_home_that_stops_sends_its_results_over_a_slow_link() {
     let [mut served, mut waiting] =
         ["BLPOP jobs 0", "BLPOP later 0"].map(|line| send(&tokyo, line));
     until_waiting(&paris, 2);
+
     proxy.shape(20, Some(2_000_000));
     let job = "x".repeat(1_500_000);
     let mut producer = paris.client();
@@ -105,6 +110,7 @@ fn a_home_that_stops_sends_its_results_over_a_slow_link() {
         .as_bytes(),
     );
     assert_eq!(producer.reply(), ":1");
+
     assert_eq!(paris.stop(), Some(0));
     assert!(served.reply().contains(&job));
     tokyo.client().expect(&[("RPUSH later a", ":1")]);
@@ -117,10 +123,12 @@ fn a_reply_that_is_computed_reaches_a_client_that_reads_late() {
     let mut paris = Site::start("paris", "");
     let mut client = paris.client();
     client.call(&format!("SETRANGE job {} x", SIZE - 1));
+
     let mut worker = send(&paris, "GETDEL job");
     client.until("EXISTS job", |reply| reply == ":0");
     let mut idle = paris.client();
     idle.call("PING");
+
     client.send(b"SHUTDOWN\r\n");
     assert_eq!((client.rest(), idle.rest()), Default::default());
     assert!(worker.reply().ends_with("x\""));
@@ -132,18 +140,22 @@ fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
     let (paris, mut tokyo, proxy) = far_apart();
     let _workers = ["BLPOP jobs 0", "BLPOP later 0"].map(|line| send(&tokyo, line));
     until_waiting(&paris, 2);
-    proxy.drop_answers();
+
+    proxy.drop_replies();
     let mut producer = paris.client();
     producer.expect(&[("RPUSH jobs a b", ":2"), ("LLEN jobs", ":1")]);
     proxy.cut();
     assert_eq!(tokyo.stop(), Some(0));
     tokyo.until_reported("the home has not answered 2 requests");
+
     // The requests also outlive a start without the home.
     tokyo.restart();
     assert_eq!(tokyo.stop(), Some(0));
+
     proxy.heal();
     tokyo.restart();
     producer.until("LRANGE jobs 0 -1", |jobs| jobs == "*[\"a\" \"b\"]");
+
     tokyo.kill();
     tokyo.restart();
     tokyo.client().until("LPOP none", |reply| reply == "$-1");
@@ -163,9 +175,11 @@ fn jobs_in_transit_reach_their_clients_when_their_range_moves_away() {
             &format!("--ranges 2 --hold {held} {}", Nats::option_at(port)),
         )
     };
+
     let paris = start("paris", "0,1", nats.port);
     let mut producer = paris.client();
     producer.until("RPUSH {foo}ready job", |reply| reply == ":1");
+
     let tokyo = start("tokyo", "0,1", proxy.port);
     let mut operator = tokyo.client();
     operator.until("CLUSTER NODES", |nodes| {
@@ -173,13 +187,16 @@ fn jobs_in_transit_reach_their_clients_when_their_range_moves_away() {
     });
     // Once tokyo knows of paris, it redirects clients until it has announced the range itself.
     operator.until("LPOP {foo}none", |reply| reply == "$-1");
+
     let [mut blocked, mut idle] =
         ["BLPOP {foo}jobs 0", "BLPOP {foo}later 0"].map(|line| send(&tokyo, line));
     until_waiting(&paris, 2);
+
     proxy.shape(200, None);
     let mut popping = send(&tokyo, "LPOP {foo}ready");
     producer.until("LLEN {foo}ready", |reply| reply == ":0");
     producer.expect(&[("RPUSH {foo}jobs job", ":1")]);
+
     operator.expect(&[("CONFIG SET hold 0", "+OK")]);
     assert_eq!(
         [blocked.reply(), popping.reply()],

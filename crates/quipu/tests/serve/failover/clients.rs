@@ -7,9 +7,10 @@ use crate::Site;
 fn sentinel_clients_follow_the_leader() {
     let mut voters = Voters::start();
     let [leader, one, other] = voters.roles();
-    let address = |at: usize| format!("127.0.0.1 {}", voters.proxies[at].port);
+    let address = |index: usize| format!("127.0.0.1 {}", voters.proxies[index].port);
     let [mut client, mut subscriber] = [(); 2].map(|()| voters.sites[one].client());
-    let is_named = |reply: &str, at| reply.replace('"', "") == format!("*[{}]", address(at));
+    let is_named = |reply: &str, index| reply.replace('"', "") == format!("*[{}]", address(index));
+
     client.until("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", |reply| {
         is_named(reply, leader)
     });
@@ -18,12 +19,18 @@ fn sentinel_clients_follow_the_leader() {
             .call("SENTINEL CKQUORUM mymaster")
             .starts_with("+OK 3 usable")
     );
+
     subscriber.call("SUBSCRIBE +switch-master");
     voters.sites[leader].kill();
     let message = subscriber.reply();
-    let is_next = |at: &usize| {
-        message.ends_with(&format!("mymaster {} {}\"]", address(leader), address(*at)))
+    let is_next = |index: &usize| {
+        message.ends_with(&format!(
+            "mymaster {} {}\"]",
+            address(leader),
+            address(*index)
+        ))
     };
+
     let next = [one, other]
         .into_iter()
         .find(is_next)
@@ -42,6 +49,7 @@ fn a_site_without_a_leader_names_no_healthy_master_and_takes_local_writes() {
         roles.swap(0, survivor);
         voters.sites[roles[1]].kill();
         voters.sites[roles[2]].kill();
+
         let mut client = voters.sites[roles[0]].client();
         client.until("SENTINEL MASTERS", |reply| {
             !reply.contains("\"flags\" \"master\"")
@@ -58,17 +66,21 @@ fn strong_channels_follow_the_leader() {
     let mut voters = Voters::start_with(["--failover --consistency lock:=strong", "", ""]);
     let [leader, one, other] = voters.roles();
     let mut publisher = voters.sites[other].client();
-    let subscribe = |voters: &Voters, at: usize| {
-        let mut subscriber = voters.sites[at].client();
+
+    let subscribe = |voters: &Voters, index: usize| {
+        let mut subscriber = voters.sites[index].client();
         subscriber.expect(&[("SUBSCRIBE lock:1", "*[\"subscribe\" \"lock:1\" :1]")]);
         subscriber
     };
-    let [_at_leader, mut subscriber] = [leader, one].map(|at| subscribe(&voters, at));
+
+    let [_at_leader, mut subscriber] = [leader, one].map(|index| subscribe(&voters, index));
     publisher.expect(&[("PUBLISH lock:1 first", ":2")]);
     assert_eq!(subscriber.reply(), "*[\"message\" \"lock:1\" \"first\"]");
+
     voters.sites[leader].kill();
     // It may have missed a message. Its next subscription waits for the election.
     assert_eq!(subscriber.rest(), "");
+
     let mut subscriber = subscribe(&voters, one);
     publisher.expect(&[("PUBLISH lock:1 second", ":1")]);
     assert_eq!(subscriber.reply(), "*[\"message\" \"lock:1\" \"second\"]");
@@ -77,12 +89,13 @@ fn strong_channels_follow_the_leader() {
 #[test]
 fn a_blocked_client_and_the_waits_for_replicas_outlast_a_change_of_the_leader() {
     let voters = Voters::start();
-    let [leader, one, other] = voters.roles().map(|at| &voters.sites[at]);
+    let [leader, one, other] = voters.roles().map(|index| &voters.sites[index]);
     let mut blocked = leader.client();
     blocked.send(b"BLPOP jobs 0\r\n");
     quipu(leader, &format!("home {}", one.name));
     other.client().expect(&[("RPUSH jobs a", ":1")]);
     assert_eq!(blocked.reply(), "*[\"jobs\" \"a\"]");
+
     for (site, key) in [(leader, "a"), (one, "b")] {
         let lock = format!("SETNX {key} 1");
         site.client().expect(&[
@@ -96,9 +109,10 @@ fn a_blocked_client_and_the_waits_for_replicas_outlast_a_change_of_the_leader() 
 #[test]
 fn a_blocking_pop_that_may_still_be_committed_gets_no_empty_reply() {
     let voters = Voters::start();
-    let [leader, one, other] = voters.roles().map(|at| &voters.sites[at]);
+    let [leader, one, other] = voters.roles().map(|index| &voters.sites[index]);
     let mut worker = leader.client();
     worker.expect(&[("BLPOP jobs 0.01", "*-1"), ("RPUSH jobs a", ":1")]);
+
     for site in [one, other] {
         signal(site, "-STOP");
     }
@@ -113,7 +127,7 @@ fn a_blocking_pop_that_may_still_be_committed_gets_no_empty_reply() {
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn a_paused_script_causes_no_election() {
     let voters = Voters::start();
-    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
     let term = field(leader, "home_term");
     let [mut script, mut waiting] = [leader.client(), other.client()];
     let mut operator = leader.client();
@@ -121,11 +135,13 @@ fn a_paused_script_causes_no_election() {
         ("CONFIG SET busy-reply-threshold 1", "+OK"),
         ("SETBIT bits 8000000 1", ":0"),
     ]);
+
     // Without slow commands, the script would reach its limit of instructions too soon.
     script.send(b"EVAL_RO \"while true do redis.call('bitcount', 'bits') end\" 0\r\n");
     operator.until("GET k", |reply| reply.starts_with("-BUSY"));
     waiting.send(b"SETNX lock 1\r\n");
     std::thread::sleep(std::time::Duration::from_millis(1800));
+
     operator.expect(&[("SCRIPT KILL", "+OK")]);
     assert_eq!(waiting.reply(), ":1");
     until_field(other, "home_term", &term);

@@ -14,6 +14,7 @@ fn a_decision_that_copies_a_large_key_neither_evicts_keys_nor_fills_the_memory()
             assert!(decided(&mut client, &format!("RPUSH jobs mark{jobs}")).starts_with(':'));
         }
         client.expect(&[("SET other value", "+OK"), ("WAIT 2 0", ":2")]);
+
         let limit = leader.info("used_memory") + (8 << 20);
         client.expect(&[
             (&format!("CONFIG SET maxmemory-policy {policy}"), "+OK"),

@@ -11,23 +11,25 @@ use super::{
     wait_for, with_workers,
 };
 use crate::process::Process;
-use crate::settings::refusal;
+use crate::settings::startup_error;
 use crate::{Site, TempDir};
 
 #[test]
 fn the_operator_sees_the_leader_the_term_and_the_voters() {
     let voters = Voters::start();
-    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
     let term = other.info("home_term");
     let line = format!(
         "{} leads in term {term}; voters: oslo, paris, tokyo\n",
         leader.name
     );
+
     for command in ["home", "members"] {
         assert!(quipu(other, command).ends_with(&line), "{command}");
     }
     assert!(quipu(other, "members").contains("linked  leader\n"));
     assert!(quipu(other, "doctor").contains(&line));
+
     let read = |command| serde_json::from_str::<Value>(&quipu(other, command)).unwrap();
     let election = &read("members --json")["elections"][0];
     assert_eq!(
@@ -35,6 +37,7 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
         (&json!(leader.name), &json!(term))
     );
     assert_eq!(&read("home --json")[0]["election"], election);
+
     for (name, value) in [
         ("has_leader", 1),
         ("is_leader", 0),
@@ -48,6 +51,7 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
         );
     }
     assert_eq!(leader.metric("quipu_election_is_leader"), 1);
+
     until_logged(
         other,
         &format!("{} is the leader in term {term}", leader.name),
@@ -66,6 +70,7 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
         ("INCR ids:next", ":1"),
         ("QUIPU.HOME", r#"*[*["*" "AUTO"] *["ids:" "AUTO"]]"#),
     ]);
+
     assert!(
         try_quipu(other, "home rome")
             .1
@@ -86,6 +91,7 @@ fn a_clean_stop_hands_the_leadership_over() {
     add_jobs(&voters.sites[0], 2000);
     let [leader, one, other] = voters.roles();
     let workers = vec![voters.sites[one].client(), voters.sites[other].client()];
+
     with_workers(workers, || assert_eq!(voters.sites[leader].stop(), Some(0)));
     let successor = field(&voters.sites[one], "home_leader");
     until_logged(&voters.sites[leader], &format!("{successor} is the leader"));
@@ -97,13 +103,15 @@ fn a_clean_stop_hands_the_leadership_over() {
 fn a_leader_with_a_full_disk_resigns() {
     let voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
-    let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
+    let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
+
     leader.limit_files("0");
     other.client().expect(&[("LPOP jobs", "\"0\"")]);
     wait_for("another leader", || {
         let name = field(other, "home_leader");
         (!name.is_empty() && name != leader.name).then_some(())
     });
+
     leader.limit_files("unlimited");
     until_logged(leader, "can be written again");
     voters.until_whole();
@@ -115,6 +123,7 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
     let mut voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
     voters.sites[2].client().expect(&[("LPOP jobs", "\"0\"")]);
+
     voters.sites[..2].iter_mut().for_each(Site::kill);
     let oslo = &voters.sites[2];
     until_logged(oslo, "the elected home has no leader");
@@ -125,9 +134,11 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
             .starts_with("-LOADING the elected home has no leader")
             .then_some(())
     });
+
     client.expect(&[("INCR plain", ":1")]);
     assert_eq!(oslo.metric("quipu_election_has_leader"), 0);
     assert!(quipu(oslo, "members").contains("paris, tokyo cannot be reached"));
+
     for command in ["home oslo", "home oslo --fixed", "forget paris"] {
         let (code, output) = try_quipu(oslo, command);
         assert!(
@@ -135,6 +146,7 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
             "{command}: {output}"
         );
     }
+
     assert_eq!(
         quipu(oslo, "home oslo --force"),
         "oslo is the fixed home, without failover\n"
@@ -151,20 +163,24 @@ fn a_restored_or_repaired_directory_has_no_vote_and_a_moved_one_has() {
         Process::run(&voters.sites[1].dir, "backup backup --data data").0,
         Some(0)
     );
+
     voters.sites[0]
         .client()
         .expect(&[("LPOP jobs", "\"0\""), ("WAIT 2 0", ":2")]);
+
     voters.sites.iter_mut().for_each(Site::kill);
     let dir = voters.sites[1].dir.0.clone();
     for line in ["repair data --to repaired", "backup moved --data data"] {
         assert_eq!(Process::run(&voters.sites[1].dir, line).0, Some(0));
     }
+
     voters.restart(0);
     for (name, option) in [("backup", ""), ("repaired", ""), ("moved", " --moved")] {
         fs::remove_dir_all(dir.join("data")).unwrap();
         fs::rename(dir.join(name), dir.join("data")).unwrap();
         voters.sites[1].options += option;
         voters.restart(1);
+
         if option.is_empty() {
             let paris = &voters.sites[0];
             wait_for(name, || {
@@ -179,12 +195,14 @@ fn a_restored_or_repaired_directory_has_no_vote_and_a_moved_one_has() {
                 ],
                 ["", "-1"]
             );
+
             voters.sites[1].kill();
             wait_for(name, || {
                 (!field(&voters.sites[0], "home_problem").contains("directory")).then_some(())
             });
         }
     }
+
     assert_eq!(decided(&mut voters.sites[1].client(), "LPOP jobs"), "\"1\"");
 }
 
@@ -207,6 +225,7 @@ fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
             Process::run(&voters.sites[1].dir, "backup backup --data data").0,
             Some(0)
         );
+
         signal(&voters.sites[1], "-STOP");
         copy_files(&dir.join("data"), &dir.join("copy"));
         // The file that reveals a rollback keeps each name for a moment.
@@ -223,7 +242,10 @@ fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
             source => copy_files(&dir.join(source), &dir.join("data")),
         }
 
-        (1..3).for_each(|at| voters.restart(at));
+        for index in 1..3 {
+            voters.restart(index);
+        }
+
         let problem = || field(&voters.sites[2], "home_problem");
         wait_for("the problem", || {
             problem()
@@ -231,6 +253,7 @@ fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
                 .then_some(())
         });
         assert_eq!(field(&voters.sites[2], "home_leader"), "");
+
         voters.restart(0);
         voters.until_whole();
         assert_eq!(decided(&mut voters.sites[2].client(), "LPOP jobs"), "\"1\"");
@@ -241,11 +264,13 @@ fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
 fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
     let mut voters = Voters::start();
     let [leader, lost, _] = voters.roles();
+
     voters.sites[lost].kill();
     fs::remove_dir_all(voters.sites[lost].dir.0.join("data")).unwrap();
     let peer = format!(" --peer 127.0.0.1:{}", voters.proxies[leader].port);
     voters.sites[lost].options += &peer;
     until_field(&voters.sites[leader], "home_spare_voters", "0");
+
     voters.restart(lost);
     voters.until_whole();
 
@@ -255,8 +280,10 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
             .1
             .contains("rome is not a voter")
     );
+
     voters.sites[lost].kill();
-    let (leader, lost) = (&voters.sites[leader], &voters.sites[lost].name);
+    let leader = &voters.sites[leader];
+    let lost = &voters.sites[lost].name;
     until_field(leader, "home_spare_voters", "0");
     quipu(leader, &format!("forget {lost}"));
     until_field(&rome, "home_spare_voters", "1");
@@ -269,12 +296,14 @@ fn two_sites_that_remain_have_a_fixed_home_until_a_third_one_joins() {
     let mut voters = Voters::start();
     add_jobs(&voters.sites[0], 1);
     let [leader, other, lost] = voters.roles();
+
     voters.sites[lost].kill();
-    let [leader, other, lost] = [leader, other, lost].map(|at| &voters.sites[at]);
+    let [leader, other, lost] = [leader, other, lost].map(|index| &voters.sites[index]);
     until_field(other, "home_spare_voters", "0");
     quipu(other, &format!("forget {}", lost.name));
     until_field(other, "home0", &format!("site={},status=up", leader.name));
     other.client().expect(&[("LPOP jobs", "\"0\"")]);
+
     assert_eq!(other.metric("quipu_election_awaits_voters"), 1);
     assert!(
         try_quipu(other, "doctor")
@@ -304,8 +333,10 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
     voters.sites[1].client().expect(&[("LPOP jobs", "\"0\"")]);
     let backup = format!("backup {} --data data", dir.0.join("data").display());
     assert_eq!(Process::run(&voters.sites[1].dir, &backup).0, Some(0));
+
     let alone = Site::start_in(dir, "tokyo", "--alone");
     assert_eq!(decided(&mut alone.client(), "LPOP jobs"), "\"1\"");
+
     let _others = ["lima", "rome"].map(|name| Site::join(name, &alone));
     wait_for("the election", || {
         (try_quipu(&alone, "home --auto").0 == Some(0)).then_some(())
@@ -322,11 +353,13 @@ fn a_cluster_with_a_fixed_home_names_the_command() {
     voters.sites[0].client().until("INFO replication", |info| {
         info.matches("link=up").count() == 2
     });
+
     let (code, output) = try_quipu(&voters.sites[0], "home --auto");
     assert!(
         code == Some(254) && output.contains("needs three linked sites that vote"),
         "{output}"
     );
+
     voters.sites[2].stop();
     voters.sites[2].options = voters.sites[2].options.replace("--vote no", "");
     voters.restart(2);
@@ -343,6 +376,7 @@ fn the_settings_come_from_files_too_and_contradictions_are_refused() {
     )
     .unwrap();
     let site = Site::start_in(dir, "paris", "--config quipu.conf");
+
     for (name, value) in [
         ("failover", "yes"),
         ("failover-after", "2500"),
@@ -354,7 +388,8 @@ fn the_settings_come_from_files_too_and_contradictions_are_refused() {
             &format!("*[\"{name}\" \"{value}\"]"),
         )]);
     }
-    for (options, problem) in [
+
+    for (options, error) in [
         ("--witness --vote no", "omit --vote no or --witness"),
         ("--witness", "needs --peer"),
         ("--failover-after 1", "from 300 to 60000"),
@@ -364,8 +399,8 @@ fn the_settings_come_from_files_too_and_contradictions_are_refused() {
         ),
         ("--site (elected)", "reserved"),
     ] {
-        let message = refusal(&site.dir, &format!("--data other {options}"));
-        assert!(message.contains(problem), "{options}: {message}");
+        let message = startup_error(&site.dir, &format!("--data other {options}"));
+        assert!(message.contains(error), "{options}: {message}");
     }
 }
 
@@ -375,6 +410,7 @@ fn a_list_of_two_voters_is_reported() {
     voters.sites[2].stop();
     voters.sites[2].options.push_str(" --vote no");
     voters.restart(2);
+
     let problem = || field(&voters.sites[0], "home_problem");
     wait_for("the problem", || {
         problem().contains("fewer than three voters").then_some(())
@@ -382,12 +418,14 @@ fn a_list_of_two_voters_is_reported() {
 }
 
 #[test]
-fn the_debug_log_tells_each_step_of_a_failover() {
+fn the_debug_log_shows_each_step_of_a_failover() {
     let mut voters = Voters::start();
     let [leader, first, second] = voters.roles();
-    for at in [first, second] {
+    for index in [first, second] {
         assert_eq!(
-            voters.sites[at].client().call("CONFIG SET loglevel debug"),
+            voters.sites[index]
+                .client()
+                .call("CONFIG SET loglevel debug"),
             "+OK"
         );
     }
@@ -395,12 +433,13 @@ fn the_debug_log_tells_each_step_of_a_failover() {
     voters.sites[leader].child.kill().unwrap();
     let winner = wait_for("another leader", || {
         let name = field(&voters.sites[first], "home_leader");
-        [first, second].into_iter().find(|at| NAMES[*at] == name)
+        [first, second]
+            .into_iter()
+            .find(|index| NAMES[*index] == name)
     });
-    let (new, voter) = (
-        &voters.sites[winner],
-        &voters.sites[first + second - winner],
-    );
+
+    let new = &voters.sites[winner];
+    let voter = &voters.sites[first + second - winner];
     let term = field(new, "home_term");
 
     until_logged(
@@ -431,6 +470,7 @@ fn the_debug_log_tells_each_step_of_a_failover() {
         voter,
         &format!("consensus: applied the first entry of a term term={term}"),
     );
+
     assert!(
         !voters.sites[leader]
             .log

@@ -22,19 +22,23 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
             .until("EXISTS k", |reply| reply.starts_with(':'));
         site
     };
+
     let mut paris = start("paris", "--failover");
     let [cairo, replica] = [start("cairo", "--fsync log"), start("lima", "--read-only")];
     let [tokyo, _oslo] = ["tokyo", "oslo"].map(|name| start(name, ""));
     until_field(&cairo, "home_spare_voters", "1");
     assert_eq!(field(&cairo, "home_voters"), "oslo,paris,tokyo");
+
     add_jobs(&cairo, 3);
     quipu(&tokyo, "home paris");
     paris.client().expect(&[("LPOP jobs", "\"0\"")]);
+
     paris.kill();
     tokyo.client().expect(&[("LPOP jobs", "\"1\"")]);
     cairo.client().expect(&[("LPOP jobs", "\"2\"")]);
     replica.client().until("EXISTS jobs", |reply| reply == ":0");
     assert_eq!(field(&replica, "home_problem"), "");
+
     drop(nats);
     wait_for("the problem", || {
         field(&tokyo, "home_problem")
@@ -70,16 +74,19 @@ fn each_range_elects_and_one_witness_serves_all() {
         reply.matches("127.0.0.1").count() == 3
     });
     let [bob, witness] = [start("bob", ""), start("cem", "--witness")];
+
     // The command goes to the homes of all ranges, which are at another server.
     wait_for("the elections", || {
         (try_quipu(&bob, "home --auto").0 == Some(0)).then_some(())
     });
+
     let whole = |site: &Site| {
         site.client().until("INFO replication", |info| {
             info.matches("spare_voters=1").count() == 3
         })
     };
     whole(&bob);
+
     assert_eq!(quipu(&bob, "home ann").matches(": ann leads").count(), 3);
     assert_eq!(ann.metric("quipu_election_is_leader{range=\"2\"}"), 1);
     assert!(
@@ -96,6 +103,7 @@ fn each_range_elects_and_one_witness_serves_all() {
             .call(&format!("FUNCTION LOAD {library}"))
             .contains("already exists")
     );
+
     for key in KEYS {
         // A new server redirects clients until it has announced its ranges.
         bob.client()
@@ -103,6 +111,7 @@ fn each_range_elects_and_one_witness_serves_all() {
         bob.client()
             .expect(&[(&format!("FCALL take 1 {key}"), ":1")]);
     }
+
     ann.kill();
     for key in KEYS {
         assert_eq!(
@@ -110,6 +119,7 @@ fn each_range_elects_and_one_witness_serves_all() {
             ":0"
         );
     }
+
     quipu(&bob, "home bob --fixed");
     until_field(&bob, "home_elected", "0");
 }
@@ -128,6 +138,7 @@ fn the_former_holder_of_a_range_is_no_missing_peer() {
         });
         site
     };
+
     let [ann, bob, cem, dan] = [("ann", "0-1"), ("bob", "0-1"), ("cem", "0-1"), ("dan", "1")]
         .map(|(name, hold)| start(name, hold));
     until_field(&bob, "home_spare_voters", "1");
@@ -152,6 +163,7 @@ fn lose_master() -> Duration {
         });
         site
     });
+
     // The holders on one machine are in the order of their addresses.
     sites.sort_by_key(|site| site.port.to_string());
     let [lost, next, _] = &sites;
@@ -160,12 +172,14 @@ fn lose_master() -> Duration {
         info.matches("spare_voters=1").count() == 3
     });
     quipu(next, &format!("home {}", lost.name));
+
     let is_master = |nodes: &str, site: &Site| {
         let address = format!(":{}@", site.port);
         nodes
             .split("\\n")
             .any(|line| line.contains(&address) && line.contains("master"))
     };
+
     // A new server redirects clients until it has announced its ranges.
     let decide =
         |client: &mut Client, line: String| client.until(&line, |reply| !reply.starts_with('-'));
@@ -175,12 +189,14 @@ fn lose_master() -> Duration {
     client.until("CLUSTER NODES", |nodes| {
         is_master(nodes, lost) && !is_master(nodes, next)
     });
+
     let begin = Instant::now();
     signal(lost, "-STOP");
     client.until("CLUSTER NODES", |nodes| {
         is_master(nodes, next) && !is_master(nodes, lost)
     });
     let time = begin.elapsed();
+
     for key in KEYS {
         assert_eq!(decide(&mut client, format!("SET {key} other NX")), "$-1");
     }

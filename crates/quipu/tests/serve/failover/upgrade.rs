@@ -19,11 +19,13 @@ fn a_directory_of_format_5_opens_and_elects() {
         &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/5/folder"),
         &dir.0.join("data"),
     );
+
     let mut tokyo = Site::start_in(dir, "tokyo", "");
     quipu(&tokyo, "forget paris");
     let others = ["lima", "rome"].map(|name| Site::join(name, &tokyo));
     elect(&tokyo);
     until_field(&others[0], "home_spare_voters", "1");
+
     let tags = tokyo.client().call("SCARD tags");
     tokyo.client().expect(&[("SET new-lock me NX", "+OK")]);
     tokyo.kill();
@@ -41,6 +43,7 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     let mut others = [NAMES[1], NAMES[2]].map(|name| Site::start(name, &peer));
     add_jobs(&others[0], 3);
     assert_eq!(decided(&mut others[1].client(), "LPOP jobs"), "\"0\"");
+
     let is_older = field(&paris, "format") == "5";
     let refuses =
         |site: &Site| !is_older || try_quipu(site, "home --auto").1.contains("older Quipu");
@@ -63,6 +66,7 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     paris.restart();
     elect(&others[1]);
     until_field(&paris, "home_spare_voters", "1");
+
     if is_older {
         let old = Site::start_as(
             &previous,
@@ -71,6 +75,7 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
         );
         old.until_reported("install the newer Quipu for rome");
     }
+
     quipu(&paris, "home tokyo");
     others[0].kill();
     paris.client().expect(&[("LPOP jobs", "\"2\"")]);

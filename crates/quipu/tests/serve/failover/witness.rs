@@ -1,7 +1,7 @@
 //! Two sites and a witness.
 
 use super::{Voters, add_jobs, decided, field, quipu, try_quipu, until_field, wait_for};
-use crate::settings::refusal;
+use crate::settings::startup_error;
 
 fn start() -> Voters {
     Voters::start_with(["--failover", "", "--witness"])
@@ -19,10 +19,12 @@ fn either_site_can_fail() {
         } else {
             [1 - leader, leader]
         };
+
         // The witness elects only a site that has all decisions.
         voters.sites[lost]
             .client()
             .expect(&[("LPOP none", "$-1"), ("WAIT 1 0", ":1")]);
+
         voters.sites[lost].kill();
         voters.sites[left]
             .client()
@@ -35,11 +37,13 @@ fn either_site_can_fail() {
 fn a_stale_site_is_not_elected_and_names_the_one_that_has_the_decisions() {
     let mut voters = start();
     let leader = voters.until_whole();
+
     voters.sites[1 - leader].kill();
     assert_eq!(
         decided(&mut voters.sites[leader].client(), "SETNX lock a"),
         ":1"
     );
+
     voters.sites[leader].kill();
     voters.restart(1 - leader);
     let problem = || field(&voters.sites[1 - leader], "home_problem");
@@ -48,6 +52,7 @@ fn a_stale_site_is_not_elected_and_names_the_one_that_has_the_decisions() {
             .contains("may alone have the latest decisions")
             .then_some(())
     });
+
     voters.restart(leader);
     assert_eq!(
         decided(&mut voters.sites[1 - leader].client(), "SETNX lock b"),
@@ -61,6 +66,7 @@ fn a_witness_has_no_content_and_is_offered_to_no_client() {
     let [paris, _, witness] = &voters.sites;
     let mut client = paris.client();
     client.expect(&[("SETNX password sesame", ":1"), ("WAIT 2 100", ":1")]);
+
     for line in [
         "SENTINEL REPLICAS mymaster",
         "SENTINEL SENTINELS mymaster",
@@ -68,6 +74,7 @@ fn a_witness_has_no_content_and_is_offered_to_no_client() {
     ] {
         assert!(!client.call(line).contains("oslo"), "{line}");
     }
+
     assert!(quipu(paris, "members").contains("linked  witness"));
     assert!(quipu(paris, "doctor").contains("oslo (witness)"));
     for command in ["home oslo", "home oslo --fixed"] {
@@ -94,6 +101,7 @@ fn a_witness_has_no_content_and_is_offered_to_no_client() {
             "{line}"
         );
     }
+
     client.expect(&[
         ("PING", "+PONG"),
         ("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "*-1"),
@@ -103,6 +111,7 @@ fn a_witness_has_no_content_and_is_offered_to_no_client() {
         (field(witness, "site_role"), witness.metric("quipu_ready")),
         ("witness".to_owned(), 1)
     );
+
     for name in witness.files() {
         let bytes = std::fs::read(witness.dir.0.join("data").join(&name)).unwrap();
         assert!(
@@ -114,9 +123,11 @@ fn a_witness_has_no_content_and_is_offered_to_no_client() {
     // The roles of directories cannot be swapped.
     voters.sites[1..].iter_mut().for_each(crate::Site::kill);
     assert!(
-        refusal(&voters.sites[1].dir, "--data data --witness").contains("has the data of a site")
+        startup_error(&voters.sites[1].dir, "--data data --witness")
+            .contains("has the data of a site")
     );
-    assert!(refusal(&voters.sites[2].dir, "--data data").contains("add --witness"));
+    assert!(startup_error(&voters.sites[2].dir, "--data data").contains("add --witness"));
+
     voters.restart(1);
     assert_eq!(
         decided(&mut voters.sites[0].client(), "SETNX password other"),

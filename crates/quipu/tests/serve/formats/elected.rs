@@ -33,7 +33,7 @@ pub(super) fn record(set: &Path) {
     assert_eq!(send_outbox(tokyo), json!([{ "result": 1 }]));
     let token = fencing_token(paris);
     until_equal([paris, tokyo]);
-    let expected = replies(paris, questions());
+    let expected = replies(paris, queries());
 
     for site in &mut sites {
         site.kill();
@@ -75,14 +75,14 @@ pub(super) fn check(set: &Path) {
 }
 
 /// The reads whose replies do not depend on the leader.
-fn questions() -> impl Iterator<Item = &'static str> {
+fn queries() -> impl Iterator<Item = &'static str> {
     let reads = reads_of_both_databases().filter(|command| *command != "QUIPU.HOME");
     reads.chain(["GET account:1", "GET outbox-likes"])
 }
 
 /// Starts the voters on new directories or on copies of recorded ones.
 fn start_voters(fixture: Option<&Path>) -> [Site; 3] {
-    // The sites announce no address, so each one is told where the earlier ones are.
+    // The sites announce no address, so each one gets the earlier ones as peers.
     let mut peers = String::new();
     VOTERS.map(|(name, role)| {
         let dir = TempDir::new();

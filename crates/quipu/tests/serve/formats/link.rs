@@ -49,6 +49,7 @@ fn split_command(bytes: &[u8]) -> (&[u8], &[u8], &[u8]) {
         .unwrap()
         .parse()
         .unwrap();
+
     let hello = begin + digits + 2;
     let (command, rest) = bytes.split_at(hello + length + 2);
     (command, &command[hello..hello + length], rest)
@@ -60,13 +61,16 @@ pub(super) fn play_accepted(stream: &TcpStream, recorded: &[u8]) -> TcpStream {
     let mut command = [0; 4096];
     let length = stream.read(&mut command).unwrap();
     let (_, theirs, _) = split_command(&command[..length]);
+
     let mut rest = recorded;
     let ours = with_proof(read_message(&mut rest), &proof(theirs));
+
     // The message keeps its length.
     let head = recorded.len() - rest.len() - ours.len();
     stream
         .write_all(&[&recorded[..head], &ours, rest].concat())
         .unwrap();
+
     drain(&stream);
     repeat_last(stream.try_clone().unwrap(), rest);
     stream
@@ -78,12 +82,15 @@ pub(super) fn play_dialled(port: u16, recorded: &[u8]) -> TcpStream {
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let (command, _, mut rest) = split_command(recorded);
     stream.write_all(command).unwrap();
+
     let answer = proof(&read_message(&mut stream));
-    let (all, length) = (rest, read_message(&mut rest).len());
+    let all = rest;
+    let length = read_message(&mut rest).len();
     let head = all.len() - rest.len() - length;
     stream
         .write_all(&[&all[..head], &answer, rest].concat())
         .unwrap();
+
     drain(&stream);
     stream
 }
@@ -91,12 +98,14 @@ pub(super) fn play_dialled(port: u16, recorded: &[u8]) -> TcpStream {
 /// Repeats the last whole message, as a linked site repeats its reports.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn repeat_last(mut stream: TcpStream, messages: &[u8]) {
-    let (mut rest, mut last) = (messages, messages);
+    let mut rest = messages;
+    let mut last = messages;
     while let Some((length, _)) = rest.split_first_chunk()
         && let Some(parts) = rest.split_at_checked(4 + u32::from_le_bytes(*length) as usize)
     {
         (last, rest) = parts;
     }
+
     let last = last.to_vec();
     std::thread::spawn(move || {
         while stream.write_all(&last).is_ok() {
@@ -105,7 +114,7 @@ fn repeat_last(mut stream: TcpStream, messages: &[u8]) {
     });
 }
 
-/// Reads what the other end sends, so that it can go on.
+/// Reads what the other end sends, so that it does not block.
 fn drain(stream: &TcpStream) {
     let mut stream = stream.try_clone().unwrap();
     // The connection may end in any way.
@@ -120,6 +129,7 @@ pub(super) fn record_link(target: u16) -> (u16, JoinHandle<[Vec<u8>; 2]>) {
         let near = listener.accept().unwrap().0;
         // Further attempts to connect are refused.
         drop(listener);
+
         let far = TcpStream::connect(("127.0.0.1", target)).unwrap();
         let there = record(near.try_clone().unwrap(), far.try_clone().unwrap());
         let back = record(far, near);
@@ -130,7 +140,8 @@ pub(super) fn record_link(target: u16) -> (u16, JoinHandle<[Vec<u8>; 2]>) {
 
 fn record(mut from: TcpStream, mut to: TcpStream) -> JoinHandle<Vec<u8>> {
     std::thread::spawn(move || {
-        let (mut all, mut part) = (Vec::new(), [0; 4096]);
+        let mut all = Vec::new();
+        let mut part = [0; 4096];
         // Either end may close the connection in any way.
         while let Ok(length @ 1..) = from.read(&mut part) {
             all.extend_from_slice(&part[..length]);

@@ -14,7 +14,7 @@ use crate::{Site, program, wait_for};
 const CONTENT: &str = include_str!("../../formats/content");
 
 /// Commands whose replies are recorded. Those after the empty line write.
-const QUESTIONS: &str = include_str!("../../formats/questions");
+const QUERIES: &str = include_str!("../../formats/questions");
 
 /// Commands for two sites while they are linked. The pop at the second site is forwarded to the home.
 const LINKED: [[&str; 5]; 2] = [
@@ -78,12 +78,12 @@ pub(super) fn all(set: &Path) -> u8 {
     format
 }
 
-/// The questions that only read.
+/// The queries that only read.
 fn reads() -> impl Iterator<Item = &'static str> {
-    QUESTIONS.lines().take_while(|line| !line.is_empty())
+    QUERIES.lines().take_while(|line| !line.is_empty())
 }
 
-/// The same questions for database 0, whose content is in a snapshot, and for the one that [`fill_log`] writes.
+/// The same queries for database 0, whose content is in a snapshot, and for the one that [`fill_log`] writes.
 pub(super) fn reads_of_both_databases() -> impl Iterator<Item = &'static str> {
     ["SELECT 2"]
         .into_iter()
@@ -113,30 +113,36 @@ pub(super) fn fill_log(site: &Site) {
 fn linked_sites(set: &Path) -> u8 {
     let mut paris = Site::start("paris", NOWHERE);
     fill(&paris, 0);
+
     let (port, link) = record_link(paris.port);
     let mut tokyo = Site::start("tokyo", &format!("{NOWHERE} --peer 127.0.0.1:{port}"));
     tokyo
         .client()
         .until("EXISTS k", |reply| reply.starts_with(':'));
+
     fill_log(&paris);
     replies(&paris, LINKED[0].into_iter());
     replies(&tokyo, LINKED[1].into_iter());
     until_equal([&paris, &tokyo]);
+
     tokyo.kill();
     let [dialled, accepted] = link.join().unwrap();
     let after_link = replies(&paris, reads_of_both_databases());
 
-    // A new incarnation of each site changes the same keys, before they hear from each other.
+    // A new incarnation of each site changes the same keys, before the sites link again.
     replies(&paris, PARTITIONED[0].into_iter());
     NOWHERE.clone_into(&mut tokyo.options);
     tokyo.restart();
     replies(&tokyo, PARTITIONED[1].into_iter());
+
     tokyo.kill();
     tokyo.options = format!("{NOWHERE} --peer 127.0.0.1:{}", paris.port);
     tokyo.restart();
     until_equal([&paris, &tokyo]);
+
     let length = paris.client().call("STRLEN long");
     tokyo.client().until("STRLEN long", |reply| reply == length);
+
     paris.kill();
     tokyo.client().call("SET torn yes");
     tokyo.kill();
@@ -144,10 +150,8 @@ fn linked_sites(set: &Path) -> u8 {
     log.set_len(log.metadata().unwrap().len() - 3).unwrap();
 
     copy_directory(&tokyo.dir.0.join("data"), &set.join("folder"));
-    let writes = QUESTIONS
-        .lines()
-        .skip_while(|line| !line.is_empty())
-        .skip(1);
+
+    let writes = QUERIES.lines().skip_while(|line| !line.is_empty()).skip(1);
     let replies = replies(
         &open(&set.join("folder"), ""),
         reads_of_both_databases().chain(writes),
@@ -156,6 +160,7 @@ fn linked_sites(set: &Path) -> u8 {
         !replies.contains("EXISTS torn\t:1"),
         "the end of the log is not torn:\n{replies}"
     );
+
     fs::write(set.join("replies"), replies).unwrap();
     fs::write(set.join("link-replies"), after_link).unwrap();
     fs::write(set.join("link-accepted"), accepted).unwrap();
@@ -186,6 +191,7 @@ fn backup(set: &Path) {
     site.client()
         .expect(&[("SET flushed yes", "+OK"), ("FLUSHALL", "+OK")]);
     fill(&site, 0);
+
     let mut backup = Command::new(program());
     let backup = backup
         .arg("backup")
@@ -193,6 +199,7 @@ fn backup(set: &Path) {
         .current_dir(&site.dir.0);
     let output = backup.args(["--data", "data"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
+
     fs::write(set.join("backup-replies"), replies(&site, reads())).unwrap();
 }
 
@@ -205,6 +212,7 @@ fn ranges(set: &Path) {
         .split_inclusive('\n')
         .filter(|line| !line.contains("\t-"))
         .collect();
+
     assert_eq!(site.stop(), Some(0));
     copy_directory(&site.dir.0.join("data"), &set.join("ranges"));
     fs::write(set.join("ranges-replies"), answered.concat()).unwrap();
@@ -219,18 +227,22 @@ fn shared_log(set: &Path) {
         .client()
         .expect(&[("SET flushed yes", "+OK"), ("FLUSHALL", "+OK")]);
     fill(&paris, 0);
+
     paris.stop();
     paris.options = format!("{NOWHERE} {}", nats.option());
     paris.restart();
-    let is_founded = || paris.log.lock().unwrap().contains("in sync").then_some(());
-    wait_for("the shared log", is_founded);
+    let is_in_sync = || paris.log.lock().unwrap().contains("in sync").then_some(());
+    wait_for("the shared log", is_in_sync);
+
     let tokyo = Site::start("tokyo", &format!("{NOWHERE} {}", nats.option()));
     tokyo.client().until("GET likes", |reply| reply == "\"42\"");
     fill_log(&paris);
     until_equal([&paris, &tokyo]);
+
     let expected = replies(&paris, reads_of_both_databases());
     drop((paris, tokyo));
     nats.stop();
+
     assert!(
         fs::metadata(nats.messages("OBJ_shop").join("1.blk"))
             .unwrap()

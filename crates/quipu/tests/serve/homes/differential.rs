@@ -2,14 +2,14 @@
 
 use super::pipelines::Far;
 use crate::client::Client;
-use crate::redis::{FORMS, Redis, parts, random_command};
+use crate::redis::{Redis, TEMPLATES, parts, random_command};
 
 /// Number of pipelines in each mode, and of commands or transactions in each pipeline.
 const SEEDS: u64 = 25;
 const LENGTH: usize = 40;
 
-/// Commands that run at the home in the default mode, or have to keep their place among those. The letters are those of
-/// [`FORMS`].
+/// Commands that run at the home in the default mode, or have to keep their order among those. The placeholders are those of
+/// [`TEMPLATES`].
 const MIXED: &str = "\
     LPOP Q|RPOP Q|RPUSH Q M V|LRANGE Q 0 -1|SET K V NX|GETDEL K|GET K|INCR K|ZADD Z F M|ZPOPMIN Z|ZSCORE Z M|\
     BLPOP Q Q 0.001|BLMOVE q r RIGHT LEFT 0.001|SELECT 0|SELECT 1|SELECT 99|PING|ECHO V|DBSIZE|NONSENSE|LPOP|LPOP Q x|\
@@ -45,17 +45,18 @@ fn a_forwarded_write_of_the_same_value_aborts_the_transaction_of_its_own_connect
 #[test]
 fn a_script_that_ran_at_the_home_is_known_at_the_site_of_its_client_until_a_flush() {
     let far = near("");
-    let (exists, call) = (
-        format!("SCRIPT EXISTS {HASH}"),
-        format!("EVALSHA {HASH} 1 l"),
-    );
+    let exists = format!("SCRIPT EXISTS {HASH}");
+    let call = format!("EVALSHA {HASH} 1 l");
+
     far.tokyo
         .client()
         .expect(&[(&format!("EVAL {SCRIPT} 1 l"), ":1"), (&exists, "*[:1]")]);
     far.paris.client().expect(&[("SCRIPT FLUSH", "+OK")]);
+
     far.tokyo
         .client()
         .expect(&[("QUIPU.CONSISTENCY * STRONG", "+OK")]);
+
     assert_eq!(
         far.tokyo
             .client()
@@ -74,11 +75,13 @@ fn near(options: &str) -> Far {
 }
 
 fn compare_random_pipelines(options: &str) {
-    let (redis, far) = (Redis::start(), near(options));
+    let redis = Redis::start();
+    let far = near(options);
     for seed in 0..SEEDS {
         let pipeline = random_pipeline(&mut fastrand::Rng::with_seed(seed));
         let [expected, replies] =
             [redis.port, far.tokyo.port].map(|port| replies(port, seed, &pipeline));
+
         let turns = expected.iter().zip(&replies).enumerate();
         for (number, (expected, reply)) in turns {
             assert_eq!(
@@ -101,19 +104,22 @@ fn replies(port: u16, seed: u64, pipeline: &[String]) -> Vec<String> {
 }
 
 fn random_pipeline(rng: &mut fastrand::Rng) -> Vec<String> {
-    let is_single = |form: &&str| !["MULTI", "EXEC", "DISCARD"].contains(form);
-    let forms =
-        [FORMS, MIXED, MIXED].map(|forms| forms.split('|').filter(is_single).collect::<Vec<_>>());
+    let is_single = |template: &&str| !["MULTI", "EXEC", "DISCARD"].contains(template);
+    let templates = [TEMPLATES, MIXED, MIXED]
+        .map(|templates| templates.split('|').filter(is_single).collect::<Vec<_>>());
     let command = |rng: &mut fastrand::Rng| {
-        let kind = rng.usize(..forms.len());
-        random_command(rng, &forms[kind])
+        let kind = rng.usize(..templates.len());
+        random_command(rng, &templates[kind])
     };
+
     let mut lines = Vec::new();
     for _ in 0..LENGTH {
         match rng.u8(..20) {
             0..3 => {
                 lines.push("MULTI".to_owned());
-                (0..rng.u8(..6)).for_each(|_| lines.push(command(rng)));
+                for _ in 0..rng.u8(..6) {
+                    lines.push(command(rng));
+                }
                 lines.push("EXEC".to_owned());
             }
             3 => lines.extend([
@@ -133,5 +139,6 @@ fn random_pipeline(rng: &mut fastrand::Rng) -> Vec<String> {
             _ => lines.push(command(rng)),
         }
     }
+
     lines
 }

@@ -20,14 +20,14 @@ fn home(site: &Site, options: &str) -> (Option<i32>, String) {
     )
 }
 
-/// Returns the words of the line for a prefix in the table of `quipu home`.
+/// Returns the mode and the home in the row for a prefix in the table of `quipu home`.
 fn row(site: &Site, prefix: &str) -> String {
     let table = home(site, "").1;
     let mut rows = table
         .lines()
         .map(|line| line.split_whitespace().collect::<Vec<_>>());
-    rows.find(|words| words[0] == prefix)
-        .map_or_else(String::new, |words| words[1..3].join(" "))
+    rows.find(|columns| columns[0] == prefix)
+        .map_or_else(String::new, |columns| columns[1..3].join(" "))
 }
 
 #[test]
@@ -37,6 +37,7 @@ fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
     paris.expect(&[("SET k 1", "+OK")]);
     tokyo.expect(&[("GET k", "\"1\""), ("INCR k", ":2")]);
     paris.expect(&[("INCR k", ":3")]);
+
     // The write before `WATCH` is still on its way, and must not abort the transaction.
     tokyo.expect(&[
         ("WATCH k", "+OK"),
@@ -44,6 +45,7 @@ fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
         ("INCR k", "+QUEUED"),
         ("EXEC", "*[:4]"),
     ]);
+
     let hash = paris
         .call("SCRIPT LOAD return(7)")
         .trim_matches('"')
@@ -52,8 +54,10 @@ fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
         (&format!("SCRIPT EXISTS {hash}"), "*[:1]"),
         (&format!("EVALSHA {hash} 0"), ":7"),
     ]);
+
     paris.expect(&[("SET other 1", "+OK")]);
     tokyo.expect(&[("DBSIZE", ":2")]);
+
     let mut firsts = at_once(&mut [paris, tokyo], |client| client.call("SADD s m"));
     firsts.sort();
     assert_eq!(firsts, [":0", ":1"]);
@@ -66,6 +70,7 @@ fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
         ("RPUSH cart:1 a", ":1"),
         ("LPOP cart:1", "\"a\""),
     ]);
+
     move_home(&far.tokyo, &["tokyo", "--force"]);
     tokyo.until("GET k", |reply| reply == "\"4\"");
 }
@@ -87,12 +92,15 @@ fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
     let mut paris = Site::start("paris", "");
     assert_eq!(row(&paris, "*"), "decisions paris");
     assert_eq!(row(&paris, "celery-taskset-meta-"), "strong paris");
+
     assert_eq!(home(&paris, "--for BullMQ,django-cache").0, Some(0));
     assert_eq!(home(&paris, "--prefix cron_job:* --mode remove").0, Some(0));
     paris.until_reported("the consistency of bull:* is now strong");
+
     paris.client().call("BGREWRITEAOF");
     paris.kill();
     paris.restart();
+
     let tokyo = Site::join("tokyo", &paris);
     paris
         .client()
@@ -132,6 +140,7 @@ fn the_longest_prefix_decides_whether_it_has_a_mode_or_a_home() {
         ),
         ("QUIPU.HOME ab paris", "+OK"),
     ]);
+
     assert_eq!(row(&paris, "ab"), "strong paris");
     assert!(
         client

@@ -12,7 +12,7 @@ use super::{decided, fence, move_home};
 #[cfg(target_os = "linux")]
 use crate::nats::Nats;
 use crate::proxy::Proxy;
-use crate::settings::refusal;
+use crate::settings::startup_error;
 use crate::{Site, wait_for};
 
 /// Runs `quipu` in a site's directory. Returns true if it succeeds, and all its output.
@@ -30,10 +30,8 @@ fn quipu(site: &Site, arguments: &str) -> (bool, String) {
 }
 
 fn get(port: u16, path: &str) -> String {
-    let (mut stream, mut text) = (
-        TcpStream::connect(("127.0.0.1", port)).unwrap(),
-        String::new(),
-    );
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let mut text = String::new();
     stream
         .write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes())
         .unwrap();
@@ -60,13 +58,14 @@ fn restore(site: &Site) {
 
 /// Starts paris and tokyo, which paris reaches only through the proxy. Tokyo does not find paris after a restart.
 fn behind_proxy(options: &str) -> (Site, Site, Proxy) {
-    let (paris, proxy) = (Site::start("paris", ""), Proxy::start());
+    let paris = Site::start("paris", "");
+    let proxy = Proxy::start();
     let options = format!(
         "--peer 127.0.0.1:{} --announce 127.0.0.1:{} {options}",
         paris.port, proxy.port
     );
     let tokyo = Site::start("tokyo", &options);
-    proxy.lead_to(tokyo.port);
+    proxy.set_target(tokyo.port);
     until_info(&tokyo, "site=paris,status=up");
     tokyo.until_member();
     (paris, tokyo, proxy)
@@ -82,12 +81,14 @@ fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
         ("LPOP jobs", "\"a\""),
     ]);
     sync(&paris, &tokyo);
+
     paris.kill();
     proxy.cut();
     restore(&paris);
     paris.restart();
     paris.kill();
     paris.restart();
+
     let mut client = paris.client();
     client.send(b"LPOP jobs\r\n");
     paris.until_reported(
@@ -95,6 +96,7 @@ fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
     );
     until_info(&paris, "site=paris,status=catching_up");
     paris.client().expect(&[("SET local write", "+OK")]);
+
     proxy.shape(20, Some(100_000));
     proxy.heal();
     let reply = client.reply();
@@ -104,6 +106,7 @@ fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
         reply
     };
     assert_eq!(job, "\"b\"");
+
     wait_for("the end of the mark", || {
         paris.files().all(|name| name != "behind").then_some(())
     });
@@ -117,9 +120,11 @@ fn tokens_grow_in_a_cluster_that_is_restored_alone() {
         assert_eq!(decided(&mut site.client(), "SET lock me NX"), "+OK");
         fence(&mut site.client())
     };
+
     assert!(quipu(&paris, "backup backup --data data").0);
     move_home(&paris, &["paris", "--force"]);
     let before = lock(&paris);
+
     paris.kill();
     restore(&paris);
     "--alone".clone_into(&mut paris.options);
@@ -131,15 +136,15 @@ fn tokens_grow_in_a_cluster_that_is_restored_alone() {
 fn an_unreachable_home_is_shown_everywhere() {
     let (mut paris, tokyo, _proxy) = behind_proxy("--http 0");
     assert!(get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 1\n"));
+
     paris.kill();
     until_info(&tokyo, "home0:site=paris,status=unreachable");
     assert!(get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 0\n"));
-    let (ready, problem) = (
-        get(tokyo.http_port("openapi.json"), "/ready"),
-        "the home paris is unreachable",
-    );
+
+    let ready = get(tokyo.http_port("openapi.json"), "/ready");
+    let message = "the home paris is unreachable";
     assert!(
-        ready.contains(" 200 OK") && ready.contains(problem),
+        ready.contains(" 200 OK") && ready.contains(message),
         "{ready}"
     );
     assert!(
@@ -148,14 +153,16 @@ fn an_unreachable_home_is_shown_everywhere() {
             &format!("members --server 127.0.0.1:{}", tokyo.port)
         )
         .1
-        .contains(problem)
+        .contains(message)
     );
+
     let (is_moved, text) = quipu(
         &tokyo,
         &format!("home tokyo --server 127.0.0.1:{}", tokyo.port),
     );
     assert!(!is_moved && text.contains("--force"), "{text}");
-    tokyo.until_reported(problem);
+    tokyo.until_reported(message);
+
     move_home(&tokyo, &["tokyo", "--force"]);
     tokyo.until_reported("all homes are available");
 }
@@ -168,15 +175,18 @@ fn a_cluster_from_before_homes_warns_until_it_has_one() {
     for file in fs::read_dir(recorded).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), dir.0.join("data").join(file.file_name())).unwrap();
     }
+
     let tokyo = Site::start_in(dir, "tokyo", "");
     tokyo.client().expect(&[("QUIPU.FORGET paris", ":1")]);
     until_info(&tokyo, "home_missing:0");
+
     let oslo = Site::join("oslo", &tokyo);
     for site in [&tokyo, &oslo] {
         site.until_reported("the cluster has no home, so every site grants locks and pops elements on its own: run `quipu home");
         until_info(site, "home_missing:1");
         assert!(get(site.port, "/metrics").contains("quipu_home_missing 1\n"));
     }
+
     move_home(&oslo, &["oslo"]);
     until_info(&tokyo, "home_missing:0");
 }
@@ -203,19 +213,23 @@ fn a_home_with_a_full_disk_moves_and_does_not_decide_after_a_crash() {
     let (mut paris, tokyo, proxy) = behind_proxy("");
     paris.client().expect(&[("RPUSH jobs a b", ":2")]);
     sync(&paris, &tokyo);
+
     paris.limit_files("0");
     // The home decides this, and cannot write the result.
     let mut waiting = tokyo.client();
     waiting.send(b"BLPOP jobs 0\r\n");
     until_info(&paris, "site=paris,status=unwritable");
+
     move_home(&paris, &["tokyo"]);
     assert_eq!(waiting.reply(), "*[\"jobs\" \"a\"]");
     until_info(&tokyo, "site=tokyo,status=up");
     assert_eq!(decided(&mut tokyo.client(), "LPOP jobs"), "\"b\"");
+
     paris.kill();
     proxy.cut();
     paris.restart();
     paris.until_reported("may lack earlier decisions, and waits for tokyo");
+
     proxy.heal();
     until_info(&paris, "site=tokyo,status=up");
     assert_eq!(decided(&mut paris.client(), "LPOP jobs"), NOTHING);
@@ -231,11 +245,13 @@ fn a_home_with_a_full_disk_moves_through_the_shared_log() {
         until_info(&site, "site=paris,status=up");
         site
     });
+
     sync(&tokyo, &paris);
     paris.limit_files("0");
     let mut waiting = paris.client();
     waiting.send(b"SET k v\r\n");
     until_info(&paris, "site=paris,status=unwritable");
+
     move_home(&paris, &["tokyo"]);
     until_info(&tokyo, "site=tokyo,status=up");
 }
@@ -245,9 +261,11 @@ fn a_home_whose_log_is_torn_waits_for_every_member() {
     let (mut paris, _tokyo, proxy) = behind_proxy("");
     paris.kill();
     proxy.cut();
+
     let log = paris.newest("log-");
     log.write_all_at(&[9, 0, 0], log.metadata().unwrap().len())
         .unwrap();
+
     paris.restart();
     paris.until_reported("may lack earlier decisions, and waits for tokyo");
     move_home(&paris, &["paris", "--force"]);
@@ -259,17 +277,20 @@ fn a_directory_without_its_manifest_must_be_repaired() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
+
     fs::remove_file(site.dir.0.join("data/folder")).unwrap();
     assert!(
-        refusal(&site.dir, "--data data")
+        startup_error(&site.dir, "--data data")
             .contains("`folder` is missing; recover it with `quipu repair")
     );
     assert!(site.files().all(|name| name != "open-metrics"));
+
     assert!(
         quipu(&site, "repair data --to backup")
             .1
             .contains("unknown: whether the write-ahead log is complete")
     );
+
     restore(&site);
     site.restart();
     site.client().expect(&[("GET k", "\"v\"")]);

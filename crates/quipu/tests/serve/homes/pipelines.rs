@@ -26,7 +26,8 @@ impl Far {
             "paris",
             &format!("--announce 127.0.0.1:{} {options}", proxies[0].port),
         );
-        proxies[0].lead_to(paris.port);
+        proxies[0].set_target(paris.port);
+
         let tokyo = Site::start(
             "tokyo",
             &format!(
@@ -34,7 +35,8 @@ impl Far {
                 proxies[1].port, proxies[0].port
             ),
         );
-        proxies[1].lead_to(tokyo.port);
+        proxies[1].set_target(tokyo.port);
+
         decided(&mut tokyo.client(), "LPOP none");
         for proxy in &proxies {
             proxy.shape(DELAY_MS, None);
@@ -65,7 +67,8 @@ fn owned(commands: &[(&str, &str)]) -> Vec<(String, String)> {
 fn a_pipeline_shares_round_trips_and_keeps_its_order() {
     let far = Far::start("");
     let round = |n: u32| {
-        let (text, number) = (format!("\"{n}\""), format!(":{n}"));
+        let text = format!("\"{n}\"");
+        let number = format!(":{n}");
         owned(&[
             (&format!("RPUSH l {n}"), ":1"),
             ("LPOP l", &text),
@@ -88,6 +91,7 @@ fn a_pipeline_shares_round_trips_and_keeps_its_order() {
             ("EXEC", &format!("*[:0 {text} +PONG +OK]")),
         ])
     };
+
     let commands: Vec<_> = (1..=100).flat_map(round).collect();
     let begin = Instant::now();
     expect_pipeline(&far.tokyo, &commands);
@@ -108,6 +112,7 @@ fn a_transaction_at_the_home_can_have_commands_about_the_connection() {
         .trim_matches('"')
         .to_owned();
     far.paris.client().expect(&[("SCRIPT FLUSH", "+OK")]);
+
     let queue = [
         "SETNX k zero",
         "SELECT 1",
@@ -117,6 +122,7 @@ fn a_transaction_at_the_home_can_have_commands_about_the_connection() {
         &format!("EVALSHA {hash} 0"),
         "CLIENT SETNAME me",
     ];
+
     let mut commands = owned(&[("MULTI", "+OK")]);
     commands.extend(owned(&queue.map(|line| (line, "+QUEUED"))));
     commands.extend(owned(&[
@@ -140,6 +146,7 @@ fn the_commands_of_a_client_that_has_left_still_run_but_take_no_element() {
         stream.read_to_string(&mut replies).unwrap();
         replies
     };
+
     assert_eq!(
         send_and_leave("SETNX k v\r\nLPOP l\r\nRPUSH l a b\r\n"),
         ":1\r\n$-1\r\n:2\r\n"
@@ -176,12 +183,14 @@ fn large_strings_are_read_locally_or_in_batches_of_their_own() {
             "+OK",
         ),
     ]);
+
     let mut tokyo = far.tokyo.client();
     let sent = || far.paris.info("total_net_repl_output_bytes");
     tokyo.expect(&[("LPOP none", NOTHING)]);
     let before = sent();
     let replies = tokyo.pipeline(&["LPOP none", "GET local", "LPOP none"].map(str::to_owned));
     assert!(replies[1].ends_with("x\"") && sent() - before < 50_000);
+
     let replies = tokyo.pipeline(&vec!["GET big".to_owned(); 15]);
     assert!(replies.iter().all(|reply| reply.ends_with("x\"")));
 }

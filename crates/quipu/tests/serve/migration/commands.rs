@@ -9,7 +9,7 @@ use super::{content, import, run};
 use crate::following::request;
 use crate::proxy::Proxy;
 use crate::ranges::Machine;
-use crate::redis::{FORMS, Redis, random_command};
+use crate::redis::{Redis, TEMPLATES, random_command};
 use crate::{Client, Site, TempDir, program};
 
 fn file(dir: &TempDir, name: &str, lines: &str) -> PathBuf {
@@ -20,7 +20,8 @@ fn file(dir: &TempDir, name: &str, lines: &str) -> PathBuf {
 
 #[test]
 fn replacing_changes_only_the_keys_that_the_file_ends_with() {
-    let (site, dir) = (Site::start("paris", ""), TempDir::new());
+    let site = Site::start("paris", "");
+    let dir = TempDir::new();
     let mut client = site.client();
     client.expect(&[("MSET other 1 gone 1 n 100", "+OK")]);
     let lines = "SET old 1; FLUSHALL; SET gone 2; DEL gone; FLUSHDB; SELECT 1; INCR n; PEXPIREAT n 5; PERSIST n; SWAPDB 0 1";
@@ -29,6 +30,7 @@ fn replacing_changes_only_the_keys_that_the_file_ends_with() {
         0
     );
     client.expect(&[("MGET other gone n old", "*[\"1\" \"1\" \"1\" $-1]")]);
+
     // An incremental file continues an earlier import.
     let (code, output) = import(
         &file(&dir, "a.1.incr.aof", "FLUSHALL; INCR n"),
@@ -44,18 +46,21 @@ fn replacing_changes_only_the_keys_that_the_file_ends_with() {
 
 #[test]
 fn commands_of_a_file_combine_keys_of_several_shards() {
-    let (machine, dir) = (Machine::start("--cores 2"), TempDir::new());
+    let machine = Machine::start("--cores 2");
+    let dir = TempDir::new();
     let path = file(
         &dir,
         "a.aof",
         "MSET a 1 b 2 d 4; DEL a b; RENAME d c; SADD b x; SUNIONSTORE a b",
     );
+
     let server = format!("127.0.0.1:{}", machine.port);
     let (code, output) = run(&["import", path.to_str().unwrap(), "--server", &server]);
     assert!(
         code == 0 && output.contains("imported 3 keys, 5 commands"),
         "{code}: {output}"
     );
+
     machine.client(0).expect(&[("GET c", "\"4\"")]);
     machine.client(1).expect(&[("SMEMBERS a", "*[\"x\"]")]);
 }
@@ -63,7 +68,8 @@ fn commands_of_a_file_combine_keys_of_several_shards() {
 #[test]
 fn keys_expire_after_an_import_that_a_signal_has_ended() {
     for (signal, code) in [("-TERM", Some(143)), ("-KILL", None)] {
-        let (site, dir) = (Site::start("paris", ""), TempDir::new());
+        let site = Site::start("paris", "");
+        let dir = TempDir::new();
         let path = dir.0.join("a.aof");
         assert!(
             Command::new("mkfifo")
@@ -72,6 +78,7 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
                 .unwrap()
                 .success()
         );
+
         let mut command = Command::new(program());
         command
             .arg("import")
@@ -82,6 +89,7 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
+
         let mut pipe = File::options().write(true).open(path).unwrap();
         pipe.write_all(
             ["SET old 1 PXAT 5", "SET k 1 PXAT 9000000000000"]
@@ -95,8 +103,10 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
             std::thread::spawn(
                 move || while pipe.write_all(request("INCR n").as_bytes()).is_ok() {},
             );
+
         let mut client = site.client();
         client.until("EXISTS old k", |reply| reply == ":2");
+
         assert!(
             Command::new("kill")
                 .args([signal, &child.id().to_string()])
@@ -105,6 +115,7 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
                 .success()
         );
         assert_eq!(child.wait().unwrap().code(), code);
+
         client.until("EXISTS old", |reply| reply == ":0");
         client.expect(&[("PEXPIRETIME k", ":9000000000000")]);
         writer.join().unwrap();
@@ -112,8 +123,9 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
 }
 
 #[test]
-fn damage_and_evicted_keys_are_reported() {
-    let (site, dir) = (Site::start("paris", ""), TempDir::new());
+fn corruption_and_evicted_keys_are_reported() {
+    let site = Site::start("paris", "");
+    let dir = TempDir::new();
     let cut = request("MULTI") + &request("SET a 1");
     for (name, bytes, code, text) in [
         ("a.aof", "*0\r\n", 255, "damaged at byte 4"),
@@ -125,6 +137,7 @@ fn damage_and_evicted_keys_are_reported() {
         assert!(result.0 == code && result.1.contains(text), "{result:?}");
     }
     site.client().expect(&[("DBSIZE", ":0")]);
+
     let site = Site::start("tokyo", "--maxmemory 8 --maxmemory-policy allkeys-lru");
     let lines: Vec<_> = (0..160)
         .map(|n| format!("SET k{n} {}", "x".repeat(100_000)))
@@ -138,7 +151,8 @@ fn damage_and_evicted_keys_are_reported() {
 
 #[test]
 fn keys_that_another_site_evicts_are_reported() {
-    let (paris, dir) = (Site::start("paris", ""), TempDir::new());
+    let paris = Site::start("paris", "");
+    let dir = TempDir::new();
     let tokyo = Site::join("tokyo", &paris);
     tokyo.client().expect(&[(
         "CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru",
@@ -147,6 +161,7 @@ fn keys_that_another_site_evicts_are_reported() {
     paris
         .client()
         .until("INFO replication", |info| info.contains("evicting_peers:1"));
+
     let lines: Vec<_> = (0..160)
         .map(|n| format!("SET k{n} {}", "x".repeat(100_000)))
         .collect();
@@ -161,23 +176,21 @@ fn keys_that_another_site_evicts_are_reported() {
 #[ignore = "needs redis-server"]
 fn random_commands_have_the_same_result_after_a_slow_link_or_a_file() {
     let redis = Redis::start_with(&["--appendonly", "yes", "--repl-diskless-sync-delay", "0"]);
-    let (site, proxy) = (
-        Site::start("paris", ""),
-        Proxy::slow(redis.port, 20, 200_000),
-    );
-    let (mut source, mut client, mut rng) = (
-        Client::connect(redis.port),
-        site.client(),
-        fastrand::Rng::with_seed(1),
-    );
-    // The bytes of a `HyperLogLog` differ, and `content` tells them by the name of the key.
-    let forms: Vec<&str> = FORMS
+    let site = Site::start("paris", "");
+    let proxy = Proxy::slow(redis.port, 20, 200_000);
+    let mut source = Client::connect(redis.port);
+    let mut client = site.client();
+    let mut rng = fastrand::Rng::with_seed(1);
+
+    // The bytes of a `HyperLogLog` differ, and `content` recognizes them by the name of the key.
+    let templates: Vec<&str> = TEMPLATES
         .split('|')
-        .filter(|form| !form.starts_with("PF"))
+        .filter(|template| !template.starts_with("PF"))
         .collect();
+
     for round in 0..4 {
         let lines: Vec<_> = (0..1000)
-            .map(|_| random_command(&mut rng, &forms))
+            .map(|_| random_command(&mut rng, &templates))
             .collect();
         source.pipeline(&[&lines[..], &["EXEC".to_owned(), format!("SELECT {round}")]].concat());
         if round == 0 {
@@ -187,8 +200,10 @@ fn random_commands_have_the_same_result_after_a_slow_link_or_a_file() {
             });
         }
     }
+
     client.expect(&[("REPLICAOF NO ONE", "+OK")]);
-    let (other, wanted) = (Site::start("tokyo", ""), content(redis.port));
+    let other = Site::start("tokyo", "");
+    let wanted = content(redis.port);
     assert_eq!(content(site.port), wanted);
     for options in [&[][..], &["--replace"]] {
         assert_eq!(

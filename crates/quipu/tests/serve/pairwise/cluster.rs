@@ -43,7 +43,7 @@ impl Server {
 
 pub(super) struct Cluster {
     pub(super) features: Combination,
-    /// The servers that hold data. The first one has founded the cluster.
+    /// The servers that hold data. The first one has bootstrapped the cluster.
     pub(super) sites: Vec<Server>,
     pub(super) witness: Option<Server>,
     nats: Option<Nats>,
@@ -57,6 +57,7 @@ impl Cluster {
         if features.has_tls {
             certificates(&dir.0, &["site"]);
         }
+
         let nats = (features.topology != Topology::Links).then(Nats::start);
         let mut cluster = Self {
             features,
@@ -89,13 +90,14 @@ impl Cluster {
         if has_http {
             site.options = format!("{} --http {}", site.options, site.http_port());
         }
+
         site.process = Some(self.launch(&site));
         self.call(site.port, "DBSIZE");
         self.sites.push(site);
     }
 
-    pub(super) fn restart(&mut self, at: usize) {
-        self.sites[at].process = Some(self.launch(&self.sites[at]));
+    pub(super) fn restart(&mut self, index: usize) {
+        self.sites[index].process = Some(self.launch(&self.sites[index]));
     }
 
     /// Replaces the data directory of a site that is down by a copy of another directory.
@@ -127,6 +129,7 @@ impl Cluster {
             has_tls,
             ..
         } = self.features;
+
         let port = free_ports();
         let peer = self
             .sites
@@ -138,6 +141,7 @@ impl Cluster {
             .map(Nats::option)
             .or(peer)
             .unwrap_or_default();
+
         let flags = [
             (home != Home::Fixed, "--failover"),
             (topology == Topology::Shards, "--ranges 2"),
@@ -151,6 +155,7 @@ impl Cluster {
             .into_iter()
             .filter_map(|(is_on, flag)| is_on.then_some(flag))
             .collect();
+
         let options = format!(
             "--site {name} --port {port} --data {name} {replication} {} {options}",
             flags.join(" ")

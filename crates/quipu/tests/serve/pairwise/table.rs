@@ -98,11 +98,14 @@ pub(super) fn combinations() -> impl Iterator<Item = Combination> {
 fn covering_rows() -> Vec<Row> {
     let all = all_rows();
     let mut uncovered: BTreeSet<Pair> = all.iter().flat_map(pairs).collect();
+
     let mut rows = Vec::new();
     while !uncovered.is_empty() {
         let gain = |row: &&Row| pairs(row).filter(|pair| uncovered.contains(pair)).count();
         let best = *all.iter().max_by_key(gain).unwrap();
-        pairs(&best).for_each(|pair| _ = uncovered.remove(&pair));
+        for pair in pairs(&best) {
+            uncovered.remove(&pair);
+        }
         rows.push(best);
     }
     rows

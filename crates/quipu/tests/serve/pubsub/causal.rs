@@ -35,21 +35,25 @@ fn a_message_follows_the_writes_of_its_pipeline_transaction_or_script() {
     let mut subscriber = cluster.subscribe(1, "changed");
     let [mut paris, mut tokyo] = cluster.clients();
     cluster.shape(Some(BYTES_PER_SECOND));
+
     send_all(
         &mut paris,
         &format!("{}; PUBLISH changed a", set_large("a", LARGE)),
     );
     expect_value(&mut subscriber, &mut tokyo, "a");
+
     send_all(
         &mut paris,
         &format!("MULTI; PUBLISH changed b; {}; EXEC", set_large("b", LARGE)),
     );
     expect_value(&mut subscriber, &mut tokyo, "b");
+
     let script = format!(
         "EVAL \"redis.call('set', KEYS[1], string.rep('x', {LARGE})) return redis.call('publish', 'changed', KEYS[1])\" 1"
     );
     paris.expect(&[(&format!("{script} c"), ":1")]);
     expect_value(&mut subscriber, &mut tokyo, "c");
+
     let mut forwarder = cluster.sites[1].client();
     forwarder.send(format!("{script} d\r\n").as_bytes());
     expect_value(&mut subscriber, &mut tokyo, "d");
@@ -59,18 +63,22 @@ fn a_message_follows_the_writes_of_its_pipeline_transaction_or_script() {
 #[test]
 fn a_message_follows_a_write_of_a_third_site_that_its_publisher_has_read() {
     // Tokyo and oslo announce ports that lead nowhere, so paris passes their frames on, after a delay.
-    let (paris, dead_end) = (Site::start("paris", ""), Proxy::start());
+    let paris = Site::start("paris", "");
+    let dead_end = Proxy::start();
     dead_end.cut();
     let options = format!(
         "--peer 127.0.0.1:{} --announce 127.0.0.1:{}",
         paris.port, dead_end.port
     );
+
     let sites = ["tokyo", "oslo"].map(|name| Site::start(name, &options));
     let [mut tokyo, mut oslo] = sites.each_ref().map(Site::client);
-    let (mut publisher, mut subscriber) = (paris.client(), sites[1].client());
+    let mut publisher = paris.client();
+    let mut subscriber = sites[1].client();
     for client in [&mut tokyo, &mut oslo] {
         client.until("LPOP none", |reply| reply == "$-1");
     }
+
     subscriber.call("SUBSCRIBE changed");
     tokyo.call(&set_large("a", LARGE));
     publisher.until("EXISTS a", |reply| reply == ":1");
@@ -81,7 +89,7 @@ fn a_message_follows_a_write_of_a_third_site_that_its_publisher_has_read() {
 #[test]
 fn a_forwarded_message_follows_an_earlier_one_of_its_publisher() {
     let cluster = Cluster::<2>::start("");
-    let subscribers = [0, 1].map(|at| cluster.subscribe(at, "news"));
+    let subscribers = [0, 1].map(|index| cluster.subscribe(index, "news"));
     let lines =
         "INCR n; PUBLISH news 1; EVAL \"redis.call('publish', 'news', 2)\" 0; PUBLISH news 3";
     send_all(&mut cluster.sites[1].client(), lines);
@@ -102,6 +110,7 @@ fn publishers_wait_while_the_other_site_holds_their_messages() {
         .proxies
         .iter()
         .for_each(|proxy| proxy.shape(0, Some(40 * BYTES_PER_SECOND)));
+
     // Messages and frames share the link, so the messages would all arrive long before the value.
     paris.call(&set_large("blob", 24 << 20));
     let publish = format!(
@@ -111,6 +120,7 @@ fn publishers_wait_while_the_other_site_holds_their_messages() {
     for _ in 0..12 {
         paris.expect(&[(&publish, ":1")]);
     }
+
     tokyo.expect(&[("EXISTS blob", ":1")]);
     assert!((0..12).all(|_| subscriber.reply().starts_with("*[\"message\"")));
 }
@@ -121,6 +131,7 @@ fn a_subscriber_is_disconnected_if_a_held_message_is_lost() {
     let subscriber = cluster.subscribe(1, "changed");
     let before = cluster.sites[1].info("mem_clients_slaves");
     cluster.shape(Some(BYTES_PER_SECOND / 4));
+
     let transaction = format!(
         "MULTI; {}; PUBLISH changed a; EXEC",
         set_large("a", 4 << 20)
@@ -129,6 +140,7 @@ fn a_subscriber_is_disconnected_if_a_held_message_is_lost() {
     wait_for("the first chunk", || {
         (cluster.sites[1].info("mem_clients_slaves") > before + (1 << 20)).then_some(())
     });
+
     cluster.sites[0].kill();
     assert_eq!(subscriber.rest(), "");
     assert_eq!(cluster.sites[1].metric("quipu_pubsub_dropped_total"), 1);
@@ -169,6 +181,7 @@ fn a_message_follows_its_write_to_another_holder_of_the_range() {
         Nats::option_at(proxy.port)
     ));
     paris.client(0).until("SET bar 0", |reply| reply == "+OK");
+
     let tokyo = Machine::holding(&nats, "tokyo", "0");
     paris.client(0).until("CLUSTER NODES", |nodes| {
         nodes.matches("connected").count() == 2

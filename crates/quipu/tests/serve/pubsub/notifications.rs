@@ -13,6 +13,7 @@ fn listen<const N: usize>(cluster: &Cluster<N>, settings: [&str; N]) -> [Client;
         subscriber.call("INCR settings");
         subscriber.call(&format!("WAIT {} 0", N - 1));
     }
+
     for subscriber in &mut subscribers {
         subscriber.call("PSUBSCRIBE __keyevent@*");
     }
@@ -43,6 +44,7 @@ fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
     let cluster = Cluster::<3>::start("");
     let mut subscribers = listen(&cluster, [ON; 3]);
     let [mut paris, mut tokyo, _] = cluster.clients();
+
     for (lines, expected) in [
         ("SET lock a NX PX 60000", "set lock, expire lock"),
         (
@@ -58,6 +60,7 @@ fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
             "{lines}"
         );
     }
+
     tokyo.send(b"BLPOP q 0\r\n");
     paris.call("RPUSH q a b");
     tokyo.reply();
@@ -73,12 +76,14 @@ fn strong_keys_raise_events_at_all_sites_and_a_setting_includes_the_other_keys()
     let all = format!("{ON} notify-remote-writes yes");
     let mut subscribers = listen(&cluster, ["notify-keyspace-events Ex", ON, &all]);
     let [mut paris, mut tokyo, _] = cluster.clients();
+
     send_all(&mut paris, "INCR order:1; SADD cart a; RENAME cart old");
     let everything = "incrby order:1, sadd cart, rename_from cart, rename_to old";
     assert_eq!(
         events(&mut subscribers, &mut paris),
         ["", "incrby order:1", everything]
     );
+
     tokyo.call("DEL order:1");
     assert_eq!(
         events(&mut subscribers, &mut tokyo),
@@ -109,10 +114,12 @@ fn a_read_replica_raises_the_events_in_the_shared_log() {
     let paris = Site::start("paris", &options);
     let mut writer = paris.client();
     writer.until("SET k v", |reply| reply == "+OK");
+
     let replica = Site::start("reader", &format!("{options} --read-only"));
     let mut subscriber = replica.client();
     subscriber.until("GET k", |reply| reply == "\"v\"");
     subscriber.call("PSUBSCRIBE __keyevent@*");
+
     send_all(&mut writer, "LPUSH q a; UNLINK k");
     assert_eq!(events(&mut [subscriber], &mut writer), ["lpush q, del k"]);
 }

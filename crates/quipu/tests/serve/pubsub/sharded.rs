@@ -12,10 +12,12 @@ fn shard_channels_reach_all_sites_and_are_apart_from_other_channels() {
         ("PSUBSCRIBE *", "*[\"psubscribe\" \"*\" :1]"),
         ("SSUBSCRIBE news", "*[\"ssubscribe\" \"news\" :1]"),
     ]);
+
     paris.until("PUBSUB SHARDNUMSUB news", |reply| reply == "*[\"news\" :1]");
     paris.expect(&[("SPUBLISH news a", ":1"), ("PUBLISH news b", ":1")]);
     assert_eq!(subscriber.reply(), "*[\"smessage\" \"news\" \"a\"]");
     assert_eq!(subscriber.reply(), "*[\"pmessage\" \"*\" \"news\" \"b\"]");
+
     cluster.sites[1].client().expect(&[
         ("PUBSUB SHARDCHANNELS", "*[\"news\"]"),
         ("PUBSUB CHANNELS", "*[]"),
@@ -39,6 +41,7 @@ fn a_shard_channel_and_the_keys_of_a_slot_are_at_the_server_of_their_range() {
             .call("SSUBSCRIBE foo bar")
             .starts_with("-CROSSSLOT")
     );
+
     subscriber.call("SSUBSCRIBE foo");
     client.until("MSET {foo}1 1 {foo}2 2", |reply| reply == "+OK");
     client.expect(&[
@@ -54,6 +57,7 @@ fn a_shard_channel_and_the_keys_of_a_slot_are_at_the_server_of_their_range() {
             "-ERR Invalid slot or number of keys",
         ),
     ]);
+
     assert_eq!(subscriber.reply(), "*[\"smessage\" \"foo\" \"x\"]");
     other.expect(&[("CLUSTER COUNTKEYSINSLOT 12182", ":0")]);
     Site::start("paris", "")

@@ -8,7 +8,7 @@ const STRONG: &str = "--consistency lock:=strong";
 #[test]
 fn a_forwarded_publish_counts_the_receivers_at_all_sites() {
     let cluster = Cluster::<3>::start("");
-    let mut subscribers = [0, 1, 2].map(|at| cluster.subscribe(at, "wake"));
+    let mut subscribers = [0, 1, 2].map(|index| cluster.subscribe(index, "wake"));
     let [mut paris, mut tokyo, _] = cluster.clients();
     subscribers[2].call("PSUBSCRIBE w*");
     paris.until("PUBLISH w x", |reply| reply == ":1");
@@ -65,16 +65,19 @@ fn all_subscribers_see_one_order_and_all_sites_one_count() {
     let cluster = Cluster::<3>::start("--consistency strong");
     let [mut paris, mut tokyo, mut oslo] = cluster.clients();
     let mut subscribers = cluster.clients();
+
     for (count, subscriber) in (1..).zip(&mut subscribers) {
         subscriber.call("SUBSCRIBE news");
         tokyo.expect(&[("PUBSUB NUMSUB news", &format!("*[\"news\" :{count}]"))]);
     }
+
     subscribers[2].call("PSUBSCRIBE x*");
     subscribers[2].call("SUBSCRIBE other");
     assert_eq!(
         send_all(&mut tokyo, "PUBSUB NUMPAT; PUBSUB CHANNELS o*"),
         [":1", "*[\"other\"]"]
     );
+
     for (name, publisher) in [("p", &mut paris), ("t", &mut tokyo), ("o", &mut oslo)] {
         publisher.send(format!("PUBLISH news {name}1\r\nPUBLISH news {name}2\r\n").as_bytes());
     }
@@ -83,10 +86,12 @@ fn all_subscribers_see_one_order_and_all_sites_one_count() {
             .iter_mut()
             .all(|one| [one.reply(), one.reply()] == [":3"; 2])
     );
+
     let orders = subscribers
         .each_mut()
         .map(|subscriber| [(); 6].map(|()| subscriber.reply()));
     assert!(orders.iter().all(|order| *order == orders[0]), "{orders:?}");
+
     assert_eq!(
         send_all(&mut oslo, "MULTI; PUBLISH news last; EXEC")[2],
         "*[:3]"
@@ -98,8 +103,9 @@ fn all_subscribers_see_one_order_and_all_sites_one_count() {
 fn of_two_clients_that_subscribe_and_count_one_sees_both_in_the_default_mode() {
     let cluster = Cluster::<3>::start("");
     for (channel, sites) in [("near", [0, 1]), ("far", [1, 2])] {
-        let mut subscribers = sites.map(|at| cluster.sites[at].client());
-        let mut counters = sites.map(|at| cluster.sites[at].client());
+        let mut subscribers = sites.map(|index| cluster.sites[index].client());
+        let mut counters = sites.map(|index| cluster.sites[index].client());
+
         for (subscriber, counter) in subscribers.iter_mut().zip(&mut counters) {
             subscriber.call(&format!("SUBSCRIBE {channel}"));
             counter.send(format!("PUBSUB NUMSUB {channel}\r\n").as_bytes());

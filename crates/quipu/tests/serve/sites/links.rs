@@ -18,9 +18,9 @@ impl Pair {
             .each_ref()
             .map(|proxy| format!("127.0.0.1:{}", proxy.port));
         let paris = Site::start("paris", &format!("{options} --announce {one}"));
-        proxies[0].lead_to(paris.port);
+        proxies[0].set_target(paris.port);
         let tokyo = Site::start("tokyo", &format!("{options} --announce {two} --peer {one}"));
-        proxies[1].lead_to(tokyo.port);
+        proxies[1].set_target(tokyo.port);
         tokyo
             .client()
             .until("SETNX ready 1", |reply| reply.starts_with(':'));
@@ -50,7 +50,7 @@ impl Pair {
     /// Starts paris again after it has ended.
     fn restart_paris(&mut self) {
         self.paris.restart();
-        self.proxies[0].lead_to(self.paris.port);
+        self.proxies[0].set_target(self.paris.port);
     }
 
     /// Subscribes at tokyo, and waits until paris knows it.
@@ -66,18 +66,19 @@ impl Pair {
     }
 }
 
-fn command(words: &[&str]) -> Vec<u8> {
-    let bulks: Vec<String> = words
+fn command(args: &[&str]) -> Vec<u8> {
+    let bulks: Vec<String> = args
         .iter()
         .map(|word| format!("${}\r\n{word}\r\n", word.len()))
         .collect();
-    format!("*{}\r\n{}", words.len(), bulks.concat()).into_bytes()
+    format!("*{}\r\n{}", args.len(), bulks.concat()).into_bytes()
 }
 
 #[test]
 fn a_burst_of_messages_arrives_completely_and_in_order() {
     let pair = Pair::start("");
     let mut subscriber = pair.subscribe("news");
+
     let burst: Vec<String> = (0..20_000)
         .map(|number| format!("PUBLISH news {number}"))
         .collect();
@@ -88,6 +89,7 @@ fn a_burst_of_messages_arrives_completely_and_in_order() {
             .iter()
             .all(|reply| reply == ":1")
     );
+
     for number in 0..burst.len() {
         assert_eq!(
             subscriber.reply(),
@@ -101,6 +103,7 @@ fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
     let pair = Pair::start("--maxmemory 8mb --maxmemory-policy allkeys-lru");
     let _subscriber = pair.subscribe("news");
     pair.limit(200_000);
+
     let [mut paris, mut first, mut plain, mut script, mut transaction] =
         [(); 5].map(|()| pair.paris.client());
     first.call(
@@ -110,6 +113,7 @@ fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
     script.send(b"EVAL \"return redis.call('PUBLISH', 'news', 'x')\" 0\r\n");
     transaction.expect(&[("MULTI", "+OK"), ("PUBLISH news x", "+QUEUED")]);
     transaction.send(b"EXEC\r\n");
+
     paris.expect(&[
         ("PUBLISH nobody x", ":0"),
         ("EVAL \"return 1\" 0", ":1"),
@@ -118,11 +122,13 @@ fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
     pair.tokyo
         .client()
         .until("LPOP q", |reply| reply == "\"job\"");
+
     let calls = paris.call("INFO commandstats");
     assert!(
         calls.contains("cmdstat_eval:calls=2,") && calls.contains("cmdstat_publish:calls=1,"),
         "{calls}"
     );
+
     pair.limit(u32::MAX);
     assert_eq!(
         [plain.reply(), script.reply(), transaction.reply()],
@@ -140,11 +146,14 @@ fn subscribers_that_can_have_missed_a_message_are_disconnected() {
     let mut paris = pair.paris.client();
     paris.call("PUBLISH served 1");
     served.reply();
+
     pair.cut();
     assert_eq!(served.rest(), "");
+
     let before = pair.paris.metric("quipu_pubsub_dropped_total");
     paris.expect(&[("PUBLISH missing 1", ":0"), ("PUBLISH nobody 1", ":0")]);
     assert_eq!(pair.paris.metric("quipu_pubsub_dropped_total"), before + 1);
+
     pair.heal();
     assert_eq!(missing.rest(), "");
     paris.until("PUBLISH idle 1", |reply| reply == ":1");
@@ -158,6 +167,7 @@ fn a_loss_is_reported_after_the_publishing_site_has_restarted() {
         let mut pair = Pair::start("--consistency lock:=strong");
         pair.tokyo.client().expect(&[("QUIPU.HOME * tokyo", "+OK")]);
         let [subscriber, mut holder] = ["news", "lock:1"].map(|name| pair.subscribe(name));
+
         pair.cut();
         if ending == "stop before the message" {
             pair.paris.stop();
@@ -199,6 +209,7 @@ fn a_restart_without_a_loss_disconnects_nobody() {
         } else {
             pair.paris.stop();
         }
+
         pair.restart_paris();
         pair.paris
             .client()
@@ -212,10 +223,12 @@ fn a_restart_without_a_loss_disconnects_nobody() {
 fn a_clean_stop_delivers_its_messages_and_disconnects_nobody() {
     let mut pair = Pair::start("");
     let mut subscriber = pair.subscribe("news");
+
     pair.limit(2_000_000);
     pair.paris
         .client()
         .pipeline(&vec![format!("PUBLISH news {}", "x".repeat(10_000)); 50]);
+
     assert_eq!(pair.paris.stop(), Some(0));
     super::until_linked(&pair.tokyo, 0);
     assert!((0..50).all(|_| subscriber.reply().starts_with("*[\"message\"")));
@@ -229,11 +242,13 @@ fn a_large_value_crosses_a_link_that_keeps_breaking() {
     let mut paris = pair.paris.client();
     paris.send(&command(&["SET", "large", &"x".repeat(1_500_000)]));
     assert_eq!(paris.reply(), "+OK");
+
     let has_arrived = || pair.tokyo.client().call("STRLEN large") == ":1500000";
     wait_for("the first chunk", || {
         (pair.tokyo.info("mem_clients_slaves") > 1_000_000).then_some(())
     });
     assert!(!has_arrived());
+
     wait_for("the value", || {
         pair.cut();
         pair.heal();

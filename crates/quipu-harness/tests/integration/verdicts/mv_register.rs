@@ -5,16 +5,18 @@ use std::sync::Arc;
 use quipu_harness::history::Workload;
 use quipu_node::{ChangeKind, Reply, Request, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::central::central;
-use crate::judged::store::{Store, changed, far_apart, killed, lazy, served, silent, under_faults};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::central::central;
+use crate::verdicts::store::{
+    Store, changed, far_apart, killed, lazy, served, silent, under_faults,
+};
 
 const LOST: &str = "an acknowledged write is lost";
 const LEFT: &str = "a removal or replacement was incomplete";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(
+    assert_verdicts(
         Workload::MvRegister,
         &[wrong_replacements(), wrong_values(), right()]
             .into_iter()
@@ -32,6 +34,7 @@ fn register(store: &mut Store, request: &Request) -> Reply {
                 let read = names(context);
                 replaced.retain(|name| read.contains(name));
             }
+
             store.take(&replaced);
             changed(ChangeKind::Write, &[store.make(value.clone())], &replaced)
         }
@@ -146,7 +149,8 @@ fn wrong_values() -> Vec<Case> {
                     value,
                     context: Some(context),
                 } => {
-                    let (read, own) = (names(context), format!("{}.", store.me));
+                    let read = names(context);
+                    let own = format!("{}.", store.me);
                     let mut replaced = store.named(|_| true);
                     replaced.retain(|name| read.contains(name) || name.starts_with(&own));
                     store.take(&replaced);

@@ -6,14 +6,14 @@ use quipu_harness::history::Workload;
 use quipu_node::nodes::NodeKind;
 use quipu_node::{Cx, Event, Reply, ReplyTo, Request, Timer, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::node::{answering, node};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::node::{answering, node};
 
 const WRONG: &str = "wrong echo";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(
+    assert_verdicts(
         Workload::Echo,
         &[wrong(), wrong_if_strict(), right()]
             .into_iter()
@@ -135,7 +135,7 @@ fn wrong() -> Vec<Case> {
 fn wrong_if_strict() -> Vec<Case> {
     let cases = [
         Case::wrong(
-            "loses all letters beyond ASCII",
+            "loses all characters beyond ASCII",
             WRONG,
             answering(NodeKind::Echo, |(), _, reply| {
                 with_text(&reply, |text| text.chars().filter(char::is_ascii).collect())
@@ -158,6 +158,7 @@ fn wrong_if_strict() -> Vec<Case> {
             }),
         ),
     ];
+
     cases
         .map(|case| case.with(|options| options.strict = true))
         .into()
@@ -170,7 +171,7 @@ fn right() -> Vec<Case> {
             node(in_batches),
         ),
         Case::right(
-            "tells the other nodes as well",
+            "sends the text to the other nodes as well",
             node(|(), cx, event| {
                 if let Event::Request {
                     from,

@@ -10,8 +10,8 @@ use quipu_harness::world::MakeNode;
 const SEEDS: u64 = 2;
 
 /// Minimum numbers of wrong and right nodes per workload.
-const WRONG_MIN: usize = 6;
-const RIGHT_MIN: usize = 2;
+const MIN_WRONG: usize = 6;
+const MIN_RIGHT: usize = 2;
 
 /// A node and its expected verdict.
 pub(crate) struct Case {
@@ -83,7 +83,7 @@ impl Case {
     }
 
     /// Runs one seed. The error describes the actual verdict.
-    fn judge(&self, workload: Workload, seed: u64) -> Result<(), String> {
+    fn run_seed(&self, workload: Workload, seed: u64) -> Result<(), String> {
         let mut options = Options {
             workload,
             node_count: 3,
@@ -95,6 +95,7 @@ impl Case {
             ..Options::default()
         };
         (self.with)(&mut options);
+
         let has_trace = self.because.is_some();
         let (run, by_default) = simulate(
             &options,
@@ -104,6 +105,7 @@ impl Case {
             has_trace,
         )
         .map_err(|error| format!("no run: {error}"))?;
+
         let cause = by_default.causes.first().map(|cause| &*cause.sentence);
         if self
             .because
@@ -111,6 +113,7 @@ impl Case {
         {
             return Err(format!("explained by {cause:?}"));
         }
+
         let strictly = check(
             &Options {
                 strict: true,
@@ -122,7 +125,8 @@ impl Case {
         if self.verdict.fits(&by_default, &strictly) {
             return Ok(());
         }
-        let told = |checked: &Checked| format!("{:?} {:?}", checked.verdict, checked.kinds);
+
+        let describe = |checked: &Checked| format!("{:?} {:?}", checked.verdict, checked.kinds);
         let reads = strictly
             .reads
             .iter()
@@ -130,8 +134,8 @@ impl Case {
             .map(|example| &example.text);
         Err(format!(
             "{}; with --strict {}; {:?}; {:?}",
-            told(&by_default),
-            told(&strictly),
+            describe(&by_default),
+            describe(&strictly),
             sentences(&by_default),
             reads.take(3).collect::<Vec<_>>(),
         ))
@@ -150,12 +154,12 @@ impl Verdict {
                 by_default.verdict == Validity::Valid && invalid(strictly, kind)
             }
             Self::Unknown(why) => {
-                let told = || {
+                let gives_reason = || {
                     sentences(by_default)
                         .iter()
                         .any(|sentence| sentence.contains(why))
                 };
-                by_default.verdict == Validity::Unknown && told()
+                by_default.verdict == Validity::Unknown && gives_reason()
             }
             Self::Right => {
                 by_default.verdict == Validity::Valid && strictly.verdict == Validity::Valid
@@ -173,33 +177,36 @@ fn sentences(checked: &Checked) -> Vec<&str> {
 }
 
 /// Runs all cases of a workload. Fails with a list of those that did not get their expected verdict.
-pub(crate) fn judge(workload: Workload, cases: &[Case]) {
+pub(crate) fn assert_verdicts(workload: Workload, cases: &[Case]) {
     let wrong = cases
         .iter()
         .filter(|case| matches!(case.verdict, Verdict::Wrong(_) | Verdict::WrongIfStrict(_)));
     let right = cases
         .iter()
         .filter(|case| matches!(case.verdict, Verdict::Right));
-    let (wrong, right) = (wrong.count(), right.count());
+    let wrong = wrong.count();
+    let right = right.count();
     assert!(
-        wrong >= WRONG_MIN && right >= RIGHT_MIN,
+        wrong >= MIN_WRONG && right >= MIN_RIGHT,
         "{workload} has {wrong} wrong and {right} right nodes"
     );
-    let mut misjudged = Vec::new();
+
+    let mut mismatches = Vec::new();
     for case in cases {
         for seed in 0..SEEDS {
-            if let Err(instead) = case.judge(workload, seed) {
+            if let Err(instead) = case.run_seed(workload, seed) {
                 let Case { does, verdict, .. } = case;
-                misjudged.push(format!(
+                mismatches.push(format!(
                     "a node that {does}: seed {seed} must be {verdict:?}, but is {instead}"
                 ));
                 break;
             }
         }
     }
+
     assert!(
-        misjudged.is_empty(),
+        mismatches.is_empty(),
         "{workload}:\n{}",
-        misjudged.join("\n")
+        mismatches.join("\n")
     );
 }

@@ -6,14 +6,14 @@ use quipu_harness::history::{LatencyDistribution, NemesisKind, Workload};
 use quipu_node::nodes::NodeKind;
 use quipu_node::{Answer, Cx, ErrorKind, Event, KvRequest, Reply, Request, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::node::{answering, asked, node};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::node::{answering, asked, node};
 
 const WRONG: &str = "not linearizable";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(
+    assert_verdicts(
         Workload::LinKv,
         &[wrong(), right()].into_iter().flatten().collect::<Vec<_>>(),
     );
@@ -30,6 +30,7 @@ fn by_itself(registers: &mut Registers, cx: &mut Cx<'_>, event: Event) {
     else {
         return;
     };
+
     let reply = match request {
         KvRequest::Read { key } => registers
             .get(&key)
@@ -48,6 +49,7 @@ fn by_itself(registers: &mut Registers, cx: &mut Cx<'_>, event: Event) {
         }),
         KvRequest::Timestamp => None,
     };
+
     cx.reply(
         from,
         reply.unwrap_or_else(|| Reply::error(ErrorKind::KeyDoesNotExist, "absent")),
@@ -71,6 +73,7 @@ fn refusing(
             return cx.reply(from.clone(), Reply::error(error, "refused"));
         }
     }
+
     by_itself(registers, cx, event);
 }
 
@@ -101,8 +104,10 @@ fn wrong() -> Vec<Case> {
             node(by_itself),
         )
         .with(|options| {
-            (options.node_count, options.nemesis) = (1, vec![NemesisKind::Kill]);
-            (options.nemesis_interval, options.time_limit) = (1.0, 30);
+            options.node_count = 1;
+            options.nemesis = vec![NemesisKind::Kill];
+            options.nemesis_interval = 1.0;
+            options.time_limit = 30;
         }),
         Case::wrong(
             "swaps whatever is there",
@@ -188,7 +193,9 @@ fn right() -> Vec<Case> {
             answering(NodeKind::LinKv, |(), _, reply| Some(reply)),
         )
         .with(|options| {
-            (options.concurrency, options.rate, options.time_limit) = (12, 500.0, 2);
+            options.concurrency = 12;
+            options.rate = 500.0;
+            options.time_limit = 2;
             options.latency_dist = LatencyDistribution::Exponential;
         }),
         Case::right(
@@ -226,7 +233,8 @@ fn right() -> Vec<Case> {
                 NemesisKind::Kill,
                 NemesisKind::Pause,
             ];
-            (options.nemesis_interval, options.loss) = (1.0, 0.05);
+            options.nemesis_interval = 1.0;
+            options.loss = 0.05;
         }),
     ]
 }

@@ -7,10 +7,10 @@ use quipu_harness::history::Workload;
 use quipu_node::nodes::NodeKind;
 use quipu_node::{ChangeKind, Cx, Reply, Request, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::central::central;
-use crate::judged::node::altered;
-use crate::judged::store::{
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::central::central;
+use crate::verdicts::node::altered;
+use crate::verdicts::store::{
     Store, alone, changed, far_apart, killed, lazy, served, silent, under_faults,
 };
 
@@ -27,7 +27,7 @@ fn nodes_get_their_verdicts() {
         unknown(),
         right(),
     ];
-    judge(
+    assert_verdicts(
         Workload::Cart,
         &cases.into_iter().flatten().collect::<Vec<_>>(),
     );
@@ -98,6 +98,7 @@ fn lines(store: &Store, both: fn(u64, u64) -> u64) -> Reply {
             _ => *added += quantity(entry),
         }
     }
+
     Reply::Lines(Arc::new(
         lines
             .into_iter()
@@ -119,6 +120,7 @@ fn wrong_additions() -> Vec<Case> {
                     let Reply::Lines(seen) = lines(store, u64::max) else {
                         unreachable!("it gives lines")
                     };
+
                     let sum = seen.get(product).unwrap_or(&0) + more;
                     let replaced = store.remove(|entry| is_of(entry, product));
                     changed(
@@ -164,10 +166,12 @@ fn wrong_additions() -> Vec<Case> {
                     let Reply::Lines(seen) = lines(store, u64::max) else {
                         unreachable!("it gives lines")
                     };
+
                     let more = quantity.saturating_sub(*seen.get(product).unwrap_or(&0));
                     if more == 0 {
                         return cart(store, request);
                     }
+
                     let replaced = store.named(|entry| is_of(entry, product));
                     changed(
                         ChangeKind::SetQuantity,
@@ -316,14 +320,15 @@ fn right() -> Vec<Case> {
                     quantity: more,
                 } => {
                     let own = format!("{}.", store.me);
-                    let mut earlier = store.live.clone();
-                    earlier.retain(|name, entry| {
+                    let mut own_additions = store.live.clone();
+                    own_additions.retain(|name, entry| {
                         let is_added = entry.get("how") == Some(&Value::from("added"));
                         name.starts_with(&own) && is_added && is_of(entry, product)
                     });
-                    let names: Vec<_> = earlier.keys().cloned().collect();
+
+                    let names: Vec<_> = own_additions.keys().cloned().collect();
                     store.take(&names);
-                    let sum = more + earlier.values().map(quantity).sum::<u64>();
+                    let sum = more + own_additions.values().map(quantity).sum::<u64>();
                     changed(
                         ChangeKind::AddItem,
                         &[add(store, "added", product, sum)],

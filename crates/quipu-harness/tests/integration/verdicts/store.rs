@@ -22,13 +22,13 @@ pub(crate) struct Store {
     pub(crate) live: BTreeMap<Arc<str>, Value>,
     /// The names of removed entries.
     pub(crate) gone: BTreeSet<Arc<str>>,
-    /// The prefix of all names that this life of the node creates.
+    /// The prefix of all names that this incarnation of the node creates.
     pub(crate) me: String,
-    /// A random number for this life of the node, and the number of names created so far.
+    /// A random number for this incarnation of the node, and the number of names created so far.
     boot: u64,
     made: u64,
     /// The names of entries created or removed here and not sent yet.
-    news: BTreeSet<Arc<str>>,
+    unsent: BTreeSet<Arc<str>>,
 }
 
 impl Store {
@@ -54,7 +54,7 @@ impl Store {
     /// Creates an entry with the given name, which must be unique.
     pub(crate) fn put(&mut self, name: Arc<str>, entry: Value) {
         self.live.insert(Arc::clone(&name), entry);
-        self.news.insert(name);
+        self.unsent.insert(name);
     }
 
     /// Removes the entries that `which` selects, and returns their names.
@@ -69,7 +69,7 @@ impl Store {
         for name in names {
             self.live.remove(name);
             self.gone.insert(Arc::clone(name));
-            self.news.insert(Arc::clone(name));
+            self.unsent.insert(Arc::clone(name));
         }
     }
 
@@ -87,13 +87,15 @@ impl Store {
         let [Value::Map(live), Value::List(gone)] = &**parts else {
             return;
         };
+
         for name in gone.iter().filter_map(Value::as_text) {
             self.live.remove(name);
             self.gone.insert(name.into());
         }
-        let news = live.iter().filter(|(name, _)| !self.gone.contains(*name));
+
+        let added = live.iter().filter(|(name, _)| !self.gone.contains(*name));
         self.live
-            .extend(news.map(|(name, entry)| (Arc::clone(name), entry.clone())));
+            .extend(added.map(|(name, entry)| (Arc::clone(name), entry.clone())));
     }
 
     /// The part of the state whose names `which` selects.
@@ -123,7 +125,7 @@ pub(crate) type Serve = fn(&mut Store, &Request) -> Reply;
 
 /// The times at which a node sends its changes to the others.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Tells {
+enum SendPolicy {
     AfterEachChange,
     InRounds,
     Never,
@@ -133,41 +135,41 @@ enum Tells {
 struct Served {
     store: Store,
     serve: Serve,
-    tells: Tells,
+    policy: SendPolicy,
 }
 
 /// A node that serves requests with `serve`.
 pub(crate) fn served(serve: Serve) -> MakeNode {
-    made(serve, Tells::AfterEachChange)
+    made(serve, SendPolicy::AfterEachChange)
 }
 
 /// Like [`served`], but changes are sent only periodically, long after they were acknowledged.
 pub(crate) fn lazy(serve: Serve) -> MakeNode {
-    made(serve, Tells::InRounds)
+    made(serve, SendPolicy::InRounds)
 }
 
 /// Like [`served`], but nothing is sent to other nodes.
 pub(crate) fn silent(serve: Serve) -> MakeNode {
-    made(serve, Tells::Never)
+    made(serve, SendPolicy::Never)
 }
 
-fn made(serve: Serve, tells: Tells) -> MakeNode {
+fn made(serve: Serve, policy: SendPolicy) -> MakeNode {
     Arc::new(move || {
         Box::new(Served {
             store: Store::default(),
             serve,
-            tells,
+            policy,
         })
     })
 }
 
 impl Served {
-    fn tell(&self, cx: &mut Cx<'_>, content: &Value) {
-        let peers: Vec<_> = cx
-            .peers()
-            .filter(|_| self.tells != Tells::Never)
-            .cloned()
-            .collect();
+    fn broadcast(&self, cx: &mut Cx<'_>, content: &Value) {
+        if self.policy == SendPolicy::Never {
+            return;
+        }
+
+        let peers: Vec<_> = cx.peers().cloned().collect();
         for peer in &peers {
             cx.send(
                 peer,
@@ -189,9 +191,9 @@ impl Node for Served {
             }
             Event::Request { from, request } => {
                 cx.reply(from, (self.serve)(&mut self.store, &request));
-                let news = std::mem::take(&mut self.store.news);
-                if !news.is_empty() && self.tells == Tells::AfterEachChange {
-                    self.tell(cx, &self.store.state(|name| news.contains(name)));
+                let unsent = std::mem::take(&mut self.store.unsent);
+                if !unsent.is_empty() && self.policy == SendPolicy::AfterEachChange {
+                    self.broadcast(cx, &self.store.state(|name| unsent.contains(name)));
                 }
             }
             Event::Peer {
@@ -199,7 +201,7 @@ impl Node for Served {
                 ..
             } => self.store.join(&content),
             Event::Timer(timer) => {
-                self.tell(cx, &self.store.state(|_| true));
+                self.broadcast(cx, &self.store.state(|_| true));
                 cx.set_timer(ROUND, timer);
             }
             Event::Peer { .. } | Event::Answer { .. } | Event::Durable { .. } => {}

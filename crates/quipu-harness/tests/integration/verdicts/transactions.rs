@@ -11,9 +11,9 @@ use quipu_node::{
     Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Value,
 };
 
-use crate::judged::case::{Case, judge};
-use crate::judged::log::every_peer;
-use crate::judged::node::{answering, asked, node};
+use crate::check_node::case::{Case, assert_verdicts};
+use crate::check_node::log::every_peer;
+use crate::check_node::node::{answering, asked, node};
 
 const ABORTED: &str = "(G1a)";
 const UNREPLICATED: &str = "do not reach the other nodes";
@@ -23,12 +23,12 @@ type Database = BTreeMap<Value, Value>;
 
 #[test]
 fn nodes_with_lists_get_their_verdicts() {
-    judge(Workload::TxnListAppend, &lists());
+    assert_verdicts(Workload::TxnListAppend, &lists());
 }
 
 #[test]
 fn nodes_with_registers_get_their_verdicts() {
-    judge(
+    assert_verdicts(
         Workload::TxnRwRegister,
         &registers()
             .into_iter()
@@ -44,12 +44,13 @@ fn sending_each_write_by_itself_fails_challenge_6c_with_every_seed() {
             .runs(seed)
             .pop()
             .expect("the extra run");
-        let judged = |make| {
+        let check_node = |make| {
             simulate(&options, &Plan::Random, world_seed(seed), &make, true)
                 .expect("a run")
                 .1
         };
-        let causes = judged(node(|registers, cx, event| {
+
+        let causes = check_node(node(|registers, cx, event| {
             versioned(registers, cx, event, 1);
         }))
         .causes;
@@ -59,7 +60,7 @@ fn sending_each_write_by_itself_fails_challenge_6c_with_every_seed() {
             "seed {seed}"
         );
 
-        let whole = judged(node(|registers, cx, event| {
+        let whole = check_node(node(|registers, cx, event| {
             versioned(registers, cx, event, usize::MAX);
         }));
         assert_eq!(whole.verdict, Validity::Valid, "seed {seed}");
@@ -77,6 +78,7 @@ fn a_write_that_is_not_replicated_is_followed_to_its_message() {
             simulate(&options, &Plan::Random, world_seed(1), &make, true).expect("a run");
         checked.causes[0].sentence.clone()
     };
+
     let lost = cause(node(|registers, cx, event| {
         versioned(registers, cx, event, usize::MAX);
     }));
@@ -84,6 +86,7 @@ fn a_write_that_is_not_replicated_is_followed_to_its_message() {
         lost.starts_with("Write not replicated: ") && lost.contains("cut off by a partition"),
         "{lost}"
     );
+
     let silent = cause(node(by_itself));
     assert!(silent.ends_with("no message afterwards"), "{silent}");
 }
@@ -109,12 +112,14 @@ fn versioned(registers: &mut Registers, cx: &mut Cx<'_>, event: Event, batch: us
             ..
         } => {
             *clock = (*clock / 2 + 1) * 2 + i128::from(cx.me().as_str() == "n1");
+
             let writes: Vec<_> = operations
                 .iter()
                 .filter(|it| it.kind == MicroKind::Write)
                 .cloned()
                 .collect();
             versions.extend(writes.iter().map(|write| (write.key.clone(), *clock)));
+
             for writes in writes.chunks(batch) {
                 let content =
                     Value::List([Value::Int(*clock), MicroOperation::to_value(writes)].into());
@@ -128,6 +133,7 @@ fn versioned(registers: &mut Registers, cx: &mut Cx<'_>, event: Event, batch: us
             let Some([Value::Int(version), writes]) = content.as_list() else {
                 return;
             };
+
             *clock = (*clock).max(*version);
             for write in MicroOperation::from_value(writes)
                 .iter()
@@ -143,6 +149,7 @@ fn versioned(registers: &mut Registers, cx: &mut Cx<'_>, event: Event, batch: us
         }
         _ => {}
     }
+
     by_itself(database, cx, event);
 }
 
@@ -162,6 +169,7 @@ fn execute(database: &mut Database, operation: &MicroOperation) -> MicroOperatio
             Value::List(elements.chain([operation.value.clone()]).collect())
         }
     };
+
     database.insert(operation.key.clone(), value);
     operation.clone()
 }
@@ -249,6 +257,7 @@ fn first_write(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
             };
             operations[index].kind == MicroKind::Read || !operations[..index].iter().any(written)
         };
+
         let run = |(index, operation): (usize, &MicroOperation)| {
             if is_kept(index) {
                 execute(database, operation)
@@ -261,7 +270,7 @@ fn first_write(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
 }
 
 /// Reports every third success as a conflict.
-#[expect(clippy::unnecessary_wraps, reason = "the form that `answering` takes")]
+#[expect(clippy::unnecessary_wraps, reason = "the type `answering` takes")]
 fn denied(count: &mut u32, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
     *count += 1;
     let conflict = || {
@@ -278,11 +287,12 @@ fn denied(count: &mut u32, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
 }
 
 /// Changes the elements of all lists that are read.
-#[expect(clippy::unnecessary_wraps, reason = "the form that `answering` takes")]
+#[expect(clippy::unnecessary_wraps, reason = "the type `answering` takes")]
 fn with_lists(reply: Reply, change: fn(&mut Vec<Value>)) -> Option<Reply> {
     let Reply::Transacted(results) = reply else {
         return Some(reply);
     };
+
     let changed = |result: &MicroOperation| {
         let mut result = result.clone();
         if let (MicroKind::Read, Some(elements)) = (result.kind, result.value.as_list()) {
@@ -305,7 +315,8 @@ fn with_faults(options: &mut Options) {
         NemesisKind::Kill,
         NemesisKind::Pause,
     ];
-    (options.nemesis_interval, options.loss) = (1.0, 0.05);
+    options.nemesis_interval = 1.0;
+    options.loss = 0.05;
 }
 
 fn read_committed(options: &mut Options) {
@@ -315,7 +326,9 @@ fn read_committed(options: &mut Options) {
 /// The weakest model, and final reads that examine replication.
 fn probed(options: &mut Options) {
     options.consistency_models = "read-uncommitted".parse().expect("a known model");
-    (options.thorough, options.rate, options.time_limit) = (true, 200.0, 3);
+    options.thorough = true;
+    options.rate = 200.0;
+    options.time_limit = 3;
 }
 
 fn probed_with_partitions(options: &mut Options) {
@@ -345,7 +358,10 @@ fn lists() -> Vec<Case> {
             OUTDATED,
             built_in(NodeKind::StaleTxn),
         )
-        .with(|options| (options.latency, options.rate) = (0, 100.0)),
+        .with(|options| {
+            options.latency = 0;
+            options.rate = 100.0;
+        }),
         Case::wrong(
             "appends the elements of refused transactions",
             ABORTED,
@@ -516,7 +532,8 @@ fn replication() -> Vec<Case> {
         )
         .with(|options| {
             probed_with_partitions(options);
-            (options.node_count, options.nemesis_interval) = (2, 1000.0);
+            options.node_count = 2;
+            options.nemesis_interval = 1000.0;
         }),
         Case::right(
             "reads old states of a store until it writes",

@@ -8,12 +8,12 @@ use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, NodeKind, Settings};
 use quipu_node::{Cx, ErrorKind, Event, LogOffsets, LogReply, LogRequest, Reply, Request, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::node::{altered, answering, asked, node};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::node::{altered, answering, asked, node};
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(
+    assert_verdicts(
         Workload::Kafka,
         &[
             wrong(),
@@ -41,6 +41,7 @@ fn by_itself(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
     else {
         return;
     };
+
     let reply = match request {
         LogRequest::Send { key, message } => {
             let log = logs.0.entry(key).or_default();
@@ -66,6 +67,7 @@ fn by_itself(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
         }
         LogRequest::ListCommittedOffsets(_) => LogReply::CommittedOffsets(logs.1.clone()),
     };
+
     cx.reply(from, Reply::Log(reply));
 }
 
@@ -82,6 +84,7 @@ fn repeating(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
             .or_default()
             .push(message.clone());
     }
+
     by_itself(logs, cx, event);
 }
 
@@ -134,7 +137,8 @@ fn from(request: Request, change: fn(&mut u64)) -> Request {
 }
 
 fn alone(options: &mut Options) {
-    (options.node_count, options.concurrency) = (1, 4);
+    options.node_count = 1;
+    options.concurrency = 4;
 }
 
 fn thorough(options: &mut Options) {
@@ -144,7 +148,8 @@ fn thorough(options: &mut Options) {
 /// Partitions, kills and lost messages.
 fn hard(options: &mut Options) {
     options.nemesis = vec![NemesisKind::Partition, NemesisKind::Kill];
-    (options.nemesis_interval, options.loss) = (1.0, 0.02);
+    options.nemesis_interval = 1.0;
+    options.loss = 0.02;
 }
 
 fn wrong() -> Vec<Case> {
@@ -166,8 +171,10 @@ fn wrong() -> Vec<Case> {
             node(by_itself),
         )
         .with(|options| {
-            (options.node_count, options.nemesis) = (1, vec![NemesisKind::Kill]);
-            (options.nemesis_interval, options.time_limit) = (1.0, 30);
+            options.node_count = 1;
+            options.nemesis = vec![NemesisKind::Kill];
+            options.nemesis_interval = 1.0;
+            options.time_limit = 30;
         })
         .because(" was killed "),
         Case::wrong("stores some messages twice", "two offsets", node(repeating)).with(alone),
@@ -388,9 +395,9 @@ fn right_commits() -> Vec<Case> {
             "does not always know whether it has committed offsets",
             answering(NodeKind::Kafka, |count: &mut u32, _, reply| {
                 *count += u32::from(reply == Reply::Log(LogReply::OffsetsCommitted));
-                let doubts =
+                let is_indeterminate =
                     reply == Reply::Log(LogReply::OffsetsCommitted) && count.is_multiple_of(3);
-                Some(if doubts {
+                Some(if is_indeterminate {
                     Reply::error(ErrorKind::Crash, "who knows")
                 } else {
                     reply

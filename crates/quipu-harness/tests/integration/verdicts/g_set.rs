@@ -7,16 +7,16 @@ use quipu_harness::history::Workload;
 use quipu_node::nodes::NodeKind;
 use quipu_node::{Cx, ErrorKind, Event, PeerMessage, Reply, ReplyTo, Request, Timer, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::log::{every_peer, last_peer, list, nobody, tell, up_to_the_highest};
-use crate::judged::node::{answering, asked, node};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::log::{every_peer, last_peer, list, nobody, replicate, up_to_the_highest};
+use crate::verdicts::node::{answering, asked, node};
 
 const LOST: &str = "elements lost";
 const STRANGE: &str = "a read shows an element that was never added";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(
+    assert_verdicts(
         Workload::GSet,
         &[wrong(), wrong_if_strict(), right()]
             .into_iter()
@@ -45,24 +45,25 @@ fn one_at_a_time(
             for from in waiting.drain(..) {
                 let request =
                     Request::AddElement(current.clone().expect("an element is being added"));
-                tell(log, cx, Event::Request { from, request }, every_peer, list);
+                replicate(log, cx, Event::Request { from, request }, every_peer, list);
             }
         }
-        other => tell(log, cx, other, every_peer, distinct),
+        other => replicate(log, cx, other, every_peer, distinct),
     }
 }
 
 /// Sends elements to the others ten at a time, so the last ones may never be sent.
-fn tell_by_tens((untold, log): &mut (Vec<Value>, Vec<Value>), cx: &mut Cx<'_>, event: Event) {
+fn send_by_tens((unsent, log): &mut (Vec<Value>, Vec<Value>), cx: &mut Cx<'_>, event: Event) {
     if let Event::Request {
         request: Request::AddElement(element),
         ..
     } = &event
     {
-        untold.push(element.clone());
+        unsent.push(element.clone());
     }
-    if untold.len() == 10 {
-        for content in untold.drain(..) {
+
+    if unsent.len() == 10 {
+        for content in unsent.drain(..) {
             for peer in every_peer(cx) {
                 cx.send(
                     &peer,
@@ -73,7 +74,8 @@ fn tell_by_tens((untold, log): &mut (Vec<Value>, Vec<Value>), cx: &mut Cx<'_>, e
             }
         }
     }
-    tell(log, cx, event, nobody, list);
+
+    replicate(log, cx, event, nobody, list);
 }
 
 /// The elements of the log without duplicates.
@@ -89,12 +91,12 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "keeps its set to itself",
             LOST,
-            node(|log, cx, event| tell(log, cx, event, nobody, list)),
+            node(|log, cx, event| replicate(log, cx, event, nobody, list)),
         ),
         Case::wrong(
-            "tells the last node only",
+            "sends to the last node only",
             LOST,
-            node(|log, cx, event| tell(log, cx, event, last_peer, list)),
+            node(|log, cx, event| replicate(log, cx, event, last_peer, list)),
         ),
         Case::wrong(
             "mixes up two clients that add at the same time",
@@ -115,7 +117,7 @@ fn wrong() -> Vec<Case> {
             "shows its elements as text",
             LOST,
             node(|log, cx, event| {
-                tell(log, cx, event, every_peer, |log| {
+                replicate(log, cx, event, every_peer, |log| {
                     list(
                         &log.iter()
                             .map(|element| Value::text(element.to_string()))
@@ -139,7 +141,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "keeps the highest element only, and shows all up to it",
             STRANGE,
-            node(|log, cx, event| tell(log, cx, event, every_peer, up_to_the_highest)),
+            node(|log, cx, event| replicate(log, cx, event, every_peer, up_to_the_highest)),
         ),
         Case::wrong(
             "keeps one bit for each ten elements",
@@ -148,6 +150,7 @@ fn wrong() -> Vec<Case> {
                 let Reply::Elements(elements) = &reply else {
                     return Some(reply);
                 };
+
                 let tens = elements
                     .iter()
                     .filter_map(Value::as_int)
@@ -161,9 +164,9 @@ fn wrong() -> Vec<Case> {
             }),
         ),
         Case::wrong(
-            "tells the others ten elements at a time",
+            "sends the others ten elements at a time",
             LOST,
-            node(tell_by_tens),
+            node(send_by_tens),
         ),
     ]
 }

@@ -4,13 +4,13 @@ use quipu_harness::history::Workload;
 use quipu_node::nodes::{NodeKind, Remedy, Settings};
 use quipu_node::{ErrorKind, Reply, Request};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::log::{every_peer, sum, tell};
-use crate::judged::node::{answering, asked, node};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::log::{every_peer, replicate, sum};
+use crate::verdicts::node::{answering, asked, node};
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(
+    assert_verdicts(
         Workload::BoundedCounter,
         &[wrong_sales(), wrong_stocks(), right()]
             .into_iter()
@@ -24,6 +24,7 @@ fn wrong_sales() -> Vec<Case> {
         without: Some(Remedy::Escrow),
         ..Settings::default()
     };
+
     vec![
         Case::wrong(
             "sells what others sell at the same time",
@@ -31,12 +32,14 @@ fn wrong_sales() -> Vec<Case> {
             std::sync::Arc::new(move || NodeKind::BoundedCounter.build(&unguarded)),
         )
         .with(|options| {
-            (options.rate, options.time_limit, options.latency) = (100.0, 20, 200);
+            options.rate = 100.0;
+            options.time_limit = 20;
+            options.latency = 200;
         }),
         Case::wrong(
             "sells without looking",
             "more was sold",
-            node(|log, cx, event| tell(log, cx, event, every_peer, sum)),
+            node(|log, cx, event| replicate(log, cx, event, every_peer, sum)),
         ),
         Case::wrong(
             "never sells anything",

@@ -9,9 +9,9 @@ use quipu_node::{
     Cx, ErrorKind, Event, NodeId, PeerMessage, Reply, Request, Service, Time, Timer, Value,
 };
 
-use crate::judged::case::{Case, judge};
-use crate::judged::log::{every_peer, last_peer, nobody, sum, tell};
-use crate::judged::node::{answering, asked, node, over};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::log::{every_peer, last_peer, nobody, replicate, sum};
+use crate::verdicts::node::{answering, asked, node, over};
 
 /// The kind of failure with positive and negative adds, where losing some looks like repeating others.
 const EITHER: &str = "or counted twice";
@@ -26,7 +26,7 @@ fn nodes_that_only_add_get_their_verdicts() {
         right_without_signs(),
         right(),
     ];
-    judge(
+    assert_verdicts(
         Workload::GCounter,
         &cases.into_iter().flatten().collect::<Vec<_>>(),
     );
@@ -35,7 +35,7 @@ fn nodes_that_only_add_get_their_verdicts() {
 #[test]
 fn nodes_that_add_and_subtract_get_their_verdicts() {
     let cases = [wrong_with_signs(), unknown(), right()];
-    judge(
+    assert_verdicts(
         Workload::PnCounter,
         &cases.into_iter().flatten().collect::<Vec<_>>(),
     );
@@ -62,12 +62,12 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "keeps its adds to itself",
             "missing from a final read",
-            node(|log, cx, event| tell(log, cx, event, nobody, sum)),
+            node(|log, cx, event| replicate(log, cx, event, nobody, sum)),
         ),
         Case::wrong(
-            "tells the last node only",
+            "sends to the last node only",
             "missing from a final read",
-            node(|log, cx, event| tell(log, cx, event, last_peer, sum)),
+            node(|log, cx, event| replicate(log, cx, event, last_peer, sum)),
         ),
         Case::wrong(
             "loses every add of 4",
@@ -91,16 +91,16 @@ fn wrong() -> Vec<Case> {
             }),
         ),
         Case::wrong(
-            "forgets its adds when it is killed, and is not told them again",
+            "forgets its adds when it is killed, and does not receive them again",
             "missing from a final read",
-            node(|log, cx, event| tell(log, cx, event, every_peer, sum)),
+            node(|log, cx, event| replicate(log, cx, event, every_peer, sum)),
         )
         .with(|options| {
             options.nemesis = vec![NemesisKind::Kill];
             options.nemesis_interval = 2.0;
         }),
         Case::wrong(
-            "takes the highest total that it hears of",
+            "takes the highest total that it receives",
             "adds",
             node(|state, cx, event| total(state, cx, event, i128::max)),
         )
@@ -109,7 +109,9 @@ fn wrong() -> Vec<Case> {
             "adds what others say that their total is",
             "neither lost nor repeated",
             node(|state, cx, event| {
-                total(state, cx, event, |own, heard| (own + heard).min(1 << 40));
+                total(state, cx, event, |own, received| {
+                    (own + received).min(1 << 40)
+                });
             }),
         ),
     ]
@@ -119,6 +121,7 @@ fn wrong() -> Vec<Case> {
 fn unavailable() -> Vec<Case> {
     let few = "serves too few requests";
     let every = |options: &mut Options| options.node_availability = Some(0.95);
+
     vec![
         Case::wrong(
             "refuses every other request to add",
@@ -145,7 +148,10 @@ fn unavailable() -> Vec<Case> {
                 (cx.now() >= Time::from_millis(4000)).then_some(reply)
             }),
         )
-        .with(|options| (options.node_availability, options.rate) = (Some(0.95), 100.0)),
+        .with(|options| {
+            options.node_availability = Some(0.95);
+            options.rate = 100.0;
+        }),
         Case::wrong(
             "swaps one sum in a store that some nodes cannot reach",
             few,
@@ -236,14 +242,15 @@ fn wrong_if_strict() -> Vec<Case> {
     ]
 }
 
-/// Keeps one total, and sends it to all peers after each add. `heard` combines it with a peer's total.
-fn total(total: &mut i128, cx: &mut Cx<'_>, event: Event, heard: fn(i128, i128) -> i128) {
+/// Keeps one total, and sends it to all peers after each add. `merge` combines it with a peer's total.
+fn total(total: &mut i128, cx: &mut Cx<'_>, event: Event, merge: fn(i128, i128) -> i128) {
     match event {
         Event::Request {
             from,
             request: Request::Add(delta),
         } => {
             *total += i128::from(delta);
+
             for peer in every_peer(cx) {
                 cx.send(
                     &peer,
@@ -252,6 +259,7 @@ fn total(total: &mut i128, cx: &mut Cx<'_>, event: Event, heard: fn(i128, i128) 
                     },
                 );
             }
+
             cx.reply(from, Reply::AddOk);
         }
         Event::Request { from, .. } => cx.reply(from, Reply::Counter(*total)),
@@ -259,7 +267,7 @@ fn total(total: &mut i128, cx: &mut Cx<'_>, event: Event, heard: fn(i128, i128) 
             message: PeerMessage::Custom { content },
             ..
         } => {
-            *total = heard(*total, content.as_int().unwrap_or_default());
+            *total = merge(*total, content.as_int().unwrap_or_default());
         }
         _ => {}
     }
@@ -278,6 +286,7 @@ fn highest_of_each(totals: &mut Totals, cx: &mut Cx<'_>, event: Event) {
             let own = totals.entry(cx.me().clone()).or_default();
             *own += i128::from(delta);
             let content = Value::Int(*own);
+
             for peer in every_peer(cx) {
                 cx.send(
                     &peer,
@@ -286,6 +295,7 @@ fn highest_of_each(totals: &mut Totals, cx: &mut Cx<'_>, event: Event) {
                     },
                 );
             }
+
             cx.reply(from, Reply::AddOk);
         }
         Event::Request { from, .. } => cx.reply(from, Reply::Counter(totals.values().sum())),
@@ -324,12 +334,12 @@ fn wrong_with_signs() -> Vec<Case> {
         Case::wrong(
             "keeps its adds to itself",
             EITHER,
-            node(|log, cx, event| tell(log, cx, event, nobody, sum)),
+            node(|log, cx, event| replicate(log, cx, event, nobody, sum)),
         ),
         Case::wrong(
-            "tells the last node only",
+            "sends to the last node only",
             EITHER,
-            node(|log, cx, event| tell(log, cx, event, last_peer, sum)),
+            node(|log, cx, event| replicate(log, cx, event, last_peer, sum)),
         ),
         Case::wrong(
             "loses every subtraction of 5",
@@ -353,9 +363,9 @@ fn wrong_with_signs() -> Vec<Case> {
             }),
         ),
         Case::wrong(
-            "forgets its adds when it is killed, and is not told them again",
+            "forgets its adds when it is killed, and does not receive them again",
             EITHER,
-            node(|log, cx, event| tell(log, cx, event, every_peer, sum)),
+            node(|log, cx, event| replicate(log, cx, event, every_peer, sum)),
         )
         .with(|options| {
             options.nemesis = vec![NemesisKind::Kill];
@@ -436,8 +446,8 @@ fn slowly((waiting, log): &mut (Vec<Event>, Vec<Value>), cx: &mut Cx<'_>, event:
         }
         Event::Timer(_) if !waiting.is_empty() => {
             let event = waiting.remove(0);
-            tell(log, cx, event, every_peer, sum);
+            replicate(log, cx, event, every_peer, sum);
         }
-        other => tell(log, cx, other, every_peer, sum),
+        other => replicate(log, cx, other, every_peer, sum),
     }
 }

@@ -7,7 +7,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request};
 use quipu_sim::Fault;
 
-use super::{Folder, next, read};
+use super::{TempDir, next, read};
 
 /// A counter that appends each delta to a file in its working directory, and reads the sum of all lines.
 const APPENDER: &str = r#"
@@ -23,17 +23,18 @@ main(handle)"#;
 
 #[test]
 #[ignore = "needs python3"]
-fn each_node_has_a_folder_of_its_own_which_outlives_the_process_but_not_the_run() {
-    let folder = Folder::new();
+fn each_node_has_a_directory_of_its_own_which_outlives_the_process_but_not_the_run() {
+    let dir = TempDir::new();
     for _ in 0..2 {
-        let mut world = folder.start(APPENDER, 2);
+        let mut world = dir.start(APPENDER, 2);
         world.request(9, 0, 1, &Request::Add(5), ReplyShape::Add);
         next(&mut world);
         assert_eq!(
             read(&mut world, 10, 1).reply,
             Ok(Reply::Counter(0)),
-            "n1 has a folder of its own"
+            "n1 has a directory of its own"
         );
+
         world.inject(&Fault::Kill(vec![0]));
         world.inject(&Fault::Restart(vec![0]));
         assert_eq!(
@@ -43,12 +44,13 @@ fn each_node_has_a_folder_of_its_own_which_outlives_the_process_but_not_the_run(
         );
         assert_eq!(world.finish(), []);
     }
+
     assert_eq!(
-        fs::read_to_string(folder.0.join("files/n0/deltas")).unwrap(),
+        fs::read_to_string(dir.0.join("files/n0/deltas")).unwrap(),
         "5\n"
     );
     assert!(
-        !folder.0.join("files/n1").exists(),
-        "a folder in which nothing was left is removed"
+        !dir.0.join("files/n1").exists(),
+        "a directory in which nothing was left is removed"
     );
 }

@@ -6,15 +6,15 @@ use quipu_harness::history::Workload;
 use quipu_harness::world::MakeNode;
 use quipu_node::{Answer, Cx, Event, Node, Reply, Request, Time, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::node::node;
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::node::node;
 
 const TWO_HOLDERS: &str = "two clients hold the lock at the same time";
 const ENDS_EARLY: &str = "a lock is gone before its time";
 
 #[test]
 fn servers_get_their_verdicts() {
-    judge(Workload::Lock, &cases());
+    assert_verdicts(Workload::Lock, &cases());
 }
 
 #[derive(Default)]
@@ -34,9 +34,11 @@ impl Lock {
         let Request::Custom { kind, fields } = request else {
             return Value::Null;
         };
+
         let token = fields.get("token").cloned().unwrap_or(Value::Null);
         self.count += 1;
         self.holder.take_if(|(_, expires)| *expires <= now);
+
         if &**kind == "unlock" {
             return u64::from(
                 self.holder
@@ -45,9 +47,11 @@ impl Lock {
             )
             .into();
         }
+
         if self.holder.is_some() {
             return Value::Null;
         }
+
         let span = fields
             .get("milliseconds")
             .and_then(Value::as_int)
@@ -62,6 +66,7 @@ impl Lock {
 /// A server that `change` may alter before each request, and `answer` after it.
 fn server(change: fn(&mut Lock), answer: fn(&mut Lock, Value) -> Value) -> MakeNode {
     struct Server(Lock, fn(&mut Lock), fn(&mut Lock, Value) -> Value);
+
     impl Node for Server {
         fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
             if let Event::Request { from, request } = event {
@@ -71,6 +76,7 @@ fn server(change: fn(&mut Lock), answer: fn(&mut Lock, Value) -> Value) -> MakeN
             }
         }
     }
+
     std::sync::Arc::new(move || Box::new(Server(Lock::default(), change, answer)))
 }
 
@@ -160,6 +166,7 @@ fn cases() -> Vec<Case> {
             ),
         ),
     ];
+
     let on_one_node = |case: Case| case.with(|options| options.node_count = 1);
     let separate = Case::wrong(
         "has a lock of its own on each node",

@@ -52,7 +52,7 @@ pub(crate) fn altered<S: Default + Send + 'static>(
     Arc::new(move || {
         Box::new(Altered {
             kind,
-            seat: None,
+            host: None,
             state: S::default(),
             request,
             reply,
@@ -66,7 +66,7 @@ pub(crate) fn over(service: Service, kind: NodeKind) -> MakeNode {
     Arc::new(move || {
         Box::new(Altered {
             kind,
-            seat: None,
+            host: None,
             state: (),
             request: |(), _, request| request,
             reply: |(), _, reply| Some(reply),
@@ -78,7 +78,7 @@ pub(crate) fn over(service: Service, kind: NodeKind) -> MakeNode {
 struct Altered<S> {
     kind: NodeKind,
     /// The built-in node; `None` until the first event.
-    seat: Option<Seat>,
+    host: Option<Seat>,
     state: S,
     request: fn(&mut S, &Cx<'_>, Request) -> Request,
     reply: fn(&mut S, &Cx<'_>, Reply) -> Option<Reply>,
@@ -95,7 +95,8 @@ impl<S: Send> Node for Altered<S> {
             },
             other => other,
         };
-        let seat = self.seat.get_or_insert_with(|| {
+
+        let host = self.host.get_or_insert_with(|| {
             let identity = Identity {
                 me: cx.me().clone(),
                 nodes: Arc::clone(cx.nodes()),
@@ -107,8 +108,9 @@ impl<S: Send> Node for Altered<S> {
                 Rng::new(cx.boot()),
             )
         });
+
         let mut effects = Vec::new();
-        seat.step(cx.now(), event, &mut effects);
+        host.step(cx.now(), event, &mut effects);
         for effect in effects {
             match effect {
                 Effect::Persist(record) => cx.persist(record),
@@ -125,7 +127,7 @@ impl<S: Send> Node for Altered<S> {
                     timeout,
                 } => {
                     let asked = cx.ask(self.service.unwrap_or(service), request, timeout);
-                    assert_eq!(asked, question, "both count questions alike");
+                    assert_eq!(asked, question, "both number their RPCs alike");
                 }
                 Effect::SetTimer { after, timer } => cx.set_timer(after, timer),
             }

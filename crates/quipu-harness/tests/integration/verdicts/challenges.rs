@@ -12,8 +12,8 @@ use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 use quipu_node::{Cx, Event, Overlay, PeerMessage, Reply, Request};
 
-use crate::judged::log;
-use crate::judged::node::{answering, node};
+use crate::results::log;
+use crate::results::node::{answering, node};
 
 /// Runs the first test of a challenge, with a shorter load.
 fn attempt(number: &str, make: &MakeNode) -> (Options, Run, Checked) {
@@ -38,6 +38,7 @@ fn missed(number: &str, make: &MakeNode) -> Vec<&'static str> {
         .inspect(|goal| assert!(goal.is_beyond_maelstrom))
         .map(|goal| goal.name)
         .collect();
+
     assert_eq!(
         (checked.maelstrom, checked.verdict),
         (Validity::Valid, Validity::of(missed.is_empty()))
@@ -54,7 +55,7 @@ fn built_in(kind: NodeKind, change: fn(&mut Settings)) -> MakeNode {
 /// Broadcasts each value once to every peer.
 fn to_all_peers() -> MakeNode {
     node(|values, cx, event| {
-        log::tell(values, cx, event, log::every_peer, |log| {
+        log::replicate(values, cx, event, log::every_peer, |log| {
             Reply::Messages(log.into())
         });
     })
@@ -88,6 +89,7 @@ fn broadcast_must_meet_the_limits_of_its_challenge() {
     let over_the_grid = built_in(NodeKind::Broadcast, |settings| {
         settings.gossip.overlay = Overlay::Given;
     });
+
     assert_eq!(
         missed("3d", &over_the_grid),
         ["median-latency", "maximum-latency"]
@@ -102,7 +104,7 @@ fn broadcast_must_meet_the_limits_of_its_challenge() {
 
     let twice = node(|values, cx, event| {
         let peers_twice = |cx: &Cx<'_>| [log::every_peer(cx), log::every_peer(cx)].concat();
-        log::tell(values, cx, event, peers_twice, |log| {
+        log::replicate(values, cx, event, peers_twice, |log| {
             Reply::Messages(log.into())
         });
     });
@@ -125,11 +127,11 @@ fn a_single_node_must_list_a_value_at_once() {
 
 #[test]
 fn every_node_must_answer_its_final_read() {
-    let tired = answering(NodeKind::Gossip, |(), cx, reply| {
+    let unresponsive = answering(NodeKind::Gossip, |(), cx, reply| {
         (cx.now().as_secs_f64() < 10.0 || cx.me().as_str() != "n1").then_some(reply)
     });
     assert_eq!(
-        missed("4", &tired),
+        missed("4", &unresponsive),
         ["final-reads-present", "seq-kv-requests"]
     );
 }
@@ -140,10 +142,10 @@ fn unmet_in_rounds(make: &MakeNode, seed: u64) -> Vec<&'static str> {
         .runs(seed)
         .into_iter()
         .filter(|options| options.extra_run.is_some());
-    let judged = runs.map(|options| {
+    let results = runs.map(|options| {
         simulate(&options, &Plan::Random, world_seed(seed), make, true).expect("a run")
     });
-    let goals = judged.flat_map(|(_, checked)| checked.goals);
+    let goals = results.flat_map(|(_, checked)| checked.goals);
     goals
         .filter(|goal| goal.validity > Some(Validity::Valid))
         .map(|goal| goal.name)
@@ -164,6 +166,7 @@ fn flaky_counters_fail_challenge_4_with_every_seed() {
             built_in(NodeKind::Cas, |settings| settings.fence = Fence::Constant),
         ),
     ];
+
     for (name, make) in flaky {
         for seed in 0..100 {
             assert!(
@@ -189,6 +192,7 @@ fn correct_counters_pass_challenge_4_with_every_seed() {
         ("slots", built_in(NodeKind::Slots, |_| {})),
         ("chain", built_in(NodeKind::Chain, |_| {})),
     ];
+
     for (name, make) in correct {
         for seed in 0..100 {
             assert_eq!(unmet_in_rounds(&make, seed), [""; 0], "{name}, seed {seed}");
@@ -240,12 +244,14 @@ fn messages_that_trigger_each_other_are_reported_and_gossip_is_not() {
             quiet_time: 1.0,
             ..Options::default()
         };
+
         let (run, checked) =
             simulate(&options, &Plan::Random, world_seed(1), make, true).expect("a run");
         summary::lines(&options, &run, &checked)
             .iter()
             .any(|line| line.starts_with("endless"))
     };
+
     let ping_pong = node(|(), cx, event| match event {
         Event::Request { from, request } => {
             for peer in log::every_peer(cx) {
@@ -268,6 +274,7 @@ fn messages_that_trigger_each_other_are_reported_and_gossip_is_not() {
         Event::Peer { from, message } => cx.send(&from, message),
         _ => {}
     });
+
     assert!(is_reported(&ping_pong));
     assert!(!is_reported(&built_in(NodeKind::Gossip, |it| it
         .gossip
@@ -285,8 +292,10 @@ fn a_wrong_reply_is_shown_with_its_request() {
             reply
         })
     });
+
     let (options, run, checked) = attempt("6a", &forgetful);
     let lines = summary::lines(&options, &run, &checked);
+
     let body = |name: &str| {
         let line = lines
             .iter()
@@ -295,7 +304,9 @@ fn a_wrong_reply_is_shown_with_its_request() {
         serde_json::from_str::<serde_json::Value>(&line[line.find('{').expect("a body")..])
             .expect("JSON")
     };
-    let (request, reply) = (body("request"), body("reply"));
+
+    let request = body("request");
+    let reply = body("reply");
     assert_eq!(
         (&reply["txn"], &reply["in_reply_to"]),
         (&serde_json::json!([]), &request["msg_id"])

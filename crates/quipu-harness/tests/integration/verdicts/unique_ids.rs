@@ -7,14 +7,14 @@ use quipu_harness::world::MakeNode;
 use quipu_node::nodes::NodeKind;
 use quipu_node::{Cx, ErrorKind, Event, Reply, ReplyTo, Timer, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::node::{answering, node};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::node::{answering, node};
 
 const TWICE: &str = "duplicate id";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(
+    assert_verdicts(
         Workload::UniqueIds,
         &[wrong(), wrong_if_strict(), right()]
             .into_iter()

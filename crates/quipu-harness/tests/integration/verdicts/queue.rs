@@ -6,8 +6,8 @@ use quipu_harness::history::{Delivery, Options, Workload};
 use quipu_harness::world::MakeNode;
 use quipu_node::{Answer, ErrorKind, Event, Reply, Request, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::node::node;
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::node::node;
 
 const TWICE: &str = "a job is done twice";
 const LOST: &str = "an acknowledged job is lost";
@@ -17,9 +17,9 @@ const NOWHERE: &str = "a job is done that was never accepted";
 fn servers_get_their_verdicts() {
     let on_one_node = |case: Case| case.with(|options| options.node_count = 1);
     let cases = wrong().into_iter().chain(right()).map(on_one_node);
-    judge(
+    assert_verdicts(
         Workload::Queue,
-        &cases.chain(with_promises()).collect::<Vec<_>>(),
+        &cases.chain(with_delivery_guarantees()).collect::<Vec<_>>(),
     );
 }
 
@@ -39,15 +39,19 @@ impl Queue {
         let Request::Custom { kind, fields } = request else {
             return Reply::not_served(request);
         };
+
         let field = |name: &str| fields.get(name).cloned().unwrap_or(Value::Null);
         let own = self.own.entry(field("worker")).or_default();
+
         match &**kind {
             "enqueue" => self.jobs.push_back(field("job")),
             "acknowledge" => own.retain(|job| *job != field("job")),
             "recover" => return Reply::Elements(own.clone().into()),
             _ => {
                 let job = self.jobs.pop_front();
-                own.extend(job.clone().filter(|_| &**kind == "reserve"));
+                if &**kind == "reserve" {
+                    own.extend(job.clone());
+                }
                 return Reply::Kv(Answer::Value(job.unwrap_or(Value::Null)));
             }
         }
@@ -58,6 +62,7 @@ impl Queue {
 /// A server whose answers `answer` may change. It gets the correct one.
 fn server(answer: fn(&mut Queue, &Request, Reply) -> Reply) -> MakeNode {
     struct Answers(Queue, fn(&mut Queue, &Request, Reply) -> Reply);
+
     impl quipu_node::Node for Answers {
         fn step(&mut self, cx: &mut quipu_node::Cx<'_>, event: Event) {
             if let Event::Request { from, request } = event {
@@ -68,6 +73,7 @@ fn server(answer: fn(&mut Queue, &Request, Reply) -> Reply) -> MakeNode {
             }
         }
     }
+
     std::sync::Arc::new(move || Box::new(Answers(Queue::default(), answer)))
 }
 
@@ -81,8 +87,9 @@ fn job(reply: &Reply) -> Option<Value> {
 
 /// Every tenth job stays in the queue.
 fn repeat(queue: &mut Queue, _: &Request, reply: Reply) -> Reply {
-    let again = job(&reply).filter(|_| queue.count.is_multiple_of(10));
-    queue.jobs.extend(again);
+    if queue.count.is_multiple_of(10) {
+        queue.jobs.extend(job(&reply));
+    }
     reply
 }
 
@@ -140,9 +147,9 @@ fn wrong() -> Vec<Case> {
             "invents a job",
             NOWHERE,
             server(|queue, _, reply| {
-                queue
-                    .jobs
-                    .extend((queue.count == 100).then_some(1_000_000_u64.into()));
+                if queue.count == 100 {
+                    queue.jobs.push_back(1_000_000_u64.into());
+                }
                 reply
             }),
         ),
@@ -187,14 +194,18 @@ fn right() -> Vec<Case> {
     ]
 }
 
-/// Servers that keep one promise and break another.
-fn with_promises() -> Vec<Case> {
+/// Servers that keep one delivery guarantee and break another.
+fn with_delivery_guarantees() -> Vec<Case> {
     fn at_least_once(options: &mut Options) {
-        (options.node_count, options.delivery) = (1, Delivery::AtLeastOnce);
+        options.node_count = 1;
+        options.delivery = Delivery::AtLeastOnce;
     }
+
     fn at_most_once(options: &mut Options) {
-        (options.node_count, options.delivery) = (1, Delivery::AtMostOnce);
+        options.node_count = 1;
+        options.delivery = Delivery::AtMostOnce;
     }
+
     vec![
         Case::right("may hand out jobs twice", server(repeat)).with(at_least_once),
         Case::wrong("must not drop jobs", LOST, server(lose)).with(at_least_once),

@@ -6,7 +6,7 @@ use quipu_node::{Cx, Event, NodeId, PeerMessage, Reply, Request, Value};
 
 /// Handles an event: logs the changes of clients, sends them to the nodes that `to` returns, and answers reads with
 /// `read`.
-pub(crate) fn tell(
+pub(crate) fn replicate(
     log: &mut Vec<Value>,
     cx: &mut Cx<'_>,
     event: Event,
@@ -23,6 +23,7 @@ pub(crate) fn tell(
                 Request::Read => (None, read(log)),
                 other => (None, Reply::not_served(&other)),
             };
+
             if let Some(entry) = entry {
                 for node in to(cx) {
                     cx.send(
@@ -34,6 +35,7 @@ pub(crate) fn tell(
                 }
                 log.push(entry);
             }
+
             cx.reply(from, reply);
         }
         Event::Peer {

@@ -13,7 +13,7 @@ use quipu_node::{
     ChangeKind, Cx, Event, Node, NodeId, PeerMessage, Record, Reply, ReplyTo, Request, Value,
 };
 
-use crate::judged::store::{Serve, Store};
+use crate::verdicts::store::{Serve, Store};
 
 /// A node that forwards requests to the first node and returns its answers. The first node serves them with `serve`,
 /// and persists them across kills.
@@ -33,7 +33,7 @@ struct Central {
     serve: Serve,
     /// The requests forwarded to the first node, by number.
     asked: BTreeMap<i64, ReplyTo>,
-    /// The last number used. Each life of this node uses different numbers.
+    /// The last number used. Each incarnation of this node uses different numbers.
     count: i64,
 }
 
@@ -64,8 +64,9 @@ impl Central {
     }
 
     /// Serves a peer's request, or returns the first node's answer to the client.
-    fn hear(&mut self, cx: &mut Cx<'_>, from: &NodeId, text: &str) {
+    fn receive(&mut self, cx: &mut Cx<'_>, from: &NodeId, text: &str) {
         let body: Body = serde_json::from_str(text).expect("a peer sends what it has encoded");
+
         if let Some(number) = in_reply_to(text) {
             let reply = SHAPES
                 .iter()
@@ -81,7 +82,7 @@ impl Central {
             let mut answer = Vec::new();
             let reply = self.serve(cx, &request);
             encode_reply(&reply, number, &mut answer).expect("it is plain data");
-            say(cx, from, &String::from_utf8_lossy(&answer));
+            send_text(cx, from, &String::from_utf8_lossy(&answer));
         }
     }
 }
@@ -90,7 +91,7 @@ fn encoded(request: &Request, number: i64) -> String {
     serde_json::to_string(&encode_request(request, number)).expect("it is plain data")
 }
 
-fn say(cx: &mut Cx<'_>, to: &NodeId, text: &str) {
+fn send_text(cx: &mut Cx<'_>, to: &NodeId, text: &str) {
     cx.send(
         to,
         PeerMessage::Custom {
@@ -119,7 +120,7 @@ impl Node for Central {
             Event::Request { from, request } => {
                 self.count += 1;
                 self.asked.insert(self.count, from);
-                say(cx, &first, &encoded(&request, self.count));
+                send_text(cx, &first, &encoded(&request, self.count));
             }
             Event::Peer {
                 from,
@@ -128,7 +129,7 @@ impl Node for Central {
                         content: Value::Text(text),
                     },
             } => {
-                self.hear(cx, &from, &text);
+                self.receive(cx, &from, &text);
             }
             _ => {}
         }

@@ -4,16 +4,16 @@ use quipu_harness::history::{NemesisKind, Workload};
 use quipu_node::nodes::NodeKind;
 use quipu_node::{Event, NodeId, PeerMessage, Reply, Request, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::log::{every_peer, last_peer, list, nobody, tell, up_to_the_highest};
-use crate::judged::node::{answering, asked, node};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::log::{every_peer, last_peer, list, nobody, replicate, up_to_the_highest};
+use crate::verdicts::node::{answering, asked, node};
 
 const LOST: &str = "elements lost";
 const STRANGE: &str = "a read shows an element that was never added";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(
+    assert_verdicts(
         Workload::Broadcast,
         &[losing_messages(), wrong_answers(), right()]
             .into_iter()
@@ -27,12 +27,12 @@ fn losing_messages() -> Vec<Case> {
         Case::wrong(
             "keeps messages to itself",
             LOST,
-            node(|log, cx, event| tell(log, cx, event, nobody, list)),
+            node(|log, cx, event| replicate(log, cx, event, nobody, list)),
         ),
         Case::wrong(
             "sends messages to the last node only",
             LOST,
-            node(|log, cx, event| tell(log, cx, event, last_peer, list)),
+            node(|log, cx, event| replicate(log, cx, event, last_peer, list)),
         ),
         Case::wrong(
             "replaces every tenth message by the one before",
@@ -55,15 +55,15 @@ fn losing_messages() -> Vec<Case> {
             "shows the newest hundred messages only",
             LOST,
             node(|log, cx, event| {
-                tell(log, cx, event, every_peer, |log| {
+                replicate(log, cx, event, every_peer, |log| {
                     list(&log[log.len().saturating_sub(100)..])
                 });
             }),
         ),
         Case::wrong(
-            "forgets its messages when it is killed, and is not told them again",
+            "forgets its messages when it is killed, and does not receive them again",
             LOST,
-            node(|log, cx, event| tell(log, cx, event, every_peer, list)),
+            node(|log, cx, event| replicate(log, cx, event, every_peer, list)),
         )
         .with(|options| {
             options.nemesis = vec![NemesisKind::Kill];
@@ -72,13 +72,14 @@ fn losing_messages() -> Vec<Case> {
         Case::wrong(
             "keeps the highest message only, and shows all up to it",
             STRANGE,
-            node(|log, cx, event| tell(log, cx, event, every_peer, up_to_the_highest)),
+            node(|log, cx, event| replicate(log, cx, event, every_peer, up_to_the_highest)),
         ),
         Case::wrong(
-            "tells its neighbours, who tell nobody",
+            "sends messages to its neighbours, which do not forward them",
             LOST,
             node(|state: &mut (Vec<NodeId>, Vec<Value>), cx, event| {
                 let (neighbours, log) = state;
+
                 if let Event::Request {
                     request: Request::Topology(topology),
                     ..
@@ -86,6 +87,7 @@ fn losing_messages() -> Vec<Case> {
                 {
                     *neighbours = topology.get(cx.me()).cloned().unwrap_or_default();
                 }
+
                 if let Event::Request {
                     request: Request::Broadcast(message),
                     ..
@@ -100,7 +102,8 @@ fn losing_messages() -> Vec<Case> {
                         );
                     }
                 }
-                tell(log, cx, event, nobody, list);
+
+                replicate(log, cx, event, nobody, list);
             }),
         )
         .with(|options| options.node_count = 5),
@@ -113,7 +116,7 @@ fn wrong_answers() -> Vec<Case> {
             "shows a message that nobody has sent",
             STRANGE,
             node(|log, cx, event| {
-                tell(log, cx, event, every_peer, |log| {
+                replicate(log, cx, event, every_peer, |log| {
                     list(&[log, &[Value::from(1_000_000_i64)]].concat())
                 });
             }),
@@ -134,7 +137,7 @@ fn wrong_answers() -> Vec<Case> {
             "shows every message twice",
             "something that was never added",
             node(|log, cx, event| {
-                tell(log, cx, event, every_peer, |log| list(&[log, log].concat()));
+                replicate(log, cx, event, every_peer, |log| list(&[log, log].concat()));
             }),
         ),
         Case::wrong_if_strict(
@@ -151,12 +154,12 @@ fn right() -> Vec<Case> {
     vec![
         Case::right(
             "sends each message to every other node, once",
-            node(|log, cx, event| tell(log, cx, event, every_peer, list)),
+            node(|log, cx, event| replicate(log, cx, event, every_peer, list)),
         ),
         Case::right(
             "shows the newest messages first",
             node(|log, cx, event| {
-                tell(log, cx, event, every_peer, |log| {
+                replicate(log, cx, event, every_peer, |log| {
                     list(&log.iter().rev().cloned().collect::<Vec<_>>())
                 });
             }),

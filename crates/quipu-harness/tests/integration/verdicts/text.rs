@@ -1,15 +1,15 @@
-//! `text`: texts that edit at the wrong place, lose characters, or send wrong replies.
+//! `text`: texts that edit at the wrong position, lose characters, or send wrong replies.
 
 use std::sync::Arc;
 
 use quipu_harness::history::{Options, Workload};
 use quipu_node::{ErrorKind, Reply, Request, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::central::central;
-use crate::judged::store::{Store, killed, lazy, served, silent, under_faults};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::central::central;
+use crate::verdicts::store::{Store, killed, lazy, served, silent, under_faults};
 
-const PLACE: &str = "an edit was applied at the wrong position";
+const WRONG_POSITION: &str = "an edit was applied at the wrong position";
 const AMOUNT: &str = "a deletion removed the wrong characters";
 
 #[test]
@@ -18,10 +18,10 @@ fn nodes_get_their_verdicts() {
         wrong_positions(),
         wrong_insertions(),
         wrong_deletions(),
-        refusals(),
+        rejections(),
         right(),
     ];
-    judge(
+    assert_verdicts(
         Workload::Text,
         &cases.into_iter().flatten().collect::<Vec<_>>(),
     );
@@ -35,12 +35,14 @@ fn text(store: &mut Store, request: &Request) -> Reply {
             .as_text()
             .and_then(|text| text.chars().next())
     };
+
     match request {
         Request::Insert { position, text } => {
             let Some((before, after)) = names.split_at_checked(index(*position)) else {
                 return beyond_the_end();
             };
-            let (before, after) = (before.last(), after.first());
+            let before = before.last();
+            let after = after.first();
             let reply = Reply::Inserted {
                 after: before.and_then(char),
                 before: after.and_then(char),
@@ -87,6 +89,7 @@ fn insert(store: &mut Store, before: Option<&Arc<str>>, text: &str, after: Optio
             .filter_map(|digits| u64::from_str_radix(digits, 16).ok())
             .collect()
     };
+
     let mut before = before.map(numbers).unwrap_or_default();
     let after = after.map(numbers);
     for char in text.chars() {
@@ -101,16 +104,20 @@ fn insert(store: &mut Store, before: Option<&Arc<str>>, text: &str, after: Optio
 
 /// A position between two others. It ends with a unique number, so that no other node creates the same one.
 fn between(before: &[u64], mut after: Option<&[u64]>, own: u64) -> Vec<u64> {
-    let mut place = Vec::new();
+    let mut position = Vec::new();
     loop {
-        let low = before.get(place.len()).copied().unwrap_or(0);
-        let high = after.map_or(u64::MAX, |after| after[place.len()]);
+        let low = before.get(position.len()).copied().unwrap_or(0);
+        let high = after.map_or(u64::MAX, |after| after[position.len()]);
         if high - low > 1 {
-            place.extend([low + (high - low) / 2, own]);
-            return place;
+            position.extend([low + (high - low) / 2, own]);
+            return position;
         }
-        place.push(low);
-        after = after.filter(|_| high == low);
+
+        position.push(low);
+        // Below a smaller number, `after` no longer bounds the following ones.
+        if high != low {
+            after = None;
+        }
     }
 }
 
@@ -133,7 +140,7 @@ fn wrong_positions() -> Vec<Case> {
     vec![
         Case::wrong(
             "always appends",
-            PLACE,
+            WRONG_POSITION,
             served(|store, request| match request {
                 Request::Insert { .. } => {
                     let end = store.live.len() as u64;
@@ -144,7 +151,7 @@ fn wrong_positions() -> Vec<Case> {
         ),
         Case::wrong(
             "counts positions from 1",
-            PLACE,
+            WRONG_POSITION,
             served(|store, request| {
                 text(
                     store,
@@ -155,12 +162,12 @@ fn wrong_positions() -> Vec<Case> {
         // Most characters in this workload take three bytes.
         Case::wrong(
             "counts positions in bytes",
-            PLACE,
+            WRONG_POSITION,
             served(|store, request| text(store, &moved(request, |position| position / 3))),
         ),
         Case::wrong(
             "counts positions in units of UTF-16",
-            PLACE,
+            WRONG_POSITION,
             served(|store, request| {
                 let shown = shown(store);
                 let units = |position: u64| {
@@ -176,7 +183,7 @@ fn wrong_positions() -> Vec<Case> {
     ]
 }
 
-fn refusals() -> Vec<Case> {
+fn rejections() -> Vec<Case> {
     vec![
         Case::wrong(
             "refuses some insertions as beyond the end",
@@ -273,7 +280,7 @@ fn wrong_deletions() -> Vec<Case> {
         ),
         Case::wrong(
             "deletes from the beginning",
-            PLACE,
+            WRONG_POSITION,
             served(|store, request| match request {
                 Request::Delete { .. } => text(store, &moved(request, |_| 0)),
                 _ => text(store, request),
@@ -311,7 +318,9 @@ fn wrong_deletions() -> Vec<Case> {
                         store.gone.insert(mark.into());
                     }
                 }
+
                 let reply = text(store, request);
+
                 let ranges = store.gone.iter().filter_map(|mark| mark.split_once(' '));
                 let ranges: Vec<(String, String)> = ranges
                     .map(|(first, last)| (first.into(), last.into()))
@@ -353,7 +362,7 @@ fn available(options: &mut Options) {
 fn right() -> Vec<Case> {
     vec![
         Case::right(
-            "gives each character a place between two others",
+            "gives each character a position between two others",
             served(text),
         )
         .with(available),

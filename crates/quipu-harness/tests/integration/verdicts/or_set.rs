@@ -6,10 +6,10 @@ use quipu_harness::history::Workload;
 use quipu_node::nodes::NodeKind;
 use quipu_node::{ChangeKind, Cx, ErrorKind, Reply, Request, Value};
 
-use crate::judged::case::{Case, judge};
-use crate::judged::central::central;
-use crate::judged::node::altered;
-use crate::judged::store::{
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::central::central;
+use crate::verdicts::node::altered;
+use crate::verdicts::store::{
     Store, alone, changed, far_apart, killed, lazy, served, silent, under_faults,
 };
 
@@ -26,7 +26,7 @@ fn nodes_get_their_verdicts() {
         wrong_reads(),
         right(),
     ];
-    judge(
+    assert_verdicts(
         Workload::OrSet,
         &cases.into_iter().flatten().collect::<Vec<_>>(),
     );
@@ -165,6 +165,7 @@ fn never(element: &Value) -> String {
 fn last_change_wins(store: &mut Store, request: &Request) -> Reply {
     let now = Value::from((store.live.len() + store.gone.len()) as u64);
     let is_of = |entry: &Value, element: &Value| entry.get("element") == Some(element);
+
     match request {
         Request::AddElement(element) => {
             let replaced = store.remove(|entry| is_of(entry, element));
@@ -184,11 +185,13 @@ fn last_change_wins(store: &mut Store, request: &Request) -> Reply {
                 let (element, at) = mark.split_once(' ')?;
                 Some((element.to_owned(), at.parse::<i128>().ok()?))
             });
+
             let mut removed: BTreeMap<String, i128> = BTreeMap::new();
             for (element, at) in removals {
                 let last = removed.entry(element).or_default();
                 *last = at.max(*last);
             }
+
             let stays = |entry: &&Value| {
                 let at = entry.get("at").and_then(Value::as_int);
                 at >= entry
@@ -234,7 +237,7 @@ fn wrong_merges() -> Vec<Case> {
         Case::unknown(
             "leaves a remove of each element without an answer, and never shows the element again",
             "inconclusive",
-            altered(NodeKind::OrSet, note_removed, hide_removed),
+            altered(NodeKind::OrSet, record_removed, hide_removed),
         )
         .with(alone),
     ]
@@ -243,7 +246,7 @@ fn wrong_merges() -> Vec<Case> {
 /// The elements whose removes have not been answered yet, and the hidden elements.
 type Removed = (VecDeque<Value>, BTreeSet<Value>);
 
-fn note_removed((asked, _): &mut Removed, _: &Cx<'_>, request: Request) -> Request {
+fn record_removed((asked, _): &mut Removed, _: &Cx<'_>, request: Request) -> Request {
     if let Request::RemoveElement(element) = &request {
         asked.push_back(element.clone());
     }

@@ -1,4 +1,4 @@
-//! The parts of the counters over a store, each with the problem that it solves.
+//! The safeguards of the counters over a store, each with the failure that it prevents.
 
 use quipu_harness::history::{NemesisKind, Options};
 use quipu_node::nodes::{NodeKind, Remedy};
@@ -7,7 +7,7 @@ use crate::exploring::{assert_caught, assert_right, lossy_links, stock, without}
 
 #[test]
 fn without_settling_an_add_whose_answer_was_lost_counts_twice() {
-    // The next answer tells a busy node whether the lost swap succeeded.
+    // The next answer shows a busy node whether the lost swap succeeded.
     let options = Options {
         rate: 3.0,
         loss: 0.05,
@@ -26,7 +26,7 @@ fn without_settling_an_add_whose_answer_was_lost_counts_twice() {
 }
 
 #[test]
-fn without_a_number_for_each_life_a_restarted_counter_loses_adds() {
+fn without_a_number_for_each_incarnation_a_restarted_counter_loses_adds() {
     let options = Options {
         nemesis: vec![NemesisKind::Kill],
         nemesis_interval: 2.0,
