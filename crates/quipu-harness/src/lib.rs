@@ -42,7 +42,7 @@
 //! The files beside the layers are helpers that know no layer: [`packed`] unpacks and [`text_file`] decodes what users
 //! name, [`statistics`] has quantiles, [`zipf`] popular keys, and [`words`] plurals.
 //!
-//! `tests/golden` has scripts of small runs with their expected stories, `tests/integration/judged` small nodes with a known verdict,
+//! `tests/golden` has scripts of small runs with their expected stories, `tests/integration/verdicts` small nodes with a known verdict,
 //! and `tests/integration/exploring` the built-in nodes over many seeds.
 
 pub mod cause;
