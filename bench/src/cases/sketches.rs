@@ -213,7 +213,8 @@ fn add_late<S: Sketch>() -> Result<Sampler, String> {
 }
 
 fn merge<S: Sketch>(size: u64) -> Result<Sampler, String> {
-    let (left, right): (S, S) = (sketch(1, size), sketch(2, size));
+    let left: S = sketch(1, size);
+    let right: S = sketch(2, size);
     let mut both = left.clone();
     both.merge(&right);
     let ratio = both.estimate() / (2 * size) as f64;
