@@ -16,7 +16,7 @@ use crate::command::{cores, in_parallel, run_quietly};
 use crate::dirs;
 
 pub(crate) const HELP: &str = "\
-Run the workloads queue and lock against Quipu and against Valkey with Sentinel, under the same faults, and print the table of
+Run the workloads queue and lock against Quipu and against Valkey with Sentinel, under the same faults, and print the results for
 docs/server/failover-measurements.md. Needs Linux. Takes about 4 minutes on two idle cores, without the build.
 
 Usage: cargo xtask failover [SYSTEM]... [FAULT]... [OPTIONS]

@@ -1,5 +1,5 @@
-//! `cargo xtask clients`: runs popular packages that use Redis with `quipu serve`, and prints the tables of
-//! `docs/server/packages.md`.
+//! `cargo xtask clients`: runs popular packages that use Redis with `quipu serve`, and prints the results that
+//! `docs/server/packages.md` summarizes.
 //!
 //! Each package has a [script](scripts) that uses it at two addresses at the same time. The script runs with one site, with two
 //! sites on loopback, and with two distant sites. A race can pass by luck, so a script that depends on the home also has a
@@ -208,13 +208,19 @@ mod tests {
             ..
         } in &scripts
         {
-            let row = format!(
-                "| {package} | {purpose} | works | works | works | {} |",
-                need.setting()
-            );
-            assert!(page.contains(&row), "{row}");
+            let entry = format!("{package} ({purpose})");
+            assert!(page.contains(&entry), "{entry}");
+
+            // Only packages that need a setting have a row in the table of settings.
+            let setting = need.setting();
+            if setting == "none" {
+                assert!(!page.contains(&format!("| {package} |")), "{package}");
+            } else {
+                let row = format!("| {package} | {setting} |");
+                assert!(page.contains(&row), "{row}");
+            }
         }
-        assert_eq!(scripts.len(), page.matches("| works | works |").count());
+        assert!(page.contains(&format!("All {} scripts pass", scripts.len())));
     }
 
     #[test]
