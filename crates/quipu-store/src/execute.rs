@@ -2,7 +2,6 @@
 
 use crate::command::CommandSpec;
 use crate::database::Database;
-use crate::notifications::call_with_events;
 use crate::protocol::{ErrorReply, Output};
 use crate::script::{DirectCaller, Script};
 use crate::store::Store;
@@ -41,7 +40,8 @@ pub fn run(
     }
 }
 
-/// Executes a script, a command whose keys are not their stored names, or one that may raise events.
+/// Executes a script, a command whose keys are not their stored names, or any command while keyspace
+/// events are enabled.
 fn run_other(
     store: &mut Store,
     database: Database,
@@ -49,9 +49,6 @@ fn run_other(
     args: &[&[u8]],
     out: &mut dyn Output,
 ) {
-    if command.writes && store.events.is_on() && !command.is_script() {
-        return call_with_events(store, database, command, args, out);
-    }
     if !command.is_script() || !command.takes(args.len() + 1) {
         return command.call(store, database, args, out);
     }

@@ -62,7 +62,6 @@
 //! - `revisions.rs`: metadata that shards share.
 //! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
-//! - `notifications.rs`: the keyspace events of commands.
 //! - `execute.rs`: the entry. `replay/`: a Redis's commands. `digest.rs`: comparing a key between sites.
 //! - `draft/`: the second store in which an elected home decides.
 //!
@@ -83,7 +82,6 @@ mod frame;
 mod generic;
 mod keyspace;
 mod mode;
-mod notifications;
 mod number;
 mod presets;
 mod protocol;
@@ -100,8 +98,7 @@ pub use blocking::{Wanted, with_places};
 pub use buffer::{Rope, SharedBytes};
 pub use collections::LazyFree;
 pub use command::{
-    Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Event, Routing,
-    Section,
+    Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Routing, Section,
 };
 pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
@@ -114,7 +111,6 @@ pub use generic::homes::move_home;
 pub use generic::keys::{matching_keys, scan_keys};
 pub use keyspace::{Keyspace, PREFETCHED};
 pub use mode::{Mode, prefix_of, prefix_warning};
-pub use notifications::raise_expired;
 pub use number::parse_integer;
 pub use presets::{Preset, presets};
 pub use protocol::{
@@ -134,7 +130,7 @@ pub use store::{
     Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap,
     KeyEvent, KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt,
     Recent, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, doubt_string,
-    fold_edits, rewrite_string,
+    fold_edits, raise_expired, rewrite_string,
 };
 pub use types::chain::{Chain, ELECTED, Position, Term, Voter};
 pub use types::change::Home;

@@ -6,7 +6,7 @@ use super::spec::CommandSpec;
 use crate::database::Database;
 use crate::keyspace::Keyspace;
 use crate::protocol::{Args, ErrorReply, Output, Result};
-use crate::store::Store;
+use crate::store::{Store, raise_expired};
 
 /// A command's function. The arguments follow the (sub)command's name, and keys have their stored names.
 #[derive(Clone, Copy)]
@@ -28,6 +28,11 @@ impl CommandSpec {
         args: Args<'_>,
         out: &mut dyn Output,
     ) {
+        if self.writes && store.events.is_on() {
+            // The command may replace a key that has just expired, which must be reported first.
+            raise_expired(store);
+        }
+
         // The keys of an invalid call cannot be found. Without stored names, it fails in the same way.
         if database == Database::STORED || self.check(args).is_err() {
             return self.call_with_names(store, database, args, out);

@@ -16,5 +16,5 @@ mod table;
 mod waiting;
 
 pub use lookup::{CommandTable, Section, count_commands, write_help};
-pub use spec::{Blocking, ChannelArgs, CommandGroup, CommandSpec, Event, Routing};
+pub use spec::{Blocking, ChannelArgs, CommandGroup, CommandSpec, Routing};
 pub use table::COMMANDS;

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::key_spec::{Access, READS, REPLACES, UNLINKS};
-use super::spec::Event;
 use crate::database::Database;
 use crate::generic::sort;
 use crate::protocol::{Args, is};
@@ -105,44 +104,4 @@ pub(super) fn stream_keys<const OF_GROUP: bool>(args: Args<'_>) -> Range<usize> 
 pub(super) fn has_distinct_streams(args: Args<'_>) -> bool {
     let mut streams = BTreeSet::new();
     stream_keys::<true>(args).all(|at| streams.insert(args[at]))
-}
-
-pub(super) fn rename_event(_: Args<'_>, key: usize) -> Option<Event> {
-    (key == 0).then_some(('g', "rename_from"))
-}
-
-pub(super) fn smove_event(_: Args<'_>, key: usize) -> Option<Event> {
-    (key == 0).then_some(('s', "srem"))
-}
-
-pub(super) fn rpoplpush_event(_: Args<'_>, key: usize) -> Option<Event> {
-    (key == 0).then_some(('l', "rpop"))
-}
-
-pub(super) fn lmove_event(args: Args<'_>, key: usize) -> Option<Event> {
-    match key {
-        0 => Some(('l', if is(args[2], "right") { "rpop" } else { "lpop" })),
-        _ => is(args[3], "right").then_some(('l', "rpush")),
-    }
-}
-
-pub(super) fn lmpop_event(args: Args<'_>, _: usize) -> Option<Event> {
-    has(args, 2, "right").then_some(('l', "rpop"))
-}
-
-pub(super) fn zmpop_event(args: Args<'_>, _: usize) -> Option<Event> {
-    has(args, 2, "max").then_some(('z', "zpopmax"))
-}
-
-pub(super) fn zadd_event(args: Args<'_>, _: usize) -> Option<Event> {
-    let is_option = |arg: &&&[u8]| {
-        ["nx", "xx", "gt", "lt", "ch", "incr"]
-            .iter()
-            .any(|option| is(arg, option))
-    };
-    args.iter()
-        .skip(1)
-        .take_while(is_option)
-        .any(|arg| is(arg, "incr"))
-        .then_some(('z', "zincr"))
 }

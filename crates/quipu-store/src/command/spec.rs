@@ -16,7 +16,7 @@ use crate::store::Store;
 /// Maximum length of a call that takes microseconds, if its time depends on the number of arguments.
 const FEW_ARGS: usize = 8;
 
-/// A command. `COMMAND`, ACLs, routing, keyspace events and the manual's list are derived from it.
+/// A command. `COMMAND`, ACLs, routing and the manual's list are derived from it.
 #[derive(Clone, Copy)]
 pub struct CommandSpec {
     /// The name in lower case. A subcommand has the name `container|subcommand`.
@@ -59,16 +59,11 @@ pub struct CommandSpec {
     hands_out: Option<Test>,
     undo: Option<fn(Args<'_>) -> &'static str>,
     source_removal: Option<fn(Args<'_>) -> &'static str>,
-    event: Option<Event>,
-    other_event: Option<fn(Args<'_>, usize) -> Option<Event>>,
     secrets: Option<(usize, &'static str)>,
 }
 
 /// A condition on the arguments.
 type Test = fn(Args<'_>) -> bool;
-
-/// The class and the name of a keyspace event. The class `-` means that a change raises no event.
-pub type Event = (char, &'static str);
 
 /// A group of commands in the manual and in `COMMAND DOCS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,8 +162,6 @@ impl CommandSpec {
             hands_out: None,
             undo: None,
             source_removal: None,
-            event: None,
-            other_event: None,
             secrets: None,
         }
     }
@@ -340,22 +333,6 @@ impl CommandSpec {
     /// Sets the shards in which the command runs.
     pub const fn routing(self, routing: Routing) -> Self {
         Self { routing, ..self }
-    }
-
-    /// Sets the keyspace event of a change. Commands that only remove keys or change expiries need none.
-    pub const fn event(self, class: char, name: &'static str) -> Self {
-        Self {
-            event: Some((class, name)),
-            ..self
-        }
-    }
-
-    /// Sets a function that can choose another event, from the arguments and the number of the key.
-    pub const fn or_event(self, choose: fn(Args<'_>, usize) -> Option<Event>) -> Self {
-        Self {
-            other_event: Some(choose),
-            ..self
-        }
     }
 
     /// Hides the arguments after a keyword at this position from `MONITOR` and the slow log.
@@ -584,11 +561,6 @@ impl CommandSpec {
             .is_some_and(|keys| keys.access & key_spec::CHANGES != 0)
     }
 
-    /// Returns true if a call moves an element between lists. Redis reports the destination first.
-    pub fn moves_element(&self) -> bool {
-        self.ends_with_destination() && self.hands_out.is_some()
-    }
-
     /// Returns true if options can read keys that the call does not name.
     pub fn reads_by_pattern(&self) -> bool {
         self.key_specs()
@@ -645,12 +617,6 @@ impl CommandSpec {
     /// Returns true if this call decides whether the rest of its transaction runs.
     pub const fn begins_batch(&self, args: &[&[u8]]) -> bool {
         self.has(flag::BEGINS_BATCH) && args.len() > 1
-    }
-
-    /// Returns the event that a call raises if it changes its key with this number.
-    pub fn event_of(&self, args: &[&[u8]], key: usize) -> Option<Event> {
-        let other = self.other_event.filter(|_| self.takes(args.len() + 1));
-        other.and_then(|choose| choose(args, key)).or(self.event)
     }
 
     /// Returns the position in a call from which the arguments may be passwords.

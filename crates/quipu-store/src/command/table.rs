@@ -1,6 +1,6 @@
 //! The commands of the store. A new command is one entry here, and one function.
 //!
-//! An entry begins with name, arity and flags. [`Spec`]'s methods add keys, routing, events and docs.
+//! An entry begins with name, arity and flags. [`Spec`]'s methods add keys, routing and docs.
 
 use super::call::Handler::{self, InDatabase, Nothing, OnKeys};
 use super::flag::{
@@ -100,9 +100,9 @@ const SECTIONS: &[Section<'_, Handler>] = &[
 #[rustfmt::skip]
 const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("get", 2, READ | QUICK).key(1, READS).doc("key", "Reads a string"), OnKeys(string::get)),
-    (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_claim).home_from(3).hands_out_if(options::has_get).event('$', "set")
+    (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_claim).home_from(3).hands_out_if(options::has_get)
         .doc("key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL]", "Writes a string"), OnKeys(string::set)),
-    (Spec::new("getset", 3, GROW | QUICK).key(1, MODIFIES).hands_out_if(|_| true).event('$', "set")
+    (Spec::new("getset", 3, GROW | QUICK).key(1, MODIFIES).hands_out_if(|_| true)
         .doc("key value", "Replaces a string and returns the old one"), OnKeys(string::getset)),
     (Spec::new("getdel", 2, WRITE | QUICK).key(1, TAKES).home().hands_out_if(|_| true).doc("key", "Reads and deletes a string"), OnKeys(string::getdel)),
     (Spec::new("delex", -2, WRITE | FAST).variable_key(DELETES, options::delex_access).home_if(|_, _, args| args.len() > 1)
@@ -112,85 +112,85 @@ const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("getex", -2, WRITE | QUICK).key(1, MODIFIES).home_if(is_claim)
         .doc("key [EX seconds | PX ms | EXAT time | PXAT time-ms | PERSIST]", "Reads a string and sets its TTL"), OnKeys(string::getex)),
     (Spec::new("mget", -2, READ | FAST).keys(1, -1, 1, READS).doc("key...", "Reads several strings"), OnKeys(string::mget)),
-    (Spec::new("mset", -3, GROW).keys(1, -1, 2, REPLACES).event('$', "set").doc("(key value)...", "Writes several strings"), OnKeys(string::mset)),
-    (Spec::new("msetnx", -3, GROW).keys(1, -1, 2, CREATES).home().event('$', "set").doc("(key value)...", "Writes strings if all keys are new"), OnKeys(string::msetnx)),
-    (Spec::new("setnx", 3, GROW | QUICK).key(1, CREATES).home().event('$', "set").doc("key value", "Writes a string if the key is new"), OnKeys(string::setnx)),
-    (Spec::new("setex", 4, GROW | CONSTANT).key(1, REPLACES).event('$', "set").doc("key seconds value", "Writes a string with a TTL"), OnKeys(|store, args, out| string::setex(store, args, SECONDS, "setex", out))),
-    (Spec::new("psetex", 4, GROW | CONSTANT).key(1, REPLACES).event('$', "set").doc("key ms value", "Writes a string with a TTL"), OnKeys(|store, args, out| string::setex(store, args, MILLIS, "psetex", out))),
-    (Spec::new("append", 3, GROW | QUICK).key(1, INSERTS).event('$', "append").doc("key value", "Extends a string"), OnKeys(string::append)),
+    (Spec::new("mset", -3, GROW).keys(1, -1, 2, REPLACES).doc("(key value)...", "Writes several strings"), OnKeys(string::mset)),
+    (Spec::new("msetnx", -3, GROW).keys(1, -1, 2, CREATES).home().doc("(key value)...", "Writes strings if all keys are new"), OnKeys(string::msetnx)),
+    (Spec::new("setnx", 3, GROW | QUICK).key(1, CREATES).home().doc("key value", "Writes a string if the key is new"), OnKeys(string::setnx)),
+    (Spec::new("setex", 4, GROW | CONSTANT).key(1, REPLACES).doc("key seconds value", "Writes a string with a TTL"), OnKeys(|store, args, out| string::setex(store, args, SECONDS, "setex", out))),
+    (Spec::new("psetex", 4, GROW | CONSTANT).key(1, REPLACES).doc("key ms value", "Writes a string with a TTL"), OnKeys(|store, args, out| string::setex(store, args, MILLIS, "psetex", out))),
+    (Spec::new("append", 3, GROW | QUICK).key(1, INSERTS).doc("key value", "Extends a string"), OnKeys(string::append)),
     (Spec::new("strlen", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts a string's bytes"), OnKeys(string::strlen)),
     (Spec::new("getrange", 4, READ).key(1, READS).doc("key start end", "Reads part of a string"), OnKeys(string::getrange)),
     (Spec::new("substr", 4, READ).key(1, READS).doc("key start end", "Old name of GETRANGE"), OnKeys(string::getrange)),
-    (Spec::new("setrange", 4, GROW).key(1, UPDATES).event('$', "setrange").doc("key offset value", "Overwrites part of a string"), OnKeys(string::setrange)),
-    (Spec::new("incr", 2, GROW | QUICK).key(1, MODIFIES).event('$', "incrby").doc("key", "Adds 1 to a counter"), OnKeys(counter::incr)),
-    (Spec::new("decr", 2, GROW | QUICK).key(1, MODIFIES).event('$', "incrby").doc("key", "Subtracts 1 from a counter"), OnKeys(counter::decr)),
-    (Spec::new("incrby", 3, GROW | QUICK).key(1, MODIFIES).event('$', "incrby").doc("key n", "Adds to a counter"), OnKeys(counter::incrby)),
-    (Spec::new("decrby", 3, GROW | QUICK).key(1, MODIFIES).event('$', "incrby").doc("key n", "Subtracts from a counter"), OnKeys(counter::decrby)),
-    (Spec::new("incrbyfloat", 3, GROW | QUICK).key(1, MODIFIES).event('$', "incrbyfloat").doc("key n", "Adds a decimal to a counter"), OnKeys(counter::incrbyfloat)),
+    (Spec::new("setrange", 4, GROW).key(1, UPDATES).doc("key offset value", "Overwrites part of a string"), OnKeys(string::setrange)),
+    (Spec::new("incr", 2, GROW | QUICK).key(1, MODIFIES).doc("key", "Adds 1 to a counter"), OnKeys(counter::incr)),
+    (Spec::new("decr", 2, GROW | QUICK).key(1, MODIFIES).doc("key", "Subtracts 1 from a counter"), OnKeys(counter::decr)),
+    (Spec::new("incrby", 3, GROW | QUICK).key(1, MODIFIES).doc("key n", "Adds to a counter"), OnKeys(counter::incrby)),
+    (Spec::new("decrby", 3, GROW | QUICK).key(1, MODIFIES).doc("key n", "Subtracts from a counter"), OnKeys(counter::decrby)),
+    (Spec::new("incrbyfloat", 3, GROW | QUICK).key(1, MODIFIES).doc("key n", "Adds a decimal to a counter"), OnKeys(counter::incrbyfloat)),
     (Spec::new("lcs", -3, READ).keys(1, 2, 1, READS).doc("key key [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", "Finds a common subsequence"), OnKeys(lcs::lcs)),
 ];
 
 #[rustfmt::skip]
 const BITMAPS: &[(Spec, Handler)] = &[
-    (Spec::new("setbit", 4, GROW).key(1, MODIFIES).event('$', "setbit").doc("key offset bit", "Writes one bit"), OnKeys(bits::setbit)),
+    (Spec::new("setbit", 4, GROW).key(1, MODIFIES).doc("key offset bit", "Writes one bit"), OnKeys(bits::setbit)),
     (Spec::new("getbit", 3, READ | QUICK).key(1, READS).doc("key offset", "Reads one bit"), OnKeys(bits::getbit)),
     (Spec::new("bitcount", -2, READ).key(1, READS).doc("key [start end [BYTE|BIT]]", "Counts the 1 bits"), OnKeys(bits::bitcount)),
     (Spec::new("bitpos", -3, READ).key(1, READS).doc("key bit [start [end [BYTE|BIT]]]", "Finds the first 0 or 1"), OnKeys(bits::bitpos)),
-    (Spec::new("bitop", -4, GROW).key(2, REPLACES).keys(3, -1, 1, READS).event('$', "set").doc("AND|OR|XOR|NOT destination key...", "Combines bitmaps"), OnKeys(bits::bitop)),
-    (Spec::new("bitfield", -2, GROW).variable_key(MODIFIES, options::bitfield_access).event('$', "setbit")
+    (Spec::new("bitop", -4, GROW).key(2, REPLACES).keys(3, -1, 1, READS).doc("AND|OR|XOR|NOT destination key...", "Combines bitmaps"), OnKeys(bits::bitop)),
+    (Spec::new("bitfield", -2, GROW).variable_key(MODIFIES, options::bitfield_access)
         .doc("key [GET type offset | SET type offset value | INCRBY type offset n | OVERFLOW WRAP|SAT|FAIL]...", "Reads and writes packed integers"), OnKeys(bits::bitfield)),
     (Spec::new("bitfield_ro", -2, READ | QUICK).key(1, READS).doc("key [GET type offset]...", "Reads packed integers"), OnKeys(bits::bitfield_ro)),
 ];
 
 #[rustfmt::skip]
 const SETS: &[(Spec, Handler)] = &[
-    (Spec::new("sadd", -3, GROW | FAST).key(1, INSERTS).event('s', "sadd").doc("key member...", "Adds members"), OnKeys(set::sadd)),
-    (Spec::new("srem", -3, WRITE | FAST).key(1, DELETES).event('s', "srem").doc("key member...", "Removes members"), OnKeys(set::srem)),
+    (Spec::new("sadd", -3, GROW | FAST).key(1, INSERTS).doc("key member...", "Adds members"), OnKeys(set::sadd)),
+    (Spec::new("srem", -3, WRITE | FAST).key(1, DELETES).doc("key member...", "Removes members"), OnKeys(set::srem)),
     (Spec::new("sismember", 3, READ | QUICK).key(1, INSPECTS).doc("key member", "Tests for a member"), OnKeys(set::sismember)),
     (Spec::new("smismember", -3, READ | FAST).key(1, READS).doc("key member...", "Tests for several members"), OnKeys(set::smismember)),
     (Spec::new("smembers", 2, READ).key(1, READS).doc("key", "Lists all members"), OnKeys(set::smembers)),
     (Spec::new("scard", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the members"), OnKeys(set::scard)),
-    (Spec::new("spop", -2, WRITE | FAST).key(1, TAKES).pops(|_| "SADD").event('s', "spop").doc("key [count]", "Takes random members"), OnKeys(set::spop)),
+    (Spec::new("spop", -2, WRITE | FAST).key(1, TAKES).pops(|_| "SADD").doc("key [count]", "Takes random members"), OnKeys(set::spop)),
     (Spec::new("srandmember", -2, READ).key(1, READS).doc("key [count]", "Samples members"), OnKeys(set::srandmember)),
-    (Spec::new("smove", 4, WRITE | FAST).key(1, TAKES).key(2, INSERTS).event('s', "sadd").or_event(options::smove_event)
+    (Spec::new("smove", 4, WRITE | FAST).key(1, TAKES).key(2, INSERTS)
         .doc("source destination member", "Transfers a member"), OnKeys(set::smove)),
     (Spec::new("sinter", -2, READ).keys(1, -1, 1, READS).doc("key...", "Lists the intersection"), OnKeys(|store, args, out| set::reply_with_set(&set::intersection(store, args)?, out))),
     (Spec::new("sunion", -2, READ).keys(1, -1, 1, READS).doc("key...", "Lists the union"), OnKeys(|store, args, out| set::reply_with_set(&set::union(store, args)?, out))),
     (Spec::new("sdiff", -2, READ).keys(1, -1, 1, READS).doc("key...", "Lists the difference"), OnKeys(|store, args, out| set::reply_with_set(&set::difference(store, args)?, out))),
-    (Spec::new("sinterstore", -3, GROW).key(1, UPDATES).keys(2, -1, 1, READS).event('s', "sinterstore")
-        .doc("destination key...", "Stores the intersection"), OnKeys(|store, args, out| set::store_result(store, args, set::intersection, out))),
-    (Spec::new("sunionstore", -3, GROW).key(1, REPLACES).keys(2, -1, 1, READS).event('s', "sunionstore").doc("destination key...", "Stores the union"), OnKeys(|store, args, out| set::store_result(store, args, set::union, out))),
-    (Spec::new("sdiffstore", -3, GROW).key(1, REPLACES).keys(2, -1, 1, READS).event('s', "sdiffstore")
-        .doc("destination key...", "Stores the difference"), OnKeys(|store, args, out| set::store_result(store, args, set::difference, out))),
+    (Spec::new("sinterstore", -3, GROW).key(1, UPDATES).keys(2, -1, 1, READS)
+        .doc("destination key...", "Stores the intersection"), OnKeys(|store, args, out| set::store_result(store, args, set::intersection, "sinterstore", out))),
+    (Spec::new("sunionstore", -3, GROW).key(1, REPLACES).keys(2, -1, 1, READS).doc("destination key...", "Stores the union"), OnKeys(|store, args, out| set::store_result(store, args, set::union, "sunionstore", out))),
+    (Spec::new("sdiffstore", -3, GROW).key(1, REPLACES).keys(2, -1, 1, READS)
+        .doc("destination key...", "Stores the difference"), OnKeys(|store, args, out| set::store_result(store, args, set::difference, "sdiffstore", out))),
     (Spec::new("sintercard", -3, READ).search(Counted(1), READS).doc("numkeys key... [LIMIT limit]", "Counts the intersection"), OnKeys(set::sintercard)),
     (Spec::new("sscan", -3, READ).key(1, READS).doc("key cursor [MATCH pattern] [COUNT count]", "Pages through the members"), OnKeys(set::sscan)),
 ];
 
 #[rustfmt::skip]
 const HASHES: &[(Spec, Handler)] = &[
-    (Spec::new("hset", -4, GROW | FAST).key(1, UPDATES).event('h', "hset").doc("key (field value)...", "Writes fields"), OnKeys(hash::hset)),
-    (Spec::new("hmset", -4, GROW | FAST).key(1, UPDATES).event('h', "hset").doc("key (field value)...", "Old form of HSET"), OnKeys(hash::hmset)),
-    (Spec::new("hsetnx", 4, GROW | QUICK).key(1, INSERTS).home().event('h', "hset").doc("key field value", "Writes a field if it is new"), OnKeys(hash::hsetnx)),
+    (Spec::new("hset", -4, GROW | FAST).key(1, UPDATES).doc("key (field value)...", "Writes fields"), OnKeys(hash::hset)),
+    (Spec::new("hmset", -4, GROW | FAST).key(1, UPDATES).doc("key (field value)...", "Old form of HSET"), OnKeys(hash::hmset)),
+    (Spec::new("hsetnx", 4, GROW | QUICK).key(1, INSERTS).home().doc("key field value", "Writes a field if it is new"), OnKeys(hash::hsetnx)),
     (Spec::new("hget", 3, READ | QUICK).key(1, READS).doc("key field", "Reads a field"), OnKeys(hash::hget)),
     (Spec::new("hmget", -3, READ | FAST).key(1, READS).doc("key field...", "Reads several fields"), OnKeys(hash::hmget)),
     (Spec::new("hgetall", 2, READ).key(1, READS).doc("key", "Lists fields with values"), OnKeys(hash::hgetall)),
-    (Spec::new("hdel", -3, WRITE | FAST).key(1, DELETES).event('h', "hdel").doc("key field...", "Removes fields"), OnKeys(hash::hdel)),
+    (Spec::new("hdel", -3, WRITE | FAST).key(1, DELETES).doc("key field...", "Removes fields"), OnKeys(hash::hdel)),
     (Spec::new("hlen", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the fields"), OnKeys(hash::hlen)),
     (Spec::new("hkeys", 2, READ).key(1, READS).doc("key", "Lists the field names"), OnKeys(hash::hkeys)),
     (Spec::new("hvals", 2, READ).key(1, READS).doc("key", "Lists the values"), OnKeys(hash::hvals)),
     (Spec::new("hexists", 3, READ | QUICK).key(1, INSPECTS).doc("key field", "Tests for a field"), OnKeys(hash::hexists)),
-    (Spec::new("hincrby", 4, GROW | QUICK).key(1, MODIFIES).event('h', "hincrby").doc("key field n", "Adds to a field"), OnKeys(hash::hincrby)),
-    (Spec::new("hincrbyfloat", 4, GROW | QUICK).key(1, MODIFIES).event('h', "hincrbyfloat").doc("key field n", "Adds a decimal to a field"), OnKeys(hash::hincrbyfloat)),
+    (Spec::new("hincrby", 4, GROW | QUICK).key(1, MODIFIES).doc("key field n", "Adds to a field"), OnKeys(hash::hincrby)),
+    (Spec::new("hincrbyfloat", 4, GROW | QUICK).key(1, MODIFIES).doc("key field n", "Adds a decimal to a field"), OnKeys(hash::hincrbyfloat)),
     (Spec::new("hscan", -3, READ).key(1, READS).doc("key cursor [MATCH pattern] [COUNT count]", "Pages through the fields"), OnKeys(hash::hscan)),
     (Spec::new("hstrlen", 3, READ | QUICK).key(1, INSPECTS).doc("key field", "Counts a value's bytes"), OnKeys(hash::hstrlen)),
     (Spec::new("hrandfield", -2, READ).key(1, READS).doc("key [count [WITHVALUES]]", "Samples fields"), OnKeys(hash::hrandfield)),
-    (Spec::new("hexpire", -6, WRITE | FAST).key(1, UPDATES).event('-', "").doc("key seconds [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
+    (Spec::new("hexpire", -6, WRITE | FAST).key(1, UPDATES).doc("key seconds [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, SECONDS, "hexpire", out))),
-    (Spec::new("hpexpire", -6, WRITE | FAST).key(1, UPDATES).event('-', "").doc("key ms [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
+    (Spec::new("hpexpire", -6, WRITE | FAST).key(1, UPDATES).doc("key ms [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, MILLIS, "hpexpire", out))),
-    (Spec::new("hexpireat", -6, WRITE | FAST).key(1, UPDATES).event('-', "").doc("key time [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
+    (Spec::new("hexpireat", -6, WRITE | FAST).key(1, UPDATES).doc("key time [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, SECONDS_AT, "hexpireat", out))),
-    (Spec::new("hpexpireat", -6, WRITE | FAST).key(1, UPDATES).event('-', "").doc("key time-ms [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
+    (Spec::new("hpexpireat", -6, WRITE | FAST).key(1, UPDATES).doc("key time-ms [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, MILLIS_AT, "hpexpireat", out))),
     (Spec::new("httl", -5, READ | FAST).key(1, READS).doc("key FIELDS count field...", "Reads TTLs of fields in seconds"),
         OnKeys(|store, args, out| field_expiry::httl(store, args, SECONDS, out))),
@@ -200,61 +200,60 @@ const HASHES: &[(Spec, Handler)] = &[
         OnKeys(|store, args, out| field_expiry::httl(store, args, SECONDS_AT, out))),
     (Spec::new("hpexpiretime", -5, READ | FAST).key(1, READS).doc("key FIELDS count field...", "Reads expiries of fields in ms"),
         OnKeys(|store, args, out| field_expiry::httl(store, args, MILLIS_AT, out))),
-    (Spec::new("hpersist", -5, WRITE | FAST).key(1, UPDATES).event('h', "hpersist").doc("key FIELDS count field...", "Removes the TTL of fields"), OnKeys(field_expiry::hpersist)),
-    (Spec::new("hgetdel", -5, WRITE | FAST).key(1, TAKES).home().hands_out_if(|_| true).event('h', "hdel")
+    (Spec::new("hpersist", -5, WRITE | FAST).key(1, UPDATES).doc("key FIELDS count field...", "Removes the TTL of fields"), OnKeys(field_expiry::hpersist)),
+    (Spec::new("hgetdel", -5, WRITE | FAST).key(1, TAKES).home().hands_out_if(|_| true)
         .doc("key FIELDS count field...", "Reads and removes fields"), OnKeys(field_expiry::hgetdel)),
-    (Spec::new("hgetex", -5, WRITE | FAST).key(1, MODIFIES).event('-', "")
+    (Spec::new("hgetex", -5, WRITE | FAST).key(1, MODIFIES)
         .doc("key [EX seconds | PX ms | EXAT time | PXAT time-ms | PERSIST] FIELDS count field...", "Reads fields and sets their TTL"), OnKeys(field_expiry::hgetex)),
-    (Spec::new("hsetex", -6, GROW | FAST).key(1, UPDATES).home_if(options::has_fnx).event('-', "")
+    (Spec::new("hsetex", -6, GROW | FAST).key(1, UPDATES).home_if(options::has_fnx)
         .doc("key [FNX|FXX] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL] FIELDS count (field value)...", "Writes fields with a TTL"), OnKeys(field_expiry::hsetex)),
 ];
 
 #[rustfmt::skip]
 const LISTS: &[(Spec, Handler)] = &[
-    (Spec::new("lpush", -3, GROW | QUICK).key(1, INSERTS).event('l', "lpush")
+    (Spec::new("lpush", -3, GROW | QUICK).key(1, INSERTS)
         .doc("key element...", "Adds at the head"), OnKeys(|store, args, out| list::push(store, args, true, false, out))),
-    (Spec::new("rpush", -3, GROW | QUICK).key(1, INSERTS).event('l', "rpush")
+    (Spec::new("rpush", -3, GROW | QUICK).key(1, INSERTS)
         .doc("key element...", "Adds at the tail"), OnKeys(|store, args, out| list::push(store, args, false, false, out))),
-    (Spec::new("lpushx", -3, GROW | QUICK).key(1, INSERTS).event('l', "lpush")
+    (Spec::new("lpushx", -3, GROW | QUICK).key(1, INSERTS)
         .doc("key element...", "LPUSH if the list exists"), OnKeys(|store, args, out| list::push(store, args, true, true, out))),
-    (Spec::new("rpushx", -3, GROW | QUICK).key(1, INSERTS).event('l', "rpush")
+    (Spec::new("rpushx", -3, GROW | QUICK).key(1, INSERTS)
         .doc("key element...", "RPUSH if the list exists"), OnKeys(|store, args, out| list::push(store, args, false, true, out))),
-    (Spec::new("lpop", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "LPUSH").event('l', "lpop")
+    (Spec::new("lpop", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "LPUSH")
         .doc("key [count]", "Takes from the head"), OnKeys(|store, args, out| list::pop(store, args, true, out))),
-    (Spec::new("rpop", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "RPUSH").event('l', "rpop")
+    (Spec::new("rpop", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "RPUSH")
         .doc("key [count]", "Takes from the tail"), OnKeys(|store, args, out| list::pop(store, args, false, out))),
-    (Spec::new("lmpop", -4, WRITE).search(Counted(1), TAKES).pops(options::push_at_end).event('l', "lpop").or_event(options::lmpop_event)
+    (Spec::new("lmpop", -4, WRITE).search(Counted(1), TAKES).pops(options::push_at_end)
         .doc("numkeys key... LEFT|RIGHT [COUNT count]", "Takes from one of several lists"), OnKeys(list::lmpop)),
     (Spec::new("llen", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the elements"), OnKeys(list::llen)),
     (Spec::new("lrange", 4, READ | SELECTS).key(1, READS).doc("key start stop", "Reads a range"), OnKeys(list::lrange)),
     (Spec::new("lindex", 3, READ | SELECTS).key(1, READS).doc("key index", "Reads one element"), OnKeys(list::lindex)),
     (Spec::new("lpos", -3, READ).key(1, READS).doc("key element [RANK rank] [COUNT count] [MAXLEN length]", "Finds an element"), OnKeys(list::lpos)),
-    (Spec::new("lset", 4, GROW | BY_POSITION).key(1, UPDATES).event('l', "lset").doc("key index element", "Replaces one element"), OnKeys(list::lset)),
-    (Spec::new("linsert", 5, GROW).key(1, INSERTS).event('l', "linsert").doc("key BEFORE|AFTER pivot element", "Adds next to an element"), OnKeys(list::linsert)),
-    (Spec::new("lrem", 4, WRITE | REMOVES).key(1, DELETES).event('l', "lrem").doc("key count element", "Removes equal elements"), OnKeys(list::lrem)),
-    (Spec::new("ltrim", 4, WRITE | REMOVES | BY_POSITION).key(1, DELETES).event('l', "ltrim").doc("key start stop", "Keeps only a range"), OnKeys(list::ltrim)),
-    (Spec::new("lmove", 5, GROW | BY_POSITION).key(1, TAKES).key(2, INSERTS).home().moves(options::pop_at_source).hands_out_if(|_| true).event('l', "lpush").or_event(options::lmove_event)
+    (Spec::new("lset", 4, GROW | BY_POSITION).key(1, UPDATES).doc("key index element", "Replaces one element"), OnKeys(list::lset)),
+    (Spec::new("linsert", 5, GROW).key(1, INSERTS).doc("key BEFORE|AFTER pivot element", "Adds next to an element"), OnKeys(list::linsert)),
+    (Spec::new("lrem", 4, WRITE | REMOVES).key(1, DELETES).doc("key count element", "Removes equal elements"), OnKeys(list::lrem)),
+    (Spec::new("ltrim", 4, WRITE | REMOVES | BY_POSITION).key(1, DELETES).doc("key start stop", "Keeps only a range"), OnKeys(list::ltrim)),
+    (Spec::new("lmove", 5, GROW | BY_POSITION).key(1, TAKES).key(2, INSERTS).home().moves(options::pop_at_source).hands_out_if(|_| true)
         .doc("source destination LEFT|RIGHT LEFT|RIGHT", "Transfers an element"), OnKeys(list::lmove)),
-    (Spec::new("rpoplpush", 3, GROW | BY_POSITION).key(1, TAKES).key(2, INSERTS).home().moves(|_| "RPOP").hands_out_if(|_| true).event('l', "lpush").or_event(options::rpoplpush_event)
+    (Spec::new("rpoplpush", 3, GROW | BY_POSITION).key(1, TAKES).key(2, INSERTS).home().moves(|_| "RPOP").hands_out_if(|_| true)
         .doc("source destination", "LMOVE from tail to head"), OnKeys(list::rpoplpush)),
-    (Spec::new("blpop", -3, WRITE | NO_SCRIPT).keys(1, -2, 1, TAKES).pops(|_| "LPUSH").blocks(List).event('l', "lpop")
+    (Spec::new("blpop", -3, WRITE | NO_SCRIPT).keys(1, -2, 1, TAKES).pops(|_| "LPUSH").blocks(List)
         .doc("key... timeout", "Blocking LPOP"), OnKeys(|store, args, out| list::blocking_pop(store, args, true, out))),
-    (Spec::new("brpop", -3, WRITE | NO_SCRIPT).keys(1, -2, 1, TAKES).pops(|_| "RPUSH").blocks(List).event('l', "rpop")
+    (Spec::new("brpop", -3, WRITE | NO_SCRIPT).keys(1, -2, 1, TAKES).pops(|_| "RPUSH").blocks(List)
         .doc("key... timeout", "Blocking RPOP"), OnKeys(|store, args, out| list::blocking_pop(store, args, false, out))),
-    (Spec::new("blmpop", -5, WRITE).search(Counted(2), TAKES).pops(options::push_at_end).blocks(List).event('l', "lpop").or_event(options::lmpop_event)
+    (Spec::new("blmpop", -5, WRITE).search(Counted(2), TAKES).pops(options::push_at_end).blocks(List)
         .doc("timeout numkeys key... LEFT|RIGHT [COUNT count]", "Blocking LMPOP"), OnKeys(list::blmpop)),
-    (Spec::new("blmove", 6, GROW | NO_SCRIPT).key(1, TAKES).key(2, INSERTS).home().blocks(List).hands_out_if(|_| true).event('l', "lpush").or_event(options::lmove_event)
+    (Spec::new("blmove", 6, GROW | NO_SCRIPT).key(1, TAKES).key(2, INSERTS).home().blocks(List).hands_out_if(|_| true)
         .doc("source destination LEFT|RIGHT LEFT|RIGHT timeout", "Blocking LMOVE"), OnKeys(list::blmove)),
-    (Spec::new("brpoplpush", 4, GROW | NO_SCRIPT).key(1, TAKES).key(2, INSERTS).home().blocks(List).hands_out_if(|_| true).event('l', "lpush")
-        .or_event(options::rpoplpush_event).doc("source destination timeout", "Blocking RPOPLPUSH"), OnKeys(list::brpoplpush)),
+    (Spec::new("brpoplpush", 4, GROW | NO_SCRIPT).key(1, TAKES).key(2, INSERTS).home().blocks(List).hands_out_if(|_| true).doc("source destination timeout", "Blocking RPOPLPUSH"), OnKeys(list::brpoplpush)),
 ];
 
 #[rustfmt::skip]
 const SORTED_SETS: &[(Spec, Handler)] = &[
-    (Spec::new("zadd", -4, GROW | FAST).key(1, UPDATES).event('z', "zadd").or_event(options::zadd_event)
+    (Spec::new("zadd", -4, GROW | FAST).key(1, UPDATES)
         .doc("key [NX|XX] [GT|LT] [CH] [INCR] (score member)...", "Writes scores"), OnKeys(zset::zadd)),
-    (Spec::new("zincrby", 4, GROW | QUICK).key(1, MODIFIES).event('z', "zincr").doc("key n member", "Adds to a score"), OnKeys(zset::zincrby)),
-    (Spec::new("zrem", -3, WRITE | FAST | REMOVES).key(1, DELETES).event('z', "zrem").doc("key member...", "Removes members"), OnKeys(zset::zrem)),
+    (Spec::new("zincrby", 4, GROW | QUICK).key(1, MODIFIES).doc("key n member", "Adds to a score"), OnKeys(zset::zincrby)),
+    (Spec::new("zrem", -3, WRITE | FAST | REMOVES).key(1, DELETES).doc("key member...", "Removes members"), OnKeys(zset::zrem)),
     (Spec::new("zcard", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the members"), OnKeys(zset::zcard)),
     (Spec::new("zscore", 3, READ | QUICK).key(1, READS).doc("key member", "Reads a score"), OnKeys(zset::zscore)),
     (Spec::new("zmscore", -3, READ | FAST).key(1, READS).doc("key member...", "Reads several scores"), OnKeys(zset::zmscore)),
@@ -264,7 +263,7 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
     (Spec::new("zlexcount", 4, READ | QUICK).key(1, READS).doc("key min max", "Counts a range of names"), OnKeys(|store, args, out| count_range(store, args, By::Name, out))),
     (Spec::new("zrange", -4, READ | SELECTS).key(1, READS)
         .doc("key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]", "Reads a range"), OnKeys(|store, args, out| range(store, args, None, out))),
-    (Spec::new("zrangestore", -5, GROW | SELECTS).key(1, REPLACES).key(2, READS).event('z', "zrangestore")
+    (Spec::new("zrangestore", -5, GROW | SELECTS).key(1, REPLACES).key(2, READS)
         .doc("destination source start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]", "Stores a range"), OnKeys(ranges::zrangestore)),
     (Spec::new("zrevrange", -4, READ | SELECTS).key(1, READS)
         .doc("key start stop [WITHSCORES]", "ZRANGE with REV"), OnKeys(|store, args, out| range(store, args, Some((By::Rank, true)), out))),
@@ -276,21 +275,21 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
         .doc("key min max [LIMIT offset count]", "ZRANGE with BYLEX"), OnKeys(|store, args, out| range(store, args, Some((By::Name, false)), out))),
     (Spec::new("zrevrangebylex", -4, READ | SELECTS).key(1, READS)
         .doc("key max min [LIMIT offset count]", "ZRANGE with BYLEX REV"), OnKeys(|store, args, out| range(store, args, Some((By::Name, true)), out))),
-    (Spec::new("zremrangebyrank", 4, WRITE | REMOVES | BY_POSITION).key(1, DELETES).event('z', "zremrangebyrank")
+    (Spec::new("zremrangebyrank", 4, WRITE | REMOVES | BY_POSITION).key(1, DELETES)
         .doc("key start stop", "Removes a range of ranks"), OnKeys(|store, args, out| remove_range(store, args, By::Rank, out))),
-    (Spec::new("zremrangebyscore", 4, WRITE | REMOVES).key(1, DELETES).event('z', "zremrangebyscore")
+    (Spec::new("zremrangebyscore", 4, WRITE | REMOVES).key(1, DELETES)
         .doc("key min max", "Removes a range of scores"), OnKeys(|store, args, out| remove_range(store, args, By::Score, out))),
-    (Spec::new("zremrangebylex", 4, WRITE | REMOVES).key(1, DELETES).event('z', "zremrangebylex")
+    (Spec::new("zremrangebylex", 4, WRITE | REMOVES).key(1, DELETES)
         .doc("key min max", "Removes a range of names"), OnKeys(|store, args, out| remove_range(store, args, By::Name, out))),
-    (Spec::new("zpopmin", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmin").doc("key [count]", "Takes the lowest members"), OnKeys(|store, args, out| zset::pop(store, args, false, out))),
-    (Spec::new("zpopmax", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmax").doc("key [count]", "Takes the highest members"), OnKeys(|store, args, out| zset::pop(store, args, true, out))),
-    (Spec::new("zmpop", -4, WRITE).search(Counted(1), TAKES).pops(|_| "ZADD").event('z', "zpopmin").or_event(options::zmpop_event)
+    (Spec::new("zpopmin", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "ZADD").doc("key [count]", "Takes the lowest members"), OnKeys(|store, args, out| zset::pop(store, args, false, out))),
+    (Spec::new("zpopmax", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "ZADD").doc("key [count]", "Takes the highest members"), OnKeys(|store, args, out| zset::pop(store, args, true, out))),
+    (Spec::new("zmpop", -4, WRITE).search(Counted(1), TAKES).pops(|_| "ZADD")
         .doc("numkeys key... MIN|MAX [COUNT count]", "Takes from one of several sorted sets"), OnKeys(zset::zmpop)),
-    (Spec::new("bzpopmin", -3, WRITE | NO_SCRIPT | FAST).keys(1, -2, 1, TAKES).pops(|_| "ZADD").blocks(SortedSet).event('z', "zpopmin")
+    (Spec::new("bzpopmin", -3, WRITE | NO_SCRIPT | FAST).keys(1, -2, 1, TAKES).pops(|_| "ZADD").blocks(SortedSet)
         .doc("key... timeout", "Blocking ZPOPMIN"), OnKeys(|store, args, out| zset::blocking_pop(store, args, false, out))),
-    (Spec::new("bzpopmax", -3, WRITE | NO_SCRIPT | FAST).keys(1, -2, 1, TAKES).pops(|_| "ZADD").blocks(SortedSet).event('z', "zpopmax")
+    (Spec::new("bzpopmax", -3, WRITE | NO_SCRIPT | FAST).keys(1, -2, 1, TAKES).pops(|_| "ZADD").blocks(SortedSet)
         .doc("key... timeout", "Blocking ZPOPMAX"), OnKeys(|store, args, out| zset::blocking_pop(store, args, true, out))),
-    (Spec::new("bzmpop", -5, WRITE).search(Counted(2), TAKES).pops(|_| "ZADD").blocks(SortedSet).event('z', "zpopmin").or_event(options::zmpop_event)
+    (Spec::new("bzmpop", -5, WRITE).search(Counted(2), TAKES).pops(|_| "ZADD").blocks(SortedSet)
         .doc("timeout numkeys key... MIN|MAX [COUNT count]", "Blocking ZMPOP"), OnKeys(zset::bzmpop)),
     (Spec::new("zunion", -3, READ).search(Counted(1), READS)
         .doc("numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", "Lists the union"), OnKeys(|store, args, out| answer(store, "zunion", args, Union, out))),
@@ -298,11 +297,11 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
         .doc("numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", "Lists the intersection"), OnKeys(|store, args, out| answer(store, "zinter", args, Intersection, out))),
     (Spec::new("zdiff", -3, READ).search(Counted(1), READS)
         .doc("numkeys key... [WITHSCORES]", "Lists the difference"), OnKeys(|store, args, out| answer(store, "zdiff", args, Difference, out))),
-    (Spec::new("zunionstore", -4, GROW).key(1, REPLACES).search(Counted(2), READS).event('z', "zunionstore")
+    (Spec::new("zunionstore", -4, GROW).key(1, REPLACES).search(Counted(2), READS)
         .doc("destination numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]", "Stores the union"), OnKeys(|store, args, out| keep(store, "zunionstore", args, Union, out))),
-    (Spec::new("zinterstore", -4, GROW).key(1, REPLACES).search(Counted(2), READS).event('z', "zinterstore")
+    (Spec::new("zinterstore", -4, GROW).key(1, REPLACES).search(Counted(2), READS)
         .doc("destination numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]", "Stores the intersection"), OnKeys(|store, args, out| keep(store, "zinterstore", args, Intersection, out))),
-    (Spec::new("zdiffstore", -4, GROW).key(1, REPLACES).search(Counted(2), READS).event('z', "zdiffstore")
+    (Spec::new("zdiffstore", -4, GROW).key(1, REPLACES).search(Counted(2), READS)
         .doc("destination numkeys key...", "Stores the difference"), OnKeys(|store, args, out| keep(store, "zdiffstore", args, Difference, out))),
     (Spec::new("zintercard", -3, READ).search(Counted(1), READS).doc("numkeys key... [LIMIT limit]", "Counts the intersection"), OnKeys(unions::zintercard)),
     (Spec::new("zrandmember", -2, READ).key(1, READS).doc("key [count [WITHSCORES]]", "Samples members"), OnKeys(zset::zrandmember)),
@@ -311,41 +310,41 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
 
 #[rustfmt::skip]
 const STREAMS: &[(Spec, Handler)] = &[
-    (Spec::new("xadd", -5, GROW | QUICK).key(1, UPDATES).event('t', "xadd")
+    (Spec::new("xadd", -5, GROW | QUICK).key(1, UPDATES)
         .doc("key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id (field value)...", "Adds an entry"), OnKeys(stream::xadd)),
     (Spec::new("xlen", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the entries"), OnKeys(stream::xlen)),
     (Spec::new("xrange", -4, READ | SELECTS).key(1, READS)
         .doc("key start end [COUNT count]", "Reads a range of IDs"), OnKeys(|store, args, out| stream::xrange(store, args, false, out))),
     (Spec::new("xrevrange", -4, READ | SELECTS).key(1, READS)
         .doc("key end start [COUNT count]", "XRANGE backwards"), OnKeys(|store, args, out| stream::xrange(store, args, true, out))),
-    (Spec::new("xdel", -3, WRITE | QUICK | REMOVES).key(1, DELETES).event('t', "xdel").doc("key id...", "Removes entries"), OnKeys(stream::xdel)),
-    (Spec::new("xtrim", -4, WRITE | REMOVES).key(1, DELETES).event('t', "xtrim")
+    (Spec::new("xdel", -3, WRITE | QUICK | REMOVES).key(1, DELETES).doc("key id...", "Removes entries"), OnKeys(stream::xdel)),
+    (Spec::new("xtrim", -4, WRITE | REMOVES).key(1, DELETES)
         .doc("key MAXLEN|MINID [=|~] threshold [LIMIT count]", "Removes old entries"), OnKeys(stream::xtrim)),
-    (Spec::new("xsetid", -3, GROW | QUICK).key(1, UPDATES).event('t', "xsetid").doc("key id [ENTRIESADDED count] [MAXDELETEDID id]", "Sets the last ID"), OnKeys(stream::xsetid)),
+    (Spec::new("xsetid", -3, GROW | QUICK).key(1, UPDATES).doc("key id [ENTRIESADDED count] [MAXDELETEDID id]", "Sets the last ID"), OnKeys(stream::xsetid)),
     (Spec::new("xread", -4, READ).search(Streams(1), READS).parsed_keys(options::stream_keys::<false>).blocks(Stream)
         .doc("[COUNT count] [BLOCK ms] STREAMS key... id...", "Reads entries in arrival order"), OnKeys(reading::xread)),
     (Spec::new("xreadgroup", -7, WRITE).search(Streams(4), READS).parsed_keys(options::stream_keys::<true>).home().blocks(ConsumerGroup)
-        .hands_out_if(options::has_distinct_streams).event('-', "")
+        .hands_out_if(options::has_distinct_streams)
         .doc("GROUP group consumer [COUNT count] [BLOCK ms] [NOACK] STREAMS key... id...", "Takes entries for a consumer"), OnKeys(groups::xreadgroup)),
-    (Spec::new("xack", -4, WRITE | QUICK).key(1, UPDATES).event('-', "").doc("key group id...", "Acknowledges entries"), OnKeys(groups::xack)),
-    (Spec::new("xackdel", -6, WRITE | FAST).key(1, UPDATES | DELETES).home_if(options::has_acked::<2>).event('-', "")
+    (Spec::new("xack", -4, WRITE | QUICK).key(1, UPDATES).doc("key group id...", "Acknowledges entries"), OnKeys(groups::xack)),
+    (Spec::new("xackdel", -6, WRITE | FAST).key(1, UPDATES | DELETES).home_if(options::has_acked::<2>)
         .doc("key group [KEEPREF|DELREF|ACKED] IDS count id...", "Acknowledges and removes entries"), OnKeys(deletion::xackdel)),
-    (Spec::new("xdelex", -5, WRITE | FAST).key(1, DELETES).home_if(options::has_acked::<1>).event('-', "")
+    (Spec::new("xdelex", -5, WRITE | FAST).key(1, DELETES).home_if(options::has_acked::<1>)
         .doc("key [KEEPREF|DELREF|ACKED] IDS count id...", "Removes entries, with regard to groups"), OnKeys(deletion::xdelex)),
     (Spec::new("xpending", -3, READ).key(1, READS).doc("key group [[IDLE ms] start end count [consumer]]", "Lists unacknowledged entries"), OnKeys(groups::xpending)),
-    (Spec::new("xclaim", -6, WRITE | QUICK).key(1, UPDATES).home().event('-', "")
+    (Spec::new("xclaim", -6, WRITE | QUICK).key(1, UPDATES).home()
         .doc("key group consumer idle-ms id... [IDLE ms] [TIME time-ms] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]", "Takes over pending entries"), OnKeys(claims::xclaim)),
-    (Spec::new("xautoclaim", -6, WRITE | QUICK).key(1, DELETES).home().event('-', "")
+    (Spec::new("xautoclaim", -6, WRITE | QUICK).key(1, DELETES).home()
         .doc("key group consumer idle-ms start [COUNT count] [JUSTID]", "Takes over idle entries"), OnKeys(claims::xautoclaim)),
     (Spec::container("xgroup").doc("<subcommand> <key> <group>", "Consumer groups"), Nothing),
-    (Spec::new("xgroup|create", -5, GROW).key(2, INSERTS).home().event('t', "xgroup-create")
+    (Spec::new("xgroup|create", -5, GROW).key(2, INSERTS).home()
         .doc("key group id|$ [MKSTREAM] [ENTRIESREAD count]", "Adds a group"), OnKeys(groups::create)),
-    (Spec::new("xgroup|createconsumer", 5, GROW).key(2, INSERTS).home().event('t', "xgroup-createconsumer")
+    (Spec::new("xgroup|createconsumer", 5, GROW).key(2, INSERTS).home()
         .doc("key group consumer", "Adds a consumer"), OnKeys(groups::create_consumer)),
-    (Spec::new("xgroup|delconsumer", 5, WRITE).key(2, DELETES).home().event('t', "xgroup-delconsumer")
+    (Spec::new("xgroup|delconsumer", 5, WRITE).key(2, DELETES).home()
         .doc("key group consumer", "Removes a consumer"), OnKeys(groups::delete_consumer)),
-    (Spec::new("xgroup|destroy", 4, WRITE).key(2, DELETES).home().event('t', "xgroup-destroy").doc("key group", "Removes a group"), OnKeys(groups::destroy)),
-    (Spec::new("xgroup|setid", -5, WRITE).key(2, UPDATES).home().event('t', "xgroup-setid")
+    (Spec::new("xgroup|destroy", 4, WRITE).key(2, DELETES).home().doc("key group", "Removes a group"), OnKeys(groups::destroy)),
+    (Spec::new("xgroup|setid", -5, WRITE).key(2, UPDATES).home()
         .doc("key group id|$ [ENTRIESREAD count]", "Moves a group's cursor"), OnKeys(groups::set_place)),
     (Spec::help("xgroup|help"), OnKeys(|_, _, out| help("xgroup", out))),
     (Spec::container("xinfo").doc("<subcommand> <key>", "The state of streams"), Nothing),
@@ -357,25 +356,24 @@ const STREAMS: &[(Spec, Handler)] = &[
 
 #[rustfmt::skip]
 const GEO: &[(Spec, Handler)] = &[
-    (Spec::new("geoadd", -5, GROW).key(1, UPDATES).event('z', "zadd").doc("key [NX|XX] [CH] (longitude latitude member)...", "Adds locations"), OnKeys(geo::geoadd)),
+    (Spec::new("geoadd", -5, GROW).key(1, UPDATES).doc("key [NX|XX] [CH] (longitude latitude member)...", "Adds locations"), OnKeys(geo::geoadd)),
     (Spec::new("geopos", -2, READ).key(1, READS).doc("key [member]...", "Reads coordinates"), OnKeys(geo::geopos)),
     (Spec::new("geodist", -4, READ).key(1, READS).doc("key member other [M|KM|FT|MI]", "Measures a distance"), OnKeys(geo::geodist)),
     (Spec::new("geohash", -2, READ).key(1, READS).doc("key [member]...", "Reads geohashes"), OnKeys(geo::geohash)),
     (Spec::new("geosearch", -7, READ).key(1, READS)
         .doc("key (FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius | BYBOX width height) M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [WITHCOORD|WITHDIST|WITHHASH]...", "Lists the members in an area"),
         OnKeys(|store, args, out| search_only(store, args, Search, out))),
-    (Spec::new("geosearchstore", -8, GROW).key(1, REPLACES).key(2, READS).event('z', "geosearchstore")
+    (Spec::new("geosearchstore", -8, GROW).key(1, REPLACES).key(2, READS)
         .doc("destination source (FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius | BYBOX width height) M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [STOREDIST]", "Stores the members in an area"),
         OnKeys(|store, args, out| search(store, args, SearchStore, out))),
     (Spec::new("georadius", -6, GROW).key(1, READS).search(Keyword("STORE", 6), REPLACES).search(Keyword("STOREDIST", 6), REPLACES).parsed_keys(options::geo_destination)
-        .event('z', "georadiusstore")
         .doc("key longitude latitude radius M|KM|FT|MI [WITHCOORD|WITHDIST|WITHHASH]... [COUNT count [ANY]] [ASC|DESC] [STORE key] [STOREDIST key]", "Searches around a point"),
         OnKeys(|store, args, out| search(store, args, Radius, out))),
     (Spec::new("georadius_ro", -6, READ).key(1, READS)
         .doc("key longitude latitude radius M|KM|FT|MI [WITHCOORD|WITHDIST|WITHHASH]... [COUNT count [ANY]] [ASC|DESC]", "GEORADIUS without STORE"),
         OnKeys(|store, args, out| search_only(store, args, Radius, out))),
     (Spec::new("georadiusbymember", -5, GROW).key(1, READS).search(Keyword("STORE", 5), REPLACES).search(Keyword("STOREDIST", 5), REPLACES)
-        .parsed_keys(options::geo_destination).event('z', "georadiusstore")
+        .parsed_keys(options::geo_destination)
         .doc("key member radius M|KM|FT|MI [WITHCOORD|WITHDIST|WITHHASH]... [COUNT count [ANY]] [ASC|DESC] [STORE key] [STOREDIST key]", "Searches around a member"),
         OnKeys(|store, args, out| search(store, args, RadiusByMember, out))),
     (Spec::new("georadiusbymember_ro", -5, READ).key(1, READS)
@@ -385,9 +383,9 @@ const GEO: &[(Spec, Handler)] = &[
 
 #[rustfmt::skip]
 const HYPERLOGLOG: &[(Spec, Handler)] = &[
-    (Spec::new("pfadd", -2, GROW | FAST).key(1, INSERTS).event('$', "pfadd").doc("key [element]...", "Adds elements"), OnKeys(hll::pfadd)),
+    (Spec::new("pfadd", -2, GROW | FAST).key(1, INSERTS).doc("key [element]...", "Adds elements"), OnKeys(hll::pfadd)),
     (Spec::new("pfcount", -2, READ).keys(1, -1, 1, REWRITES).doc("key...", "Estimates the distinct elements"), OnKeys(hll::pfcount)),
-    (Spec::new("pfmerge", -2, GROW).key(1, REWRITES | INSERTS).keys(2, -1, 1, READS).event('$', "pfadd")
+    (Spec::new("pfmerge", -2, GROW).key(1, REWRITES | INSERTS).keys(2, -1, 1, READS)
         .doc("destination [source]...", "Stores the union"), OnKeys(hll::pfmerge)),
 ];
 
@@ -412,7 +410,7 @@ const KEYS: &[(Spec, Handler)] = &[
     (Spec::new("del", -2, WRITE).keys(1, -1, 1, UNLINKS).doc("key...", "Deletes keys"), OnKeys(keys::del)),
     (Spec::new("unlink", -2, WRITE | FAST).keys(1, -1, 1, UNLINKS).doc("key...", "Same as DEL"), OnKeys(keys::del)),
     (Spec::new("dump", 2, READ).key(1, READS).doc("key", "Serializes a value"), OnKeys(dump::dump)),
-    (Spec::new("restore", -4, GROW | NO_TOUCH).key(1, REPLACES).event('g', "restore").also_in(&["dangerous"])
+    (Spec::new("restore", -4, GROW | NO_TOUCH).key(1, REPLACES).also_in(&["dangerous"])
         .doc("key ttl-ms payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "Loads a DUMP"), OnKeys(dump::restore)),
     (Spec::new("exists", -2, READ | FAST | NO_TOUCH).keys(1, -1, 1, INSPECTS).doc("key...", "Counts existing keys"), OnKeys(keys::exists)),
     (Spec::new("type", 2, READ | QUICK | NO_TOUCH).key(1, INSPECTS).doc("key", "Names a key's type"), OnKeys(keys::type_of)),
@@ -427,13 +425,13 @@ const KEYS: &[(Spec, Handler)] = &[
     (Spec::new("persist", 2, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key", "Removes a TTL"), OnKeys(expiry::persist)),
     (Spec::new("scan", -2, READ).routing(ByCursor).doc("cursor [MATCH pattern] [COUNT count] [TYPE type]", "Pages through the keys"), InDatabase(keys::scan)),
     (Spec::new("keys", 2, READ).routing(ListKeys).also_in(&["dangerous"]).doc("pattern", "Lists matching keys"), InDatabase(keys::keys)),
-    (Spec::new("rename", 3, WRITE).key(1, TAKES).key(2, REPLACES).home().moves(|_| "DEL").event('g', "rename_to").or_event(options::rename_event)
+    (Spec::new("rename", 3, WRITE).key(1, TAKES).key(2, REPLACES).home().moves(|_| "DEL")
         .doc("source destination", "Gives a key a new name"), OnKeys(keys::rename)),
-    (Spec::new("renamenx", 3, WRITE | FAST).key(1, TAKES).key(2, CREATES).home().moves(|_| "DEL").event('g', "rename_to").or_event(options::rename_event)
+    (Spec::new("renamenx", 3, WRITE | FAST).key(1, TAKES).key(2, CREATES).home().moves(|_| "DEL")
         .doc("source destination", "RENAME if the name is free"), OnKeys(keys::renamenx)),
-    (Spec::new("copy", -3, GROW).key(1, READS).key(2, REPLACES).event('g', "copy_to").doc("source destination [DB database] [REPLACE]", "Duplicates a key"), OnKeys(keys::copy)),
-    (Spec::new("move", 3, WRITE | QUICK).key(1, MODIFIES).event('g', "move_from").doc("key database", "Transfers a key to a database"), OnKeys(databases::move_key)),
-    (Spec::new("sort", -2, GROW).key(1, READS).search(Unknown, READS).search(Unknown, REPLACES).parsed_keys(options::sort_destination).event('l', "sortstore")
+    (Spec::new("copy", -3, GROW).key(1, READS).key(2, REPLACES).doc("source destination [DB database] [REPLACE]", "Duplicates a key"), OnKeys(keys::copy)),
+    (Spec::new("move", 3, WRITE | QUICK).key(1, MODIFIES).doc("key database", "Transfers a key to a database"), OnKeys(databases::move_key)),
+    (Spec::new("sort", -2, GROW).key(1, READS).search(Unknown, READS).search(Unknown, REPLACES).parsed_keys(options::sort_destination)
         .only_in(&["write", "set", "sortedset", "list", "dangerous"])
         .doc("key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC|DESC] [ALPHA] [STORE destination]", "Sorts elements"), InDatabase(sort::sort)),
     (Spec::new("sort_ro", -2, READ).key(1, READS).search(Unknown, READS).only_in(&["read", "set", "sortedset", "list", "dangerous"])
@@ -460,15 +458,15 @@ const MEMORY: &[(Spec, Handler)] = &[
 
 #[rustfmt::skip]
 const QUIPU: &[(Spec, Handler)] = &[
-    (Spec::new("quipu.incrby", 5, GROW | QUICK).key(1, MODIFIES).event('$', "incrby").doc("key n ID id", "Adds to a counter once per ID"), OnKeys(once::incrby)),
-    (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).home().event('$', "set")
+    (Spec::new("quipu.incrby", 5, GROW | QUICK).key(1, MODIFIES).doc("key n ID id", "Adds to a counter once per ID"), OnKeys(once::incrby)),
+    (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).home()
         .doc("source [position [AFTER previous]]", "Records the offset up to which events are counted"), OnKeys(once::from)),
-    (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::only_asks).event('h', "hincrby")
+    (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::only_asks)
         .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
-    (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::only_asks).event('h', "hincrby").also_in(&["hash"])
+    (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::only_asks).also_in(&["hash"])
         .doc("ADD key n | TAKE key n [ID id] | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
     (Spec::container("quipu.state").doc("<subcommand> <key>", "States of the library: carts, texts, documents"), Nothing),
-    (Spec::new("quipu.state|join", -4, GROW).key(2, UPDATES).event('g', "join")
+    (Spec::new("quipu.state|join", -4, GROW).key(2, UPDATES)
         .doc("key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]", "Merges a delta or a whole state"), OnKeys(state::join)),
     (Spec::new("quipu.state|get", 3, READ).key(2, READS).doc("key", "Reads the value as JSON"), OnKeys(state::get)),
     (Spec::new("quipu.state|version", 3, READ).key(2, READS).doc("key", "Reads the version"), OnKeys(state::version)),

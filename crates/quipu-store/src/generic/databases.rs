@@ -114,7 +114,7 @@ pub(crate) fn move_key(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     if to == args[0] {
         return Err(SAME);
     }
-    let is_moved = store.get(&to).is_none() && rename_key(store, args[0], &to)?;
+    let is_moved = !store.has(&to) && rename_key(store, args[0], &to, ["move_from", "move_to"])?;
     reply(out, is_moved)
 }
 

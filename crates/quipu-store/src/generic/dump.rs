@@ -6,6 +6,7 @@
 use quipu_rdb::{REDIS_7_0, REDIS_7_4, Value, mark, open_dump, seal_dump};
 
 use crate::protocol::{Args, ErrorReply, Null, OK, OptionParser, Output, Result, reply, unsigned};
+use crate::store::class::{GENERIC, NEW};
 use crate::store::{Portable, Store};
 use crate::types::string::writes::write_string;
 use crate::types::{self, AnyPart};
@@ -75,9 +76,11 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         idle,
         frequency,
     } = options_in(options)?;
-    if !replaces && store.get(key).is_some() {
+    let existed = store.has(key);
+    if existed && !replaces {
         return Err(BUSY);
     }
+
     let span: u64 = unsigned(span, "ERR Invalid TTL value, must be >= 0")?;
     let (content, version) = open_dump(payload).ok_or(DAMAGED)?;
     // The source of a replay removes expired fields itself.
@@ -90,6 +93,7 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         .filter(|value| !is_empty(value))
         .ok_or(MALFORMED)?;
     check_format(store, &value)?;
+
     store.empty(key);
     let expiry = if is_absolute {
         span
@@ -103,6 +107,15 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
             store.set_expiry(key, expiry);
         }
         store.keys.restore_uses(key, idle, frequency);
+    }
+
+    // The key is missing if it has expired already, or all its fields have.
+    if store.has(key) {
+        // Like Redis, this raises `new` even if it replaces a key.
+        store.raise(NEW, "new", key);
+        store.raise(GENERIC, "restore", key);
+    } else if existed {
+        store.raise(GENERIC, "del", key);
     }
     reply(out, OK)
 }

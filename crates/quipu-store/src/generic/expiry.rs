@@ -3,6 +3,7 @@
 use crate::causal::real_expiry;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, Output, Result, Unit, integer, is, reply};
+use crate::store::class::GENERIC;
 use crate::store::{Store, Ttl};
 
 /// Conditions of `EXPIRE`.
@@ -66,19 +67,25 @@ pub(crate) fn expire(
     let conditions = Conditions::parse(&args[2..])?;
     let time = integer(args[1])?;
     let expiry = unit.expiry(time, store.now(), command)?;
+
     let key = args[0];
     let Some(current) = store.get(key).map(Content::expiry) else {
         return reply(out, 0_i64);
     };
     let allowed = conditions.allow(real_expiry(current), expiry);
     if allowed {
-        store.expire_at(key, expiry);
+        let stays = store.expire_at(key, expiry);
+        store.raise(GENERIC, if stays { "expire" } else { "del" }, key);
     }
     reply(out, allowed)
 }
 
 pub(crate) fn persist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, store.persist(args[0]))
+    let had_expiry = store.persist(args[0]);
+    if had_expiry {
+        store.raise(GENERIC, "persist", args[0]);
+    }
+    reply(out, had_expiry)
 }
 
 /// Replies with the expiry, -1 if there is none, or -2 if there is no key. A TTL is rounded to its unit.

@@ -12,16 +12,20 @@ use crate::protocol::{
     Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, fits, integer,
     is, reply, write_map,
 };
+use crate::store::class::{GENERIC, NEW};
 use crate::store::{Store, races};
 use crate::types::stock::writes::{check_stock_stays, renew_stock};
 use crate::types::string::writes::write_string;
 use crate::types::{ENTRY, Kind, Typed};
 
+/// The keyspace events of the old and the new name.
+const RENAME_EVENTS: [&str; 2] = ["rename_from", "rename_to"];
+
 pub(crate) fn del(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut removed = 0_i64;
     for key in args {
         if store.has(key) {
-            store.clear(key);
+            store.delete(key);
             races::note_deleted(store, key);
             removed += 1;
         }
@@ -202,6 +206,8 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
 }
 
 /// Replaces the content of a key with that of another one. Returns false if that one has none.
+///
+/// Like Redis, this raises `new` even if it replaces a key.
 fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     let Some(content) = store.get(from) else {
         return false;
@@ -215,6 +221,7 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
         Content::List(list) => Some(list.clone().into_any()),
         Content::Object(object) => object.visible_part().cloned(),
     };
+
     if let Some(part) = part {
         store.empty(to);
         copy_part(store, to, &part);
@@ -229,19 +236,28 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
         store.empty(to);
         write_string(store, to, &value, false);
     }
+
     renew_stock(store, from, to);
     if expiry != NEVER {
         store.expire_at(to, real_expiry(expiry));
     }
+    store.raise(NEW, "new", to);
     true
 }
 
-/// Moves the content of a key to another one. Returns false if there is none.
-pub(crate) fn rename_key(store: &mut Store, from: &[u8], to: &[u8]) -> Result<bool> {
+/// Moves the content of a key to another one, and raises an event for each. Returns false if there is none.
+pub(crate) fn rename_key(
+    store: &mut Store,
+    from: &[u8],
+    to: &[u8],
+    [from_event, to_event]: [&'static str; 2],
+) -> Result<bool> {
     check_stock_stays(store, from)?;
     let exists = copy_key(store, from, to);
     if exists {
         store.clear(from);
+        store.raise(GENERIC, from_event, from);
+        store.raise(GENERIC, to_event, to);
     }
     Ok(exists)
 }
@@ -249,7 +265,7 @@ pub(crate) fn rename_key(store: &mut Store, from: &[u8], to: &[u8]) -> Result<bo
 pub(crate) fn rename(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     store.get(args[0]).ok_or(ErrorReply::NO_SUCH_KEY)?;
     if args[0] != args[1] {
-        rename_key(store, args[0], args[1])?;
+        rename_key(store, args[0], args[1], RENAME_EVENTS)?;
     }
     reply(out, OK)
 }
@@ -258,7 +274,7 @@ pub(crate) fn renamenx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     store.get(args[0]).ok_or(ErrorReply::NO_SUCH_KEY)?;
     let free = !store.has(args[1]);
     if free {
-        rename_key(store, args[0], args[1])?;
+        rename_key(store, args[0], args[1], RENAME_EVENTS)?;
     }
     reply(out, free)
 }
@@ -281,8 +297,12 @@ pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     if args[0] == to {
         return Err(SAME);
     }
-    let allowed = replaces || !store.has(&to);
-    reply(out, allowed && copy_key(store, args[0], &to))
+
+    let is_copied = (replaces || !store.has(&to)) && copy_key(store, args[0], &to);
+    if is_copied {
+        store.raise(GENERIC, "copy_to", &to);
+    }
+    reply(out, is_copied)
 }
 
 /// `QUIPU.EXPLAIN key`: lists a key's types and concurrent strings. Readers see the first of each.

@@ -10,7 +10,8 @@ use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, ToReply, float, integer, is, reply,
 };
 use crate::store::Store;
-use crate::types::list::commands::push_new;
+use crate::store::class::LIST;
+use crate::types::list::commands::{push_elements, require_format};
 use crate::types::string::value::LONGEST;
 use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 
@@ -317,16 +318,16 @@ pub(crate) fn sort(
         .parts(store, &elements)
         .map(|part| part.unwrap_or_default().into_owned())
         .collect();
-    if store.keys.table().find(target).is_some() {
-        store.clear(target);
-    }
-    if !values.is_empty() {
-        push_new(
-            store,
-            target,
-            false,
-            &values.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-        )?;
+
+    if values.is_empty() {
+        store.clear_destination(target, false);
+    } else {
+        require_format(store)?;
+        let values: Vec<_> = values.iter().map(Vec::as_slice).collect();
+        store.clear_destination(target, true);
+        store.refresh(target);
+        push_elements(store, target, false, &values);
+        store.raise(LIST, "sortstore", target);
     }
     reply(out, values.len())
 }

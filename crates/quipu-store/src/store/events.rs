@@ -1,5 +1,7 @@
 //! Keyspace events on their way to the host, and the events that each site needs.
 //!
+//! A command's handler calls [`Store::raise`] where it makes a change, as Redis calls `notifyKeyspaceEvent`.
+//!
 //! Only the site that runs a command knows its events. It writes those that another site needs into its
 //! frames. They then arrive exactly once and together with the write, by every route that frames take. Each
 //! site declares its [`EventFilter`] in the reserved key, so nothing is written that no site needs.
@@ -8,11 +10,27 @@ use std::borrow::Cow;
 
 use quipu_crdt::NodeName;
 
+use super::Store;
+use class::EXPIRED;
+
+/// The classes of events, with their characters in `notify-keyspace-events`.
+pub(crate) mod class {
+    /// Commands for keys of any type, such as `DEL`, `EXPIRE` and `RENAME`.
+    pub(crate) const GENERIC: char = 'g';
+    pub(crate) const STRING: char = '$';
+    pub(crate) const LIST: char = 'l';
+    pub(crate) const SET: char = 's';
+    pub(crate) const HASH: char = 'h';
+    pub(crate) const SORTED_SET: char = 'z';
+    pub(crate) const STREAM: char = 't';
+    /// The event `new`, which precedes the event of the write that creates a key.
+    pub(crate) const NEW: char = 'n';
+    /// The event `expired`, which every site raises for itself.
+    pub(crate) const EXPIRED: char = 'x';
+}
+
 /// The prefix of the reserved key's fields that hold the filters. The site's name follows.
 pub(super) const FILTER_FIELD: &[u8] = b"\0events ";
-
-/// The class of `expired`, which every site raises for itself.
-pub(crate) const EXPIRED: char = 'x';
 
 /// The character in a declared filter that stands for [`EventFilter::has_remote_writes`].
 const REMOTE_WRITES: char = '*';
@@ -61,6 +79,17 @@ pub struct KeyEvent {
     pub database: usize,
     /// The key.
     pub key: Vec<u8>,
+}
+
+/// Raises `expired` for the keys that have expired since the last call. Call it before they are removed.
+pub fn raise_expired(store: &mut Store) {
+    let now = store.now();
+    let since = store.events.advance_expired(now);
+    if store.events.includes(EXPIRED) {
+        for name in store.keys.expired(since, now) {
+            store.raise(EXPIRED, "expired", &name);
+        }
+    }
 }
 
 /// The keyspace events of one store.
@@ -113,8 +142,8 @@ impl KeyEvents {
         self.filter.classes.contains(class)
     }
 
-    /// Notes that expired keys are reported up to `now`. Returns the previous such time.
-    pub(crate) const fn advance_expired(&mut self, now: u64) -> u64 {
+    /// Records that expired keys are reported up to `now`. Returns the previous such time.
+    const fn advance_expired(&mut self, now: u64) -> u64 {
         std::mem::replace(&mut self.expired_until, now)
     }
 

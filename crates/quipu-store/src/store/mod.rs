@@ -69,8 +69,8 @@ use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Generations, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
 pub use edits::{CommonProgress, doubt_string, fold_edits, rewrite_string};
-pub(crate) use events::EXPIRED;
-pub use events::{EventFilter, KeyEvent, KeyEvents};
+pub(crate) use events::class;
+pub use events::{EventFilter, KeyEvent, KeyEvents, raise_expired};
 pub use eviction::{EvictionOrder, EvictionPool, Policy};
 use expiry::{ExpirySweep, FieldSweeps};
 pub use flush::Recent;
@@ -378,16 +378,18 @@ impl Store {
         self.now = now;
     }
 
-    /// Tells this site's clients that fields of a key have expired. Every site does so for itself.
+    /// Reports to this site's clients that fields of a key have expired. Every site does so for itself, so the
+    /// events are not replicated.
     #[cold]
     fn report_expired_fields(&mut self, key: &[u8], count: usize) {
         self.lookups.expired_fields += count as u64;
         self.notify(key);
-        for (class, event, has_happened) in [('h', "hexpired", true), ('g', "del", !self.has(key))]
-        {
-            if has_happened && self.events.includes(class) {
-                self.events.push(event.into(), self.database_of(key));
-            }
+
+        if self.events.includes(class::HASH) {
+            self.events.push("hexpired".into(), self.database_of(key));
+        }
+        if self.events.includes(class::GENERIC) && !self.has(key) {
+            self.events.push("del".into(), self.database_of(key));
         }
     }
 
@@ -713,12 +715,6 @@ impl Store {
         self.get(name)
             .and_then(Content::part::<Generations>)
             .map_or(0, Generations::size)
-    }
-
-    /// Returns the numbers of entries and of consumers in a stream, or zeros if there is none.
-    pub fn stream_counts(&self, name: &[u8]) -> (usize, usize) {
-        let stream = self.get(name).and_then(Content::part::<Stream>);
-        stream.map_or((0, 0), |stream| (stream.len(), stream.count_consumers()))
     }
 
     /// Returns the dots of the additions that keep a member in a set. A removal now would take exactly these.

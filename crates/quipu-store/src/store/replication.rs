@@ -8,7 +8,7 @@ use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
 use super::Store;
-use super::events::{EventOrigin, FILTER_FIELD};
+use super::events::{EventOrigin, FILTER_FIELD, class};
 use super::flush::{add_seen, seen_at};
 use super::missing::{Patched, patched, strings_of};
 use super::races::{find_races, report_forgotten_times, report_survivors};
@@ -239,25 +239,53 @@ impl Store {
     }
 }
 
-/// Keyspace events.
+/// Keyspace events. While no site has enabled any, raising one costs a single branch.
 impl Store {
     /// Raises an event on a stored name, for this site and for the others that need it.
+    #[inline]
     pub fn raise(&mut self, class: char, name: &'static str, key: &[u8]) {
+        if self.events.is_on() {
+            self.queue_event(class, name, key);
+        }
+    }
+
+    /// Raises `new` unless the key exists. Call it before the write that may create the key.
+    #[inline]
+    pub(crate) fn raise_if_new(&mut self, key: &[u8]) {
+        if self.events.is_on() && !self.has(key) {
+            self.queue_event(class::NEW, "new", key);
+        }
+    }
+
+    /// Raises the event of a command that has removed elements, followed by `del` if none are left.
+    #[inline]
+    pub(crate) fn raise_removal(&mut self, class: char, name: &'static str, key: &[u8]) {
+        if self.events.is_on() {
+            self.queue_event(class, name, key);
+            if !self.has(key) {
+                self.queue_event(class::GENERIC, "del", key);
+            }
+        }
+    }
+
+    /// Queues an event for this site's subscribers, and adds it to the open frame if another site needs it.
+    #[inline(never)]
+    fn queue_event(&mut self, class: char, name: &'static str, key: &[u8]) {
         if self.events.includes(class) {
             self.events.push(name.into(), self.database_of(key));
         }
+
         let client = self.events.client();
         if self.format >= EVENTS
             && self
                 .events
                 .is_needed_elsewhere(self.origin(class, client, key))
         {
-            let client = client.as_ref().map(NodeName::as_str);
             self.append(&Change::Event {
                 key: Bytes::new(key),
                 class,
                 name,
-                client,
+                client: client.as_ref().map(NodeName::as_str),
             });
         }
     }

@@ -3,6 +3,7 @@
 mod bits;
 mod databases;
 mod edits;
+mod events;
 mod expiry;
 mod flushes;
 mod homes;

@@ -9,8 +9,8 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::eviction::{EvictionPool, Policy};
 use super::expiry::kept_expiries;
-use super::fields;
 use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
+use super::{class, fields};
 use crate::causal::{Dot, HELD};
 use crate::database::{Databases, RESERVED};
 use crate::format::{RANKED_EXPIRIES, TIMED};
@@ -46,7 +46,15 @@ pub(super) const TIMES: u64 = 600_000;
 pub(super) const TAKEOVER: u64 = 2_000;
 
 impl Store {
-    /// Prepares a key for a new value. If the key has expired, it begins anew.
+    /// Prepares a key for a command that adds to it or creates it: [refreshes](Self::refresh) the key, and
+    /// raises `new` if it does not exist. Call it only if the write is certain to follow.
+    #[inline]
+    pub(crate) fn open_for_write(&mut self, key: &[u8]) {
+        self.refresh(key);
+        self.raise_if_new(key);
+    }
+
+    /// Prepares a key for a new value. If the key has expired, its old content stays hidden.
     pub(crate) fn refresh(&mut self, key: &[u8]) {
         if !self.keys.has_expiries() {
             return;
@@ -136,19 +144,44 @@ impl Store {
         }
     }
 
+    /// Removes a key that exists, and raises `del`.
+    pub(crate) fn delete(&mut self, key: &[u8]) {
+        self.clear(key);
+        self.raise(class::GENERIC, "del", key);
+    }
+
+    /// Removes the old content from the destination of a command such as `SINTERSTORE`. Raises `new` if a
+    /// result will create the key, and `del` if an empty result deletes it.
+    pub(crate) fn clear_destination(&mut self, key: &[u8], has_result: bool) {
+        if has_result {
+            self.raise_if_new(key);
+        } else if self.has(key) {
+            return self.delete(key);
+        }
+
+        if self.keys.table().find(key).is_some() {
+            self.clear(key);
+        }
+    }
+
     /// Sets the time from which a key is hidden.
     pub(crate) fn set_expiry(&mut self, key: &[u8], until: u64) {
         self.write_expiry(key, until, false);
     }
 
-    /// Sets an expiry. If the expiry has passed, the key is removed at once.
-    pub(crate) fn expire_at(&mut self, key: &[u8], expiry: u64) {
-        let expiry = self.replay.held(expiry);
-        if expiry <= self.now() {
+    /// Returns true if a command that sets this expiry removes its key at once.
+    pub(crate) fn has_passed(&self, expiry: u64) -> bool {
+        self.replay.held(expiry) <= self.now
+    }
+
+    /// Sets an expiry. If it has passed, the key is removed at once, and the result is false.
+    pub(crate) fn expire_at(&mut self, key: &[u8], expiry: u64) -> bool {
+        if self.has_passed(expiry) {
             self.clear(key);
-        } else {
-            self.set_expiry(key, expiry);
+            return false;
         }
+        self.set_expiry(key, self.replay.held(expiry));
+        true
     }
 
     /// Sets the expiry of the string that the same command has written, as [`Self::expire_at`] does.

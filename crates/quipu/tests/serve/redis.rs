@@ -262,11 +262,7 @@ fn random_commands_get_the_replies_of_redis() {
 fn events_of_keys_are_those_of_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
-    // A key that is named twice in MSET has two events in Redis, and one here.
-    let templates: Vec<&str> = TEMPLATES
-        .split('|')
-        .filter(|template| !template.starts_with("MSET"))
-        .collect();
+    let templates: Vec<&str> = TEMPLATES.split('|').collect();
     for seed in 0..SEEDS / 4 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let commands: Vec<String> = (0..COMMANDS)

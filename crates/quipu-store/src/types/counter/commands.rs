@@ -6,6 +6,7 @@ pub(crate) mod windows;
 use crate::number::{Number, parse_integer};
 use crate::protocol::{Args, ErrorReply, Output, Result, integer, is, reply};
 use crate::store::Store;
+use crate::store::class::STRING;
 use crate::types::string::Visible;
 use crate::types::{Kind, Target};
 
@@ -29,15 +30,20 @@ pub(crate) fn decrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Result {
+    // An increment of a missing key cannot fail.
+    store.raise_if_new(key);
     if let Some(sum) = store.quick_increment(key, by) {
+        store.raise(STRING, "incrby", key);
         return reply(out, sum);
     }
+
     store.refresh(key);
     let visible = store
         .of_kind(key, Kind::String)?
         .map(|content| content.visible(&store.history));
     let sum = whole_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
     store.increment(key, &by.into());
+    store.raise(STRING, "incrby", key);
     reply(out, sum)
 }
 
@@ -72,7 +78,10 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
         .get(key)
         .map(|content| content.visible(&store.history));
     let sum = sum(store, visible.as_ref(), &by, ErrorReply::NOT_FLOAT)?;
+
+    store.raise_if_new(key);
     store.increment(key, &by);
+    store.raise(STRING, "incrbyfloat", key);
     reply(out, sum.to_string())
 }
 

@@ -15,6 +15,7 @@ use crate::number::Number;
 use crate::protocol::{
     Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply,
 };
+use crate::store::class::HASH;
 use crate::store::fields::{self, Lifetime};
 use crate::store::{Portable, Store, races};
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
@@ -46,16 +47,18 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
             .iter()
             .map(|[field, value]| (Bytes::new(field), Bytes::new(value)))
             .collect();
-        store.refresh(key);
+        store.open_for_write(key);
         store.change(&Change::WriteFields {
             key: Bytes::new(key),
             time: store.now(),
             fields,
         });
         races::note_added(store, key, new.iter().copied());
+        store.raise(HASH, "hset", key);
         return Ok(new.len());
     }
-    store.refresh(key);
+
+    store.open_for_write(key);
     let mut new = 0;
     for [field, value] in pairs {
         let is_new = store.field(key, field)?.is_none();
@@ -63,6 +66,7 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
         races::note_added(store, key, is_new.then_some(*field));
         new += usize::from(is_new);
     }
+    store.raise(HASH, "hset", key);
     Ok(new)
 }
 
@@ -94,9 +98,10 @@ fn new_plain_fields<'a>(
 pub(crate) fn hsetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let free = store.field(args[0], args[1])?.is_none();
     if free {
-        store.refresh(args[0]);
+        store.open_for_write(args[0]);
         fields::set(store, args[0], args[1], args[2], Lifetime::Until(NEVER));
         races::note_added(store, args[0], [args[1]]);
+        store.raise(HASH, "hset", args[0]);
     }
     reply(out, free)
 }
@@ -111,6 +116,10 @@ pub(crate) fn hdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             races::note_removed(store, args[0], [field]);
             removed += 1;
         }
+    }
+
+    if removed > 0 {
+        store.raise_removal(HASH, "hdel", args[0]);
     }
     reply(out, removed)
 }
@@ -203,8 +212,10 @@ pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let by = integer(args[2])?;
     let visible = store.field(key, field)?;
     let sum = whole_sum(visible.as_ref(), by, ErrorReply::FIELD_NOT_INTEGER)?;
-    store.refresh(key);
+
+    store.open_for_write(key);
     increment_field(store, key, field, Number::from(by));
+    store.raise(HASH, "hincrby", key);
     reply(out, sum)
 }
 
@@ -213,8 +224,10 @@ pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     let by = decimal(args[2], ErrorReply::new("ERR value is NaN or Infinity"))?;
     let visible = store.field(key, field)?;
     let sum = sum(store, visible.as_ref(), &by, ErrorReply::FIELD_NOT_FLOAT)?;
-    store.refresh(key);
+
+    store.open_for_write(key);
     increment_field(store, key, field, by);
+    store.raise(HASH, "hincrbyfloat", key);
     reply(out, sum.to_string())
 }
 

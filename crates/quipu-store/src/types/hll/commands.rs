@@ -8,6 +8,7 @@ use super::{Hll, HllShares, hll_of};
 use crate::format::TIMED;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, reply};
+use crate::store::class::STRING;
 use crate::store::{Portable, Store};
 use crate::types::{Change, Kind};
 
@@ -67,8 +68,9 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     }
     let changes = known.is_none() || !registers.is_bottom();
     if changes {
-        store.refresh(args[0]);
+        store.open_for_write(args[0]);
         add_registers(store, args[0], &registers);
+        store.raise(STRING, "pfadd", args[0]);
     }
     reply(out, changes)
 }
@@ -96,8 +98,9 @@ pub(crate) fn pfcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 pub(crate) fn pfmerge(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let union = union(store, args)?;
     open_hll(store, args[0])?;
-    store.refresh(args[0]);
+    store.open_for_write(args[0]);
     add_registers(store, args[0], &union);
+    store.raise(STRING, "pfadd", args[0]);
     reply(out, OK)
 }
 

@@ -16,6 +16,7 @@ use crate::protocol::{
     index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count,
     popped_elements, reply, seconds, unlimited,
 };
+use crate::store::class::LIST;
 use crate::store::{Portable, Store, races};
 use crate::types::{AnyChange, Change, Few, as_bytes};
 
@@ -24,12 +25,17 @@ const ZERO_RANK: ErrorReply = ErrorReply::new(
      or use negative to start from the end of the list",
 );
 
-/// Adds elements at an end of a list that may be new.
-pub(crate) fn push_new(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) -> Result {
-    store.require(LISTS, "lists")?;
-    store.refresh(key);
-    push_elements(store, key, is_head, values);
-    Ok(())
+/// Fails unless all sites know lists.
+pub(crate) fn require_format(store: &Store) -> Result {
+    store.require(LISTS, "lists")
+}
+
+const fn push_event(is_head: bool) -> &'static str {
+    if is_head { "lpush" } else { "rpush" }
+}
+
+const fn pop_event(is_head: bool) -> &'static str {
+    if is_head { "lpop" } else { "rpop" }
 }
 
 /// A value that a pop hands out, with its encoded position if it may have to be [put back](return_elements).
@@ -74,7 +80,7 @@ pub fn return_elements(store: &mut Store, name: &[u8], is_head: bool, reply: &[u
         return false;
     }
 
-    store.refresh(name);
+    store.open_for_write(name);
     store.change(&part(
         name,
         ListChange::Put {
@@ -82,11 +88,11 @@ pub fn return_elements(store: &mut Store, name: &[u8], is_head: bool, reply: &[u
             values,
         },
     ));
-    store.raise('l', if is_head { "lpush" } else { "rpush" }, name);
+    store.raise(LIST, push_event(is_head), name);
     true
 }
 
-/// Removes elements from an end of a list. Returns them in the order in which they were taken.
+/// Pops elements from an end of a list, and raises the event. Returns them in the order in which they were taken.
 fn take_elements(
     store: &mut Store,
     key: &[u8],
@@ -112,11 +118,26 @@ fn take_elements(
     if count > 0 {
         let removed = between(list, range).into_iter().collect();
         claim_elements(store, key, removed);
+        store.raise_removal(LIST, pop_event(is_head), key);
     }
     taken
 }
 
-/// Removes the element at an end of a list, and returns the result of `read` for it.
+/// Pops the element at an end of a list, and raises the event. Returns the result of `read` for the element.
+fn pop_element<T>(
+    store: &mut Store,
+    key: &[u8],
+    is_head: bool,
+    read: impl FnOnce(Element<'_, Step>) -> T,
+) -> Result<Option<T>> {
+    let popped = take_element(store, key, is_head, read)?;
+    if popped.is_some() {
+        store.raise_removal(LIST, pop_event(is_head), key);
+    }
+    Ok(popped)
+}
+
+/// Removes the element at an end of a list without an event, and returns the result of `read` for it.
 fn take_element<T>(
     store: &mut Store,
     key: &[u8],
@@ -166,18 +187,18 @@ pub(crate) fn push(
     if len == 0 && only_known {
         return reply(out, len);
     }
+    require_format(store)?;
+
     let values = &args[1..];
+    store.open_for_write(key);
     if is_head && values.len() > 1 {
-        push_new(
-            store,
-            key,
-            is_head,
-            &values.iter().rev().copied().collect::<Vec<_>>(),
-        )?;
+        let reversed: Vec<_> = values.iter().rev().copied().collect();
+        push_elements(store, key, is_head, &reversed);
     } else {
-        push_new(store, key, is_head, values)?;
+        push_elements(store, key, is_head, values);
     }
     races::note_pushed(store, key);
+    store.raise(LIST, push_event(is_head), key);
     reply(out, len + values.len())
 }
 
@@ -197,12 +218,15 @@ pub(crate) fn pop(
     }
     let key = args[0];
     match optional_count(&args[1..])? {
-        None if keeps_positions(store, out) => reply(
-            out,
-            take_element(store, key, is_head, |it| Popped::new(it, true))?,
-        ),
-        None => take_element(store, key, is_head, |it| out.bulk(it.value()))?
-            .map_or_else(|| reply(out, Null), Ok),
+        None if keeps_positions(store, out) => {
+            let popped = pop_element(store, key, is_head, |it| Popped::new(it, true))?;
+            reply(out, popped)
+        }
+        // The value goes straight to the output, without a copy.
+        None => match pop_element(store, key, is_head, |it| out.bulk(it.value()))? {
+            Some(()) => Ok(()),
+            None => reply(out, Null),
+        },
         Some(_) if store.part::<List>(key)?.is_none() => reply(out, NullArray),
         Some(count) => {
             let taken = take_elements(store, key, is_head, count, out);
@@ -249,7 +273,9 @@ pub(crate) fn lset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         .next()
         .and_then(|index| list.position(index));
     let position = position.ok_or("ERR index out of range")?;
+
     put_element(store, key, position, value);
+    store.raise(LIST, "lset", key);
     reply(out, OK)
 }
 
@@ -279,6 +305,7 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     } else {
         push_elements(store, key, !is_after, &[value]);
     }
+    store.raise(LIST, "linsert", key);
     llen(store, args, out)
 }
 
@@ -302,6 +329,7 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             found.reverse();
         }
         claim_elements(store, key, joined(found));
+        store.raise_removal(LIST, "lrem", key);
     }
     Ok(())
 }
@@ -328,6 +356,7 @@ pub(crate) fn ltrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         let removed = [0..kept.start, kept.end..len].into_iter();
         let removed = removed.filter_map(|range| between(list, range)).collect();
         cut_elements(store, args[0], removed);
+        store.raise_removal(LIST, "ltrim", args[0]);
     }
     reply(out, OK)
 }
@@ -348,17 +377,22 @@ fn shift(
     (from_head, to_head): (bool, bool),
     out: &mut dyn Output,
 ) -> Result {
-    let (from, to) = (args[0], args[1]);
+    let from = args[0];
+    let to = args[1];
     if store.part::<List>(from)?.is_none() {
         return reply(out, Null);
     }
     store.part::<List>(to)?;
-    store.require(LISTS, "lists")?;
+    require_format(store)?;
+
     // A list whose only element goes round is empty for a moment, and must keep its expiry.
-    store.refresh(to);
+    store.open_for_write(to);
     let taken = take_element(store, from, from_head, |it| it.value().to_vec())?;
     if let Some(value) = &taken {
         push_elements(store, to, to_head, &[value]);
+        // Redis reports the destination first.
+        store.raise(LIST, push_event(to_head), to);
+        store.raise_removal(LIST, pop_event(from_head), from);
     }
     reply(out, taken)
 }
@@ -422,7 +456,7 @@ pub(crate) fn blocking_pop(
 ) -> Result {
     let keeps = keeps_positions(store, out);
     for key in keys_before_timeout(args)? {
-        if let Some(value) = take_element(store, key, is_head, |it| Popped::new(it, keeps))? {
+        if let Some(value) = pop_element(store, key, is_head, |it| Popped::new(it, keeps))? {
             return reply(out, (key_at(key), value));
         }
     }
@@ -449,7 +483,7 @@ pub(crate) fn blmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 /// Adds elements at an end of a list, in the order of the list.
-fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) {
+pub(crate) fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) {
     let end = store
         .keys
         .content(key)
@@ -517,7 +551,7 @@ impl Portable for List {
 
     fn check_dump(store: &Store, value: &Value) -> Result {
         if matches!(value, Value::List(_)) {
-            store.require(LISTS, "lists")
+            require_format(store)
         } else {
             Ok(())
         }

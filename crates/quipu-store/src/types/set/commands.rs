@@ -11,6 +11,7 @@ use crate::protocol::{
     Args, ErrorReply, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least,
     distinct_indexes, is, optional_count, reply, unlimited,
 };
+use crate::store::class::SET;
 use crate::store::{Portable, Store, races};
 use crate::types::{Change, as_bytes, distinct, distinct_names};
 
@@ -31,9 +32,13 @@ pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         .copied()
         .filter(|member| set.is_none_or(|set| !set.contains(member)));
     let new = distinct_names(new);
-    store.refresh(key);
+
+    store.open_for_write(key);
     write_members(store, key, members, new.is_empty());
     races::note_added(store, key, new.iter().copied());
+    if !new.is_empty() {
+        store.raise(SET, "sadd", key);
+    }
     reply(out, new.len())
 }
 
@@ -49,6 +54,7 @@ pub(crate) fn srem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let there = distinct_names(there);
     if !there.is_empty() {
         remove_members(store, key, &there);
+        store.raise_removal(SET, "srem", key);
     }
     reply(out, there.len())
 }
@@ -62,8 +68,11 @@ pub(crate) fn smove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     store.part::<Members>(to)?;
     if is_there && from != to {
         remove_members(store, from, &[member]);
-        store.refresh(to);
-        add_members(store, to, &[member]);
+        store.raise_removal(SET, "srem", from);
+        store.open_for_write(to);
+        if add_members(store, to, &[member]) {
+            store.raise(SET, "sadd", to);
+        }
     }
     reply(out, is_there)
 }
@@ -139,13 +148,13 @@ pub(crate) fn spop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             .collect()
     });
     store.rng = rng;
+
     if !taken.is_empty() {
-        remove_members(
-            store,
-            key,
-            &taken.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-        );
+        let members: Vec<_> = taken.iter().map(Vec::as_slice).collect();
+        remove_members(store, key, &members);
+        store.raise_removal(SET, "spop", key);
     }
+
     if count.is_some() {
         reply_with_set(&taken, out)
     } else {
@@ -220,22 +229,21 @@ pub(crate) fn store_result(
     store: &mut Store,
     args: Args<'_>,
     combine: Combine,
+    event: &'static str,
     out: &mut dyn Output,
 ) -> Result {
     let members: Vec<_> = combine(store, &args[1..])?
         .into_iter()
         .map(<[u8]>::to_vec)
         .collect();
-    if store.keys.table().find(args[0]).is_some() {
-        store.clear(args[0]);
-    }
+
+    let key = args[0];
+    store.clear_destination(key, !members.is_empty());
     if !members.is_empty() {
-        store.refresh(args[0]);
-        add_members(
-            store,
-            args[0],
-            &members.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-        );
+        let members: Vec<_> = members.iter().map(Vec::as_slice).collect();
+        store.refresh(key);
+        add_members(store, key, &members);
+        store.raise(SET, event, key);
     }
     reply(out, members.len())
 }
@@ -252,11 +260,13 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     reply(out, common(store, keys)?.take(unlimited(limit)).count())
 }
 
-/// Adds members. Adding a known one protects it from concurrent removals, and wakes no watcher.
-pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
+/// Adds members, and returns true if one is new. Adding a known one protects it from concurrent removals,
+/// and wakes no watcher.
+pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) -> bool {
     let set = store.get(key).and_then(Content::part::<Members>);
     let are_known = set.is_some_and(|set| members.iter().all(|member| set.contains(member)));
     write_members(store, key, members, are_known);
+    !are_known
 }
 
 /// Adds members. `are_known` is true if the set has all of them.

@@ -8,6 +8,7 @@ use super::writes::{join_state, refusal};
 use super::{Generations, encode_for_readers};
 use crate::protocol::{Args, ErrorReply, Null, OptionParser, Output, Result, reply, unsigned};
 use crate::store::Store;
+use crate::store::class::GENERIC;
 
 const REMOVED: ErrorReply = ErrorReply::new(
     "REMOVED the state of this generation was deleted, has expired or was replaced",
@@ -32,7 +33,12 @@ pub(crate) fn join(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             return Err(ErrorReply::MISUSE);
         }
     }
-    reply(out, join_state(store, args[0], args[1], limit, creates)?)
+
+    let is_changed = join_state(store, args[0], args[1], limit, creates)?;
+    if is_changed {
+        store.raise(GENERIC, "join", args[0]);
+    }
+    reply(out, is_changed)
 }
 
 /// `QUIPU.STATE GET key`: replies with the value as JSON.

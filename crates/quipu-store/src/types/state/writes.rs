@@ -34,7 +34,7 @@ pub(super) fn join_state(
         if state.len() > limit {
             return Err(too_large(state.len(), limit));
         }
-        store.refresh(key);
+        store.open_for_write(key);
         write(store, key, StateChange::Create(Bytes::new(&state)));
         return Ok(true);
     };

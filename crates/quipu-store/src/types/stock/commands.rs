@@ -5,6 +5,7 @@ use crate::protocol::{
     Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map,
 };
 use crate::store::Store;
+use crate::store::class::HASH;
 use crate::types::counter::commands::once;
 use crate::types::counter::commands::once::count_once;
 
@@ -47,6 +48,7 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
                 .checked_add(count)
                 .ok_or(ErrorReply::OVERFLOW)?;
             add_stock(store, key, count);
+            store.raise(HASH, "hincrby", key);
             out.integer(left);
         }
         [action, _, count, options @ ..] if is(action, "take") => {
@@ -75,6 +77,7 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
                     "TRYAGAIN the stock was just created at a site whose clock is ahead".into(),
                 );
             }
+            store.raise(HASH, "hincrby", key);
             out.integer(stock.here - count);
         }
         _ => return Err(ErrorReply::MISUSE),
@@ -101,6 +104,7 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
         store.refresh(&sold);
         count_once(store, &sold, id, count);
     }
+    store.raise(HASH, "hincrby", key);
     Ok(Some(count))
 }
 

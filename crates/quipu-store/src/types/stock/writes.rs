@@ -60,7 +60,7 @@ pub fn own_stocks(store: &Store, cells: Range<u32>) -> Vec<(Vec<u8>, i64)> {
 }
 
 pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
-    store.refresh(name);
+    store.open_for_write(name);
     let StockFields {
         generations, valid, ..
     } = shares(store, name).unwrap_or_default();

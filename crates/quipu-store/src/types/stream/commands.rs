@@ -17,6 +17,7 @@ use crate::protocol::{
     saturating, unsigned,
 };
 use crate::store::Store;
+use crate::store::class::STREAM;
 use crate::types::{StreamEntry, distinct};
 
 /// Maximum number of nodes that `~` removes at a time, unless `LIMIT` says otherwise.
@@ -159,7 +160,7 @@ impl<'a> XaddOptions<'a> {
     }
 }
 
-/// Removes the oldest entries that are too many, and returns their number.
+/// Removes the oldest entries beyond the limit, raises `xtrim` if there are any, and returns their number.
 fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     let Some(stream) = store.part::<Stream>(key)? else {
         return Ok(0);
@@ -183,6 +184,7 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     }
     if let Some(last) = surplus.checked_sub(1).and_then(|index| stream.id_at(index)) {
         cut_entries(store, key, vec![(Id::MIN, Some(last))]);
+        store.raise(STREAM, "xtrim", key);
     }
     Ok(surplus)
 }
@@ -235,11 +237,13 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     };
     let id = id.ok_or(TOO_SMALL)?;
     store.require(STREAMS, "streams")?;
-    store.refresh(key);
+
+    store.open_for_write(key);
     add_entry(store, key, id, texts);
     if id < last {
         set_last_id(store, key, last, None, None);
     }
+    store.raise(STREAM, "xadd", key);
     if let Some(trim) = trim {
         shorten(store, key, &trim)?;
     }
@@ -285,6 +289,7 @@ pub(crate) fn xdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     ids.retain(|id| stream.has_entry(*id));
     if !ids.is_empty() {
         cut_entries(store, args[0], ids.iter().map(|id| (*id, None)).collect());
+        store.raise(STREAM, "xdel", args[0]);
     }
     reply(out, ids.len())
 }
@@ -339,6 +344,7 @@ pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         added,
         removed.filter(|id| *id > Id::MIN),
     );
+    store.raise(STREAM, "xsetid", args[0]);
     reply(out, OK)
 }
 

@@ -21,6 +21,7 @@ use crate::protocol::{
     Args, ErrorReply, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit,
     choice, index_range, integer, is, reply, unsigned,
 };
+use crate::store::class::{GENERIC, STRING};
 use crate::store::updates::update;
 use crate::store::{Store, races};
 use crate::types::counter::partial_sum::PackedSum;
@@ -193,36 +194,65 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         None => !(options.if_missing && store.has(key) || options.if_there && !store.has(key)),
     };
     if allowed {
-        store.refresh(key);
-        // After an expiry, removing the old TTL is a change of its own. A new TTL makes that unnecessary.
-        let keeps_expiry = options.keeps_expiry || expiry.is_some() && store.passed(key) > 0;
-        if options.if_missing || options.comparison.is_some() {
-            claim(store, key, value, keeps_expiry);
-        } else if options.if_there {
-            let write = if store.is_claim(key) {
-                claim
-            } else {
-                write_string
-            };
-            update(store, Target::key(key), |store| {
-                write(store, key, value, keeps_expiry);
-            });
-        } else {
-            write_string(store, key, value, keeps_expiry);
-        }
-        if options.if_missing {
-            races::note_created(store, key);
-        } else if options.answers_old {
-            races::note_swapped(store, key);
-        }
-        if let Some(expiry) = expiry {
-            store.expire_written(key, expiry);
-        }
+        write_with_options(store, key, value, &options, expiry);
     }
+
     if options.answers_old {
         reply(out, old)
     } else {
         reply(out, allowed.then_some(OK))
+    }
+}
+
+/// Makes the write of a `SET` whose conditions hold.
+fn write_with_options(
+    store: &mut Store,
+    key: &[u8],
+    value: &[u8],
+    options: &SetOptions<'_>,
+    expiry: Option<u64>,
+) {
+    // With an expiry in the past, clients see at most a deletion.
+    let has_expired = expiry.is_some_and(|expiry| store.has_passed(expiry));
+    let is_deleted = has_expired && store.has(key);
+    store.refresh(key);
+    if !has_expired {
+        store.raise_if_new(key);
+    }
+
+    // After an expiry, removing the old TTL is a change of its own. A new TTL makes that unnecessary.
+    let keeps_expiry = options.keeps_expiry || expiry.is_some() && store.passed(key) > 0;
+    if options.if_missing || options.comparison.is_some() {
+        claim(store, key, value, keeps_expiry);
+    } else if options.if_there {
+        let write = if store.is_claim(key) {
+            claim
+        } else {
+            write_string
+        };
+        update(store, Target::key(key), |store| {
+            write(store, key, value, keeps_expiry);
+        });
+    } else {
+        write_string(store, key, value, keeps_expiry);
+    }
+
+    if options.if_missing {
+        races::note_created(store, key);
+    } else if options.answers_old {
+        races::note_swapped(store, key);
+    }
+    if let Some(expiry) = expiry {
+        store.expire_written(key, expiry);
+    }
+
+    if is_deleted {
+        store.raise(GENERIC, "del", key);
+    } else if !has_expired {
+        store.raise(STRING, "set", key);
+        if expiry.is_some() {
+            store.raise(GENERIC, "expire", key);
+        }
     }
 }
 
@@ -241,6 +271,7 @@ pub(crate) fn setex(
     let expiry = positive(args[1], unit, store.now(), command)?;
     set_string(store, args[0], args[2]);
     store.expire_written(args[0], expiry);
+    store.raise(GENERIC, "expire", args[0]);
     reply(out, OK)
 }
 
@@ -254,7 +285,7 @@ pub(crate) fn getset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 pub(crate) fn getdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if old.is_some() {
-        store.clear(args[0]);
+        store.delete(args[0]);
         races::note_deleted(store, args[0]);
     }
     reply(out, old)
@@ -265,9 +296,10 @@ pub(crate) fn getex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let value = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if value.is_some() {
         if let Some(expiry) = options.expiry(store.now(), "getex")? {
-            store.expire_at(args[0], expiry);
-        } else if options.persists {
-            store.persist(args[0]);
+            let stays = store.expire_at(args[0], expiry);
+            store.raise(GENERIC, if stays { "expire" } else { "del" }, args[0]);
+        } else if options.persists && store.persist(args[0]) {
+            store.raise(GENERIC, "persist", args[0]);
         }
     }
     reply(out, value)
@@ -290,9 +322,10 @@ pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let free = pairs.iter().all(|[key, _]| store.get(key).is_none());
     if free {
         for [key, value] in pairs {
-            store.refresh(key);
+            store.open_for_write(key);
             claim(store, key, value, false);
             races::note_created(store, key);
+            store.raise(STRING, "set", key);
         }
     }
     reply(out, free)
@@ -304,11 +337,13 @@ pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     if length + args[1].len() > LONGEST {
         return Err(ErrorReply::TOO_LONG);
     }
+
     if merges_edits(store) {
         edit(store, args[0], Edit::Append(Bytes::new(args[1])));
     } else {
         write_part(store, args[0], length, args[1]);
     }
+    store.raise(STRING, "append", args[0]);
     reply(out, length + args[1].len())
 }
 
@@ -323,6 +358,7 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
         .checked_add(args[2].len())
         .filter(|end| *end <= LONGEST)
         .ok_or(ErrorReply::TOO_LONG)?;
+
     match u32::try_from(offset) {
         Ok(from) if merges_edits(store) => {
             edit(
@@ -336,6 +372,7 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
         }
         _ => write_part(store, args[0], offset, args[2]),
     }
+    store.raise(STRING, "setrange", args[0]);
     reply(out, length.max(end))
 }
 

@@ -11,6 +11,7 @@ use super::value::GAP;
 use crate::format::{EDITS, PATCHES, RANKED_EXPIRIES};
 use crate::keyspace::{Content, NEVER, Object};
 use crate::protocol::Result;
+use crate::store::class::STRING;
 use crate::store::{Store, borrowed};
 use crate::types::change::Base;
 use crate::types::expiries::RANKED;
@@ -19,10 +20,11 @@ use crate::types::{Change, Kind, Target};
 /// Bytes that a patch must save. Shorter values are written whole, so that nobody can lack them.
 const SAVED: usize = 1 << 10;
 
-/// Gives a key a string as its only content, without an expiry.
+/// Replaces the content and the expiry of a key with a string, and raises `set`.
 pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
-    store.refresh(key);
+    store.open_for_write(key);
     write_string(store, key, value, false);
+    store.raise(STRING, "set", key);
 }
 
 pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
@@ -54,13 +56,14 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
 }
 
 /// Changes a bit, now `old`, of a string of `length` bytes. Sites can change other bits concurrently.
+/// Returns true if the string has changed.
 pub(crate) fn set_bit(
     store: &mut Store,
     key: &[u8],
     at: u32,
     is_one: bool,
     (old, length): (bool, usize),
-) {
+) -> bool {
     let byte = (at / 8) as usize;
     // Sums and edits lie on top of the bits, and would hide this one.
     let is_covered = store.get(key).is_some_and(|content| match content {
@@ -76,8 +79,9 @@ pub(crate) fn set_bit(
             let known = string.get(byte).copied().unwrap_or(0);
             write_part(store, key, byte, &[with_bit(known, at as usize, is_one)]);
         }
-        return;
+        return changes;
     }
+
     let digit = match is_one {
         true => Digit::One,
         false if byte + 1 >= length => Digit::LastZero,
@@ -86,7 +90,7 @@ pub(crate) fn set_bit(
     // Writing a 1 again protects it from a concurrent 0.
     if is_one || changes {
         drop_expired_string(store, key);
-        store.refresh(key);
+        store.open_for_write(key);
         store.make(&Change::Bit {
             key: Bytes::new(key),
             at,
@@ -96,6 +100,7 @@ pub(crate) fn set_bit(
     if changes {
         store.notify(key);
     }
+    changes
 }
 
 /// Removes an expired string. All its bits are as old as the last, so a new one would bring them back.
@@ -126,7 +131,7 @@ pub(crate) fn redo_edits(store: &mut Store, key: &[u8]) {
 /// Edits a string, or creates it. Other sites can edit it concurrently, and the expiry stays.
 pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
     drop_expired_string(store, key);
-    store.refresh(key);
+    store.open_for_write(key);
     if store.get(key).is_some_and(|content| {
         content
             .object()
@@ -156,7 +161,8 @@ pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
 
 /// Writes bytes at an offset. Zeros fill a gap, and the expiry stays. The result replaces concurrent values.
 pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
-    store.refresh(key);
+    store.open_for_write(key);
+
     // Other sites may lack the base of a patch, and could not ask a draft for the value.
     let may_patch = store.format() >= PATCHES && !store.draft.is_on();
     if may_patch && from > GAP && base_of(store, key).is_none() {

@@ -19,23 +19,24 @@ use crate::protocol::{
     float, is, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
     text_of, write_entries,
 };
+use crate::store::class::SORTED_SET;
 use crate::store::{Store, races};
 use crate::types::string::Rule;
 use crate::types::{Few, distinct_names};
 
 const NOT_A_NUMBER: ErrorReply = ErrorReply::new("ERR resulting score is not a number (NaN)");
 
-/// Replaces the content of a key with a sorted set, and replies with its length.
+/// Replaces the content of a key with a sorted set, raises `event`, and replies with the length.
 pub(crate) fn keep_scores(
     store: &mut Store,
     key: &[u8],
     members: &[(Vec<u8>, f64)],
+    event: &'static str,
     out: &mut dyn Output,
 ) -> Result {
     store.require(SCORES, "sorted sets")?;
-    if store.keys.table().find(key).is_some() {
-        store.clear(key);
-    }
+
+    store.clear_destination(key, !members.is_empty());
     if !members.is_empty() {
         let members: Vec<_> = members
             .iter()
@@ -43,6 +44,7 @@ pub(crate) fn keep_scores(
             .collect();
         store.refresh(key);
         write_scores(store, key, Rule::Set, &members);
+        store.raise(SORTED_SET, event, key);
     }
     reply(out, members.len())
 }
@@ -173,10 +175,14 @@ fn add(
         }
     }
     store.require(SCORES, "sorted sets")?;
+
     if !written.is_empty() {
-        store.refresh(key);
+        store.open_for_write(key);
         write_scores(store, key, options.rule(), &written);
         races::note_added(store, key, added.iter().copied());
+    }
+    if added.len() + changed > 0 {
+        store.raise(SORTED_SET, "zadd", key);
     }
     Ok((added.len(), changed))
 }
@@ -206,20 +212,22 @@ fn increment(
     let Some(new) = new else {
         return reply(out, Null);
     };
+
     if by != 0.0 || known.is_none() {
-        store.refresh(key);
-        match Number::of_float(by).filter(|_| new.is_finite()) {
-            Some(by) => increment_score(store, key, member, by),
-            None => write_scores(store, key, Rule::Set, &[(member, new)]),
+        store.open_for_write(key);
+        match Number::of_float(by) {
+            Some(by) if new.is_finite() => increment_score(store, key, member, by),
+            _ => write_scores(store, key, Rule::Set, &[(member, new)]),
         }
     }
-    reply(
-        out,
-        store
-            .part::<SortedSet>(key)?
-            .and_then(|set| set.score(member))
-            .unwrap_or(new),
-    )
+
+    // The stored sum is exact, so it can differ from `new` in the last digit.
+    let set = store.part::<SortedSet>(key)?;
+    let score = set.and_then(|set| set.score(member)).unwrap_or(new);
+    if known != Some(score) {
+        store.raise(SORTED_SET, "zincr", key);
+    }
+    reply(out, score)
 }
 
 pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -228,8 +236,12 @@ pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         .iter()
         .filter(|member| set.is_some_and(|set| set.score(member).is_some()));
     let there = distinct_names(there.copied());
+
     remove_scores(store, args[0], &there);
     races::note_removed(store, args[0], &there);
+    if !there.is_empty() {
+        store.raise_removal(SORTED_SET, "zrem", args[0]);
+    }
     reply(out, there.len())
 }
 
@@ -347,7 +359,7 @@ pub(crate) fn pop(
     Ok(())
 }
 
-/// Removes the first or last members of a sorted set, and returns them in this order.
+/// Pops the first or last members of a sorted set, raises the event, and returns them in this order.
 pub(crate) fn take(
     store: &mut Store,
     key: &[u8],
@@ -367,8 +379,13 @@ pub(crate) fn take(
     if is_last {
         taken.reverse();
     }
+
     remove(store, key, &taken);
     races::note_removed(store, key, taken.iter().map(|(member, _)| &member[..]));
+    if !taken.is_empty() {
+        let event = if is_last { "zpopmax" } else { "zpopmin" };
+        store.raise_removal(SORTED_SET, event, key);
+    }
     taken
 }
 

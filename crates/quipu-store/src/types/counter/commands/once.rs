@@ -13,6 +13,7 @@ use crate::number::parse_integer;
 use crate::protocol::{
     Args, ErrorReply, ID_CONFLICT, Null, OK, OLDER_SITES, Output, Result, integer, is, reply,
 };
+use crate::store::class::STRING;
 use crate::store::{Portable, Store};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::counter::source::{MarkSource, is_of_outbox};
@@ -28,8 +29,9 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     }
     let (sum, new) = look(store, key, by, args[3])?;
     if let Some(id) = new {
-        store.refresh(key);
+        store.open_for_write(key);
         count_once(store, key, id, by);
+        store.raise(STRING, "incrby", key);
     }
     reply(out, sum)
 }
@@ -98,7 +100,7 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     }
 
     let key = args[0];
-    store.refresh(key);
+    store.open_for_write(key);
     claim(store, key, position, false);
     if store.format() >= SOURCE_MARKS && !is_of_outbox(key) {
         store.make(&Change::Part {
@@ -106,6 +108,7 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             change: AnyChange::Source(MarkSource),
         });
     }
+    store.raise(STRING, "set", key);
     reply(out, OK)
 }
 

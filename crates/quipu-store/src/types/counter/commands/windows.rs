@@ -10,6 +10,7 @@ use crate::keyspace::{Content, NEVER};
 use crate::number::{Number, parse_integer};
 use crate::protocol::{Args, ErrorReply, Output, Result, integer, is, reply};
 use crate::store::Store;
+use crate::store::class::HASH;
 use crate::types::hash::commands::{increment_field, pairs};
 
 /// The length of a new window in seconds, unless a command says something else.
@@ -109,7 +110,8 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let begin = options.at - options.at % options.width();
     let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
     let sum = sum.checked_add(by).ok_or(ErrorReply::OVERFLOW)?;
-    store.refresh(key);
+
+    store.open_for_write(key);
     increment_field(store, key, begin.to_string().as_bytes(), Number::from(by));
     // Another site can have removed the field meanwhile, so each bucket brings it again.
     if options.seconds != window.seconds || is_new && options.seconds != SECONDS {
@@ -118,6 +120,7 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     if is_new {
         begin_bucket(store, key, &window, begin, &options);
     }
+    store.raise(HASH, "hincrby", key);
     reply(out, sum)
 }
 

@@ -11,6 +11,7 @@ use crate::protocol::{
     at_least, choice, integer, is, reply,
 };
 use crate::store::Store;
+use crate::store::class::HASH;
 use crate::store::fields::{self, Lifetime};
 use crate::store::updates::update;
 use crate::types::{Fields, Target};
@@ -86,25 +87,29 @@ pub(crate) fn httl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Outp
 /// `HPERSIST key FIELDS count field...`.
 pub(crate) fn hpersist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let fields = listed_fields(store, args)?;
-    reply(
-        out,
-        fields
-            .iter()
-            .map(|field| set_expiry(store, args[0], field, NEVER))
-            .collect::<Vec<_>>(),
-    )
+    let persist = |field: &&[u8]| set_expiry(store, args[0], field, NEVER);
+    let results: Vec<_> = fields.iter().map(persist).collect();
+    raise_events(store, args[0], NEVER, &results);
+    reply(out, results)
 }
 
 /// `HGETDEL key FIELDS count field...`.
 pub(crate) fn hgetdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let fields = listed_fields(store, args)?;
+
+    let mut has_removed = false;
     out.array(fields.len());
     for field in fields {
         let value = value(store, args[0], field);
         value.write_to(out);
         if value.is_some() {
             fields::remove(store, args[0], field);
+            has_removed = true;
         }
+    }
+
+    if has_removed {
+        store.raise_removal(HASH, "hdel", args[0]);
     }
     Ok(())
 }
@@ -147,7 +152,8 @@ pub(crate) fn hsetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     }) {
         return reply(out, false);
     }
-    store.refresh(key);
+
+    store.open_for_write(key);
     let mut results = Vec::new();
     for [field, value] in pairs {
         let set = |store: &mut Store| {
@@ -166,7 +172,8 @@ pub(crate) fn hsetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         };
         results.push(if stays { CHANGED } else { REMOVED });
     }
-    store.raise('h', "hset", key);
+
+    store.raise(HASH, "hset", key);
     if let Some(Lifetime::Until(until)) = lifetime {
         raise_events(store, key, until, &results);
     }
@@ -208,18 +215,15 @@ fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64) -> i64 {
 /// Raises the keyspace events for new expiries of fields, from the replies for them.
 fn raise_events(store: &mut Store, key: &[u8], until: u64, results: &[i64]) {
     if results.contains(&CHANGED) {
-        store.raise(
-            'h',
-            if until == NEVER {
-                "hpersist"
-            } else {
-                "hexpire"
-            },
-            key,
-        );
+        let event = if until == NEVER {
+            "hpersist"
+        } else {
+            "hexpire"
+        };
+        store.raise(HASH, event, key);
     }
     if results.contains(&REMOVED) {
-        store.raise('h', "hdel", key);
+        store.raise_removal(HASH, "hdel", key);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_bytes::Bytes;
 
-use super::groups::{find_group, progress_with, write_delivered};
+use super::groups::{find_group, progress_with, raise_if_new_consumer, write_delivered};
 use super::{end, id};
 use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, ToReply, integer, saturating,
@@ -55,7 +55,9 @@ impl Claimed {
                 GroupChange::Acknowledge(self.removed),
             );
         }
+
         if !self.taken.is_empty() || progress.is_some() {
+            raise_if_new_consumer(store, args[0], args[1], args[2]);
             let take = GroupChange::Take {
                 consumer: Bytes::new(args[2]),
                 time,

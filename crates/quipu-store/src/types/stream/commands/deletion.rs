@@ -3,6 +3,7 @@
 use super::id;
 use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, at_least, choice, reply};
 use crate::store::Store;
+use crate::store::class::STREAM;
 use crate::types::Stream;
 use crate::types::stream::groups::GroupChange;
 use crate::types::stream::id::Id;
@@ -58,32 +59,33 @@ fn delete(
 ) -> Result {
     let stream = store.part::<Stream>(key)?;
     let (references, ids) = parse(options)?;
-    let Some(before) =
-        stream.filter(|stream| group.is_none_or(|name| stream.group(name).is_some()))
-    else {
+    if stream.is_none_or(|stream| group.is_some_and(|name| stream.group(name).is_none())) {
         return reply(out, vec![NOT_FOUND; ids.len()]);
-    };
-    let length = before.len();
+    }
     let ids = ids
         .iter()
         .map(|text| id(text, 0))
         .collect::<Result<Vec<_>>>()?;
+
+    let mut has_removed = false;
     let results: Vec<_> = ids
         .into_iter()
-        .map(|id| delete_one(store, key, group, references, id))
+        .map(|id| delete_one(store, key, group, references, id, &mut has_removed))
         .collect();
-    if store.stream_counts(key).0 < length {
-        store.raise('t', "xdel", key);
+    if has_removed {
+        store.raise(STREAM, "xdel", key);
     }
     reply(out, results)
 }
 
+/// Returns the reply for one id. Sets `has_removed` if the entry existed and was removed.
 fn delete_one(
     store: &mut Store,
     key: &[u8],
     group: Option<&[u8]>,
     references: References,
     id: Id,
+    has_removed: &mut bool,
 ) -> i64 {
     if group.is_some_and(|name| !acknowledge(store, key, name, id)) {
         return NOT_FOUND;
@@ -91,6 +93,7 @@ fn delete_one(
     let Ok(Some(stream)) = store.part::<Stream>(key) else {
         return NOT_FOUND;
     };
+
     let exists = stream.has_entry(id);
     match references {
         References::Acked if stream.is_referenced(id) => return STILL_REFERENCED,
@@ -104,8 +107,10 @@ fn delete_one(
         }
         References::Keep | References::Acked => {}
     }
+
     if exists {
         cut_entries(store, key, vec![(id, None)]);
+        *has_removed = true;
     }
     if exists || group.is_some() {
         REMOVED

@@ -15,6 +15,7 @@ use crate::protocol::{
     saturating, unlimited,
 };
 use crate::store::Store;
+use crate::store::class::STREAM;
 use crate::types::stream::Stream;
 use crate::types::stream::groups::{Group, GroupChange, GroupProgress};
 use crate::types::stream::id::Id;
@@ -84,6 +85,7 @@ pub(crate) fn destroy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let is_there = stream.group(args[1]).is_some();
     if is_there {
         change_group(store, args[0], args[1], 0, GroupChange::End);
+        store.raise(STREAM, "xgroup-destroy", args[0]);
     }
     reply(out, is_there)
 }
@@ -101,6 +103,7 @@ pub(crate) fn create_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn O
             progress: None,
         };
         change_group(store, args[0], args[1], group.birth, take);
+        store.raise(STREAM, "xgroup-createconsumer", args[0]);
     }
     reply(out, is_new)
 }
@@ -117,6 +120,7 @@ pub(crate) fn delete_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn O
             0,
             GroupChange::Leave(Bytes::new(args[2])),
         );
+        store.raise(STREAM, "xgroup-delconsumer", args[0]);
     }
     reply(out, pending)
 }
@@ -172,11 +176,13 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     if stream.is_some_and(|stream| stream.group(name).is_some()) {
         return Err("BUSYGROUP Consumer Group name already exists".into());
     }
+
     if stream.is_none() {
-        store.refresh(key);
+        store.open_for_write(key);
         set_last_id(store, key, Id::MIN, None, None);
     }
     begin(store, key, (name, new_birth(store)), place, (0, read));
+    store.raise(STREAM, "xgroup-create", key);
     reply(out, OK)
 }
 
@@ -190,6 +196,7 @@ pub(crate) fn set_place(store: &mut Store, args: Args<'_>, out: &mut dyn Output)
         text => place(store.part::<Stream>(args[0])?, text)?,
     };
     begin(store, args[0], (args[1], birth), place, (turn + 1, read));
+    store.raise(STREAM, "xgroup-setid", args[0]);
     reply(out, OK)
 }
 
@@ -334,16 +341,28 @@ fn hand_out(
             )
         }
     };
+
     if progress.is_some() || !entries.is_empty() || !group.has_consumer(consumer) {
+        let birth = group.birth;
+        raise_if_new_consumer(store, key, name, consumer);
         let take = GroupChange::Take {
             consumer: Bytes::new(consumer),
             time: store.now(),
             entries,
             progress,
         };
-        change_group(store, key, name, group.birth, take);
+        change_group(store, key, name, birth, take);
     }
     Ok(())
+}
+
+/// Raises `xgroup-createconsumer` unless a group has the consumer. Call it before entries are given to it.
+pub(super) fn raise_if_new_consumer(store: &mut Store, key: &[u8], name: &[u8], consumer: &[u8]) {
+    if store.events.is_on()
+        && find_group(store, key, name, "").is_ok_and(|(_, group)| !group.has_consumer(consumer))
+    {
+        store.raise(STREAM, "xgroup-createconsumer", key);
+    }
 }
 
 /// Writes the entries with some ids. One that was removed has a null in place of its content.

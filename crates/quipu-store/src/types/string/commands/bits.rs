@@ -6,6 +6,7 @@ use super::string_range;
 use crate::format::BITS;
 use crate::keyspace::Content;
 use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
+use crate::store::class::STRING;
 use crate::store::{Store, races};
 use crate::types::Kind;
 use crate::types::string::bits::has;
@@ -53,9 +54,12 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     store.require(BITS, "bitmaps")?;
     redo_edits(store, args[0]);
     let before = bit_of(store, args[0], at)?;
-    set_bit(store, args[0], at, is_one, before);
+    let is_changed = set_bit(store, args[0], at, is_one, before);
     if is_one && !before.0 {
         races::note_bit_set(store, args[0], at);
+    }
+    if is_changed {
+        store.raise(STRING, "setbit", args[0]);
     }
     reply(out, before.0)
 }
@@ -175,7 +179,7 @@ pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     if !result.is_empty() {
         set_string(store, target, &result);
     } else if store.get(target).is_some() {
-        store.clear(target);
+        store.delete(target);
     }
     reply(out, result.len())
 }
@@ -277,28 +281,37 @@ pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     let fields = fields(&args[1..])?;
     redo_edits(store, args[0]);
     string_text(store, args[0])?;
-    if merges_edits(store) {
-        let replies: Result<Vec<_>> = fields
-            .iter()
-            .map(|field| edit_field(store, args[0], *field))
-            .collect();
-        return reply(out, replies?);
-    }
 
     let mut replies = vec![None; fields.len()];
-    let mut order: Vec<_> = fields.iter().enumerate().collect();
-    order.sort_by_key(|(_, field)| field.from);
-    for near in
-        order.chunk_by_mut(|(_, one), (_, next)| next.bytes().start - one.bytes().start <= MAX_GAP)
-    {
-        near.sort_by_key(|(index, _)| *index);
-        run_fields(store, args[0], near, &mut replies)?;
+    let mut is_changed = false;
+    if merges_edits(store) {
+        for (field, reply) in fields.iter().zip(&mut replies) {
+            is_changed |= edit_field(store, args[0], *field, reply)?;
+        }
+    } else {
+        let mut order: Vec<_> = fields.iter().enumerate().collect();
+        order.sort_by_key(|(_, field)| field.from);
+        for near in order
+            .chunk_by_mut(|(_, one), (_, next)| next.bytes().start - one.bytes().start <= MAX_GAP)
+        {
+            near.sort_by_key(|(index, _)| *index);
+            is_changed |= run_fields(store, args[0], near, &mut replies)?;
+        }
+    }
+
+    if is_changed {
+        store.raise(STRING, "setbit", args[0]);
     }
     reply(out, replies)
 }
 
-/// Runs one operation as an edit, and returns its reply.
-fn edit_field(store: &mut Store, key: &[u8], field: BitField) -> Result<Option<i64>> {
+/// Runs one operation as an edit, and sets its `result`. Returns true if the string has changed.
+fn edit_field(
+    store: &mut Store,
+    key: &[u8],
+    field: BitField,
+    result: &mut Option<i64>,
+) -> Result<bool> {
     let string = string_text(store, key)?.unwrap_or_default();
     let bytes = field.bytes();
     let grows = field.action != FieldAction::Get && bytes.end > string.len();
@@ -306,8 +319,9 @@ fn edit_field(store: &mut Store, key: &[u8], field: BitField) -> Result<Option<i
     part.resize(bytes.len(), 0);
 
     let before = part.clone();
-    let result = field.run(&mut part);
-    if part != before || grows {
+    *result = field.run(&mut part);
+    let is_changed = part != before || grows;
+    if is_changed {
         // The string grows even if the number did not fit. The client knows that its operation had no effect.
         let action = if result.is_some() {
             field.action
@@ -316,22 +330,24 @@ fn edit_field(store: &mut Store, key: &[u8], field: BitField) -> Result<Option<i
         };
         edit(store, key, Edit::Field(BitField { action, ..field }));
     }
-    Ok(result)
+    Ok(is_changed)
 }
 
 /// Runs operations on numbers that are near each other. Each comes with the index of its reply.
+/// Returns true if the string has changed.
 fn run_fields(
     store: &mut Store,
     key: &[u8],
     near: &[(usize, &BitField)],
     replies: &mut [Option<i64>],
-) -> Result {
+) -> Result<bool> {
     let fields = || near.iter().map(|(_, field)| *field);
     let is_written = |field: &&BitField| field.action != FieldAction::Get;
     let written = fields()
         .filter(is_written)
         .map(|field| field.bytes().end)
         .max();
+
     // The part of the string with all numbers that are written, or not behind its end.
     let from = fields().map(|field| field.bytes().start).min().unwrap_or(0);
     let read = fields().map(|field| field.bytes().end).max().unwrap_or(0);
@@ -339,6 +355,7 @@ fn run_fields(
     let length = string.len();
     let mut part = string.get(from..read).into_owned();
     part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
+
     let before = part.clone();
     for (index, field) in near {
         replies[*index] = field.run(
@@ -346,16 +363,18 @@ fn run_fields(
                 .unwrap_or_default(),
         );
     }
+
     let differs = |at: &usize| part[*at] != before[*at];
     let last = (0..part.len()).rfind(differs).map(|at| from + at + 1);
     // The string grows even if a number did not fit.
-    if let Some(end) = last.max(written.filter(|end| *end > length)) {
-        let first = (0..part.len())
-            .find(differs)
-            .map_or(end - 1, |at| from + at);
-        write_part(store, key, first, &part[first - from..end - from]);
-    }
-    Ok(())
+    let Some(end) = last.max(written.filter(|end| *end > length)) else {
+        return Ok(false);
+    };
+    let first = (0..part.len())
+        .find(differs)
+        .map_or(end - 1, |at| from + at);
+    write_part(store, key, first, &part[first - from..end - from]);
+    Ok(true)
 }
 
 pub(crate) fn bitfield_ro(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

@@ -61,7 +61,7 @@ pub(crate) fn delex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         _ => return Err(ErrorReply::MISUSE),
     };
     if removes {
-        store.clear(args[0]);
+        store.delete(args[0]);
     }
     reply(out, removes)
 }
@@ -70,7 +70,7 @@ pub(crate) fn delex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 pub(crate) fn delifeq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let is_equal = string_or_hll(store, args[0])?.as_deref() == Some(args[1]);
     if is_equal {
-        store.clear(args[0]);
+        store.delete(args[0]);
     }
     reply(out, is_equal)
 }

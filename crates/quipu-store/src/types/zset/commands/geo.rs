@@ -401,7 +401,12 @@ pub(crate) fn search(
         )
     });
     let members: Vec<_> = found.collect();
-    keep_scores(store, target, &members, out)
+    let event = if form == Form::SearchStore {
+        "geosearchstore"
+    } else {
+        "georadiusstore"
+    };
+    keep_scores(store, target, &members, event, out)
 }
 
 pub(crate) fn search_only(

@@ -7,6 +7,7 @@ use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, float, index_range, integer, reply,
     write_entries,
 };
+use crate::store::class::SORTED_SET;
 use crate::store::{Store, races};
 use crate::types::zset::SortedSet;
 
@@ -242,7 +243,7 @@ pub(crate) fn zrangestore(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     let query = Query::parse(&args[2..], None, true)?;
     let set = store.part::<SortedSet>(args[1])?;
     let members = set.map_or_else(Vec::new, |set| owned(query.members(set, query.ranks(set))));
-    keep_scores(store, args[0], &members, out)
+    keep_scores(store, args[0], &members, "zrangestore", out)
 }
 
 pub(crate) fn count_range(
@@ -270,6 +271,15 @@ pub(crate) fn remove_range(
     let ends = Ends::parse(by, args[1], args[2])?;
     let set = store.part::<SortedSet>(args[0])?;
     let members = set.map_or_else(Vec::new, |set| owned(set.range(ends.ranks(set, false))));
+
     remove(store, args[0], &members);
+    if !members.is_empty() {
+        let event = match by {
+            By::Rank => "zremrangebyrank",
+            By::Score => "zremrangebyscore",
+            By::Name => "zremrangebylex",
+        };
+        store.raise_removal(SORTED_SET, event, args[0]);
+    }
     reply(out, members.len())
 }

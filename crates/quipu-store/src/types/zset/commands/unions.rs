@@ -225,15 +225,16 @@ pub(crate) fn answer(
     Ok(())
 }
 
+/// `ZUNIONSTORE`, `ZINTERSTORE` and `ZDIFFSTORE`. `command` is the name for errors and for the event.
 pub(crate) fn keep(
     store: &mut Store,
-    command: &str,
+    command: &'static str,
     args: Args<'_>,
     operation: Operation,
     out: &mut dyn Output,
 ) -> Result {
     let (members, _) = combine(store, command, &args[1..], operation, Purpose::Store)?;
-    keep_scores(store, args[0], &owned(members), out)
+    keep_scores(store, args[0], &owned(members), command, out)
 }
 
 pub(crate) fn zintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
