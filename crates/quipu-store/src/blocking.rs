@@ -6,19 +6,19 @@ use crate::keyspace::Content;
 use crate::store::Store;
 use crate::types::stock::writes::can_take_stock;
 use crate::types::stream::commands::groups::find_group;
-use crate::types::stream::commands::reading::{ReadOptions, SEPARATOR, last_entry, place_after};
+use crate::types::stream::commands::reading::{ReadOptions, SEPARATOR, last_entry, position_after};
 use crate::types::stream::id::Arrival;
 use crate::types::{Kind, Stream};
 
 /// The content that a client waits for under one key. Clients with equal ones are ready together.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Wanted(What);
+pub struct Wanted(Awaited);
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum What {
+enum Awaited {
     /// An element of a list or a sorted set.
     Element(Kind),
-    /// Entries after a place in a stream.
+    /// Entries after a position in a stream.
     Entries(Arrival),
     /// An entry for the consumer group with this name.
     Undelivered(Vec<u8>),
@@ -34,53 +34,55 @@ impl Wanted {
         command: &CommandSpec,
         args: &[&[u8]],
     ) -> Vec<(Vec<u8>, Self)> {
-        let what = match (command.units(args), command.reading(args)) {
-            (Some(count), _) => What::Units(count),
+        let condition = match (command.units(args), command.reading(args)) {
+            (Some(count), _) => Awaited::Units(count),
             (
                 _,
                 Some(ReadOptions {
                     group: Some((group, _)),
                     ..
                 }),
-            ) => What::Undelivered(group.to_vec()),
+            ) => Awaited::Undelivered(group.to_vec()),
             (_, Some(reading)) => {
                 let names = reading
                     .keys
                     .iter()
                     .map(|key| database.name_of(key).into_owned());
-                let places = names
-                    .zip(reading.ids)
-                    .filter_map(|(name, id)| Some((place_after(store, &name, id).ok()?, name)));
-                return places
-                    .map(|(place, name)| (name, Self(What::Entries(place))))
-                    .collect();
+                let entries = |(name, id): (Vec<u8>, &&[u8])| {
+                    let position = position_after(store, &name, id).ok()?;
+                    Some((name, Self(Awaited::Entries(position))))
+                };
+                return names.zip(reading.ids).filter_map(entries).collect();
             }
-            _ if command.blocking == Some(Blocking::SortedSet) => What::Element(Kind::SortedSet),
-            _ => What::Element(Kind::List),
+            _ if command.blocking == Some(Blocking::SortedSet) => Awaited::Element(Kind::SortedSet),
+            _ => Awaited::Element(Kind::List),
         };
+
         let names = command
             .sources(args)
             .map(|at| database.name_of(args[at]).into_owned());
-        names.map(|name| (name, Self(what.clone()))).collect()
+        names.map(|name| (name, Self(condition.clone()))).collect()
     }
 
-    /// Returns true if a key has what a client waits for. The key has its stored name.
+    /// Returns true if a key has condition a client waits for. The key has its stored name.
     pub fn is_offered(&self, store: &Store, name: &[u8]) -> bool {
         match &self.0 {
             // If the group has gone, the command fails. The client must not wait for ever.
-            What::Undelivered(group) => find_group(store, name, group, "")
+            Awaited::Undelivered(group) => find_group(store, name, group, "")
                 .ok()
                 .is_none_or(|(stream, group)| stream.undelivered(group).next().is_some()),
-            What::Units(count) => can_take_stock(store, name, *count),
-            What::Element(kind) => store.get(name).and_then(Content::kind) == Some(*kind),
-            What::Entries(place) => {
-                matches!(store.part::<Stream>(name), Ok(Some(stream)) if stream.arrived_after(*place).next().is_some())
+            Awaited::Units(count) => can_take_stock(store, name, *count),
+            Awaited::Element(kind) => store.get(name).and_then(Content::kind) == Some(*kind),
+            Awaited::Entries(position) => {
+                let stream = store.part::<Stream>(name).ok().flatten();
+                stream.is_some_and(|stream| stream.arrived_after(*position).next().is_some())
             }
         }
     }
 }
 
-/// Returns the arguments of `XREAD` with the present places instead of ids, also of `$`.
+/// Returns the arguments of `XREAD` with each id, including `$`, replaced by its current position
+/// in the stream. A blocked client retries with these, so that it misses no entry.
 pub fn with_places(
     store: &Store,
     database: Database,
@@ -90,6 +92,7 @@ pub fn with_places(
     let reading = command
         .reading(args)
         .filter(|reading| reading.group.is_none())?;
+
     let mut pinned: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
     let first = pinned.len() - reading.ids.len();
     for (at, (key, id)) in reading.keys.iter().zip(reading.ids).enumerate() {
@@ -97,8 +100,8 @@ pub fn with_places(
         if *id == b"+" && last_entry(store, &name).is_some() {
             continue;
         }
-        let place = place_after(store, &name, id).ok()?;
-        pinned[first + at] = format!("{}{SEPARATOR}{}", place.top, place.number).into_bytes();
+        let position = position_after(store, &name, id).ok()?;
+        pinned[first + at] = format!("{}{SEPARATOR}{}", position.top, position.number).into_bytes();
     }
     Some(pinned)
 }

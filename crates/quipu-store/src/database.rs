@@ -1,8 +1,8 @@
 //! Databases 0 to 15.
 //!
-//! A database has a *place*. The names of keys at the places 1 to 15 are stored with a prefix, and those at
-//! place 0 as they are. At first, each database has the place with its own number. `SWAPDB` exchanges two
-//! places, so it takes constant time, and all sites learn it as one change: a field of the reserved key.
+//! A database has a *namespace*. Keys in the namespaces 1 to 15 are stored with a prefix, and those in
+//! namespace 0 as they are. At first, each database has the namespace with its own number. `SWAPDB` exchanges two
+//! namespaces, so it takes constant time, and all sites learn it as one change: a field of the reserved key.
 
 use std::borrow::Cow;
 
@@ -17,35 +17,35 @@ pub const DATABASES: usize = 16;
 /// `SWAPDB` renumbers them, so a host asks [`Store::database`](crate::Store::database) for each command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Database {
-    place: u8,
+    namespace: u8,
 }
 
 impl Database {
     /// The database in which each key is its own stored name. It reaches the keys of all databases by their
     /// stored names, and is database 0 until `SWAPDB` moves that.
-    pub const STORED: Self = Self { place: 0 };
+    pub const STORED: Self = Self { namespace: 0 };
 
     /// Returns the stored name of a key.
     #[inline]
     pub fn name_of(self, key: &[u8]) -> Cow<'_, [u8]> {
-        if self.place == 0 {
+        if self.namespace == 0 {
             Cow::Borrowed(key)
         } else {
-            Cow::Owned([RESERVED, &[self.place], key].concat())
+            Cow::Owned([RESERVED, &[self.namespace], key].concat())
         }
     }
 
     /// Returns the key with a stored name, if it is in this database.
     pub(crate) fn key_of(self, name: &[u8]) -> Option<&[u8]> {
-        (place_of(name) == self.place && name != RESERVED).then(|| key_at(name))
+        (place_of(name) == self.namespace && name != RESERVED).then(|| key_at(name))
     }
 
-    pub(crate) const fn place(self) -> u8 {
-        self.place
+    pub(crate) const fn namespace(self) -> u8 {
+        self.namespace
     }
 }
 
-/// The place of each database.
+/// The namespace of each database.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Databases([u8; DATABASES]);
 
@@ -56,16 +56,16 @@ impl Default for Databases {
 }
 
 impl Databases {
-    /// The field of the reserved key that has the places.
+    /// The field of the reserved key that has the namespaces.
     pub(crate) const FIELD: &[u8] = b"\0";
 
-    /// Reads the value of that field. Returns `None` if it is damaged.
+    /// Reads the value of that field. Returns `None` if it is corrupt.
     pub(crate) fn parse(value: &[u8]) -> Option<Self> {
-        let places = <[u8; DATABASES]>::try_from(value).ok()?;
-        (0..)
+        let namespaces = <[u8; DATABASES]>::try_from(value).ok()?;
+        let is_permutation = (0..)
             .take(DATABASES)
-            .all(|place| places.contains(&place))
-            .then_some(Self(places))
+            .all(|namespace| namespaces.contains(&namespace));
+        is_permutation.then_some(Self(namespaces))
     }
 
     /// Returns the value of the field that exchanges two databases.
@@ -76,21 +76,26 @@ impl Databases {
 
     #[inline]
     pub(crate) fn get(&self, number: usize) -> Option<Database> {
-        self.0.get(number).map(|place| Database { place: *place })
+        self.0.get(number).map(|namespace| Database {
+            namespace: *namespace,
+        })
     }
 
     /// Returns the number of the database that has a stored name.
     pub(crate) fn number_of(&self, name: &[u8]) -> usize {
-        let place = place_of(name);
-        self.0.iter().position(|other| *other == place).unwrap_or(0)
+        let namespace = place_of(name);
+        self.0
+            .iter()
+            .position(|other| *other == namespace)
+            .unwrap_or(0)
     }
 }
 
-/// Returns the place at which a stored name is.
+/// Returns the namespace of a stored name.
 #[inline]
 pub(crate) fn place_of(name: &[u8]) -> u8 {
     match name.strip_prefix(RESERVED) {
-        Some([place, ..]) if (1..DATABASES).contains(&usize::from(*place)) => *place,
+        Some([namespace, ..]) if (1..DATABASES).contains(&usize::from(*namespace)) => *namespace,
         _ => 0,
     }
 }

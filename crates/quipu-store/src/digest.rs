@@ -35,16 +35,13 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
     let mut digest = sha1_smol::Sha1::new();
     for (reader, options, width) in READERS {
         let mut replies = Replies::default();
-        execute(
-            store,
-            Database::STORED,
-            &[&[reader, name], options].concat(),
-            &mut replies,
-        );
+        let call = [&[reader, name], options].concat();
+        execute(store, Database::STORED, &call, &mut replies);
         let parts = match replies.take().pop() {
             Some(Reply::Array(parts)) => parts,
             reply => reply.into_iter().collect(),
         };
+
         // Sites can list the same entries in different orders.
         let mut entries: Vec<&[Reply]> = parts.chunks(width).collect();
         entries.sort();
@@ -52,6 +49,7 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
             postcard::to_allocvec(&entries).expect("a reply has no part that cannot be encoded");
         digest.update(&bytes);
     }
+
     // Other keys have the same digest as in releases without states.
     let mut replies = Replies::default();
     execute(
@@ -76,6 +74,7 @@ pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
     if store.state_size(name) > MAX_SMALL_BYTES {
         return false;
     }
+
     let mut length = Size::default();
     let mut size = Size::default();
     execute(store, Database::STORED, &[b"strlen", name], &mut length);
@@ -87,13 +86,10 @@ pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
     {
         return false;
     }
+
     for (reader, options, _) in READERS {
-        execute(
-            store,
-            Database::STORED,
-            &[&[reader, name], options].concat(),
-            &mut size,
-        );
+        let call = [&[reader, name], options].concat();
+        execute(store, Database::STORED, &call, &mut size);
     }
     size.bytes <= MAX_SMALL_BYTES
 }

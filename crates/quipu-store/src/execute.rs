@@ -19,7 +19,7 @@ pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut 
 /// Writes the error for a call of an unknown command.
 pub fn refuse_unknown(call: &[&[u8]], out: &mut dyn Output) {
     if let Some((name, args)) = call.split_first() {
-        out.error(&ErrorReply::unknown_command(name, args).to_string());
+        out.error(ErrorReply::unknown_command(name, args).as_str());
     }
 }
 
@@ -54,6 +54,6 @@ fn run_other(
     }
     match Script::begin(store, command, args) {
         Ok(mut script) => while !script.run(&mut DirectCaller::new(store, database), out) {},
-        Err(error) => out.error(&error),
+        Err(error) => out.error(error.as_str()),
     }
 }

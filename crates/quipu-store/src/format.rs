@@ -40,16 +40,16 @@ pub(crate) const REMOVALS: u8 = 6;
 /// The first format with elected homes.
 pub const ELECTIONS: u8 = 6;
 
-/// The first format with series.
+/// The first format with series of fencing tokens.
 pub(crate) const SERIES: u8 = 6;
 
 /// The first format whose frames have keyspace events.
 pub(crate) const EVENTS: u8 = 6;
 
-/// The first format with patches.
+/// The first format with patches of long strings.
 pub(crate) const PATCHES: u8 = 5;
 
-/// The first format with generations.
+/// The first format in which stocks have generations.
 pub(crate) const GENERATIONS: u8 = 6;
 
 /// The first format with consistency modes.

@@ -47,7 +47,8 @@
 //!
 //! # Code map
 //!
-//! The modules are layers, and each imports only those above it in this list. Each `mod.rs` lists its files.
+//! The modules are layers, listed here from the bottom. `xtask/tests/layers/layers.txt` has their exact order.
+//! Each `mod.rs` lists its files.
 //!
 //! - `varint.rs`, `number.rs`, `format.rs`, `database.rs`: encoded integers, exact
 //!   decimals, the numbers of formats, and the stored names of keys.
@@ -63,7 +64,7 @@
 //! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
 //! - `execute.rs`: the entry. `replay/`: a Redis's commands. `digest.rs`: comparing a key between sites.
-//! - `draft/`: the second store in which an elected home decides.
+//! - `draft/`: the speculative store in which the leader of an elected home runs commands.
 //!
 //! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands.
 //! `store/tests.rs` checks random executions of three sites against a specification of counters.
@@ -110,7 +111,7 @@ pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
 pub use generic::keys::{matching_keys, scan_keys};
 pub use keyspace::{Keyspace, PREFETCHED};
-pub use mode::{Mode, prefix_of, prefix_warning};
+pub use mode::{Mode, UnknownMode, prefix_of, prefix_warning};
 pub use number::parse_integer;
 pub use presets::{Preset, presets};
 pub use protocol::{
@@ -118,19 +119,23 @@ pub use protocol::{
     play, split_replies,
 };
 pub use replay::state::Replay;
-pub use replay::{PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
+pub use replay::{
+    PRODUCER_IDS, ReplayCall, ReplayError, Translation, replay, split_by_key, translate,
+};
 pub use revisions::{Revisions, apply_revisions, set_shared};
 pub use script::state::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
 pub use store::batch_errors::{BatchErrors, OUTBOX_LIFETIME};
-pub use store::chain::{ChainReport, continue_chain, elect_home, has_first_voters};
 pub use store::elections::AwaitedElection;
-pub use store::races::{Race, RaceKind, RaceTally, Races, announce_watched, can_race};
+pub use store::races::{
+    Race, RaceKind, RaceTally, Races, UnknownRaceKind, announce_watched, can_race,
+};
+pub use store::raft_group::{ChainReport, continue_chain, elect_home, has_first_voters};
 pub use store::{
     Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap,
     KeyEvent, KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt,
-    Recent, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, doubt_string,
-    fold_edits, raise_expired, rewrite_string,
+    Recent, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, TooManyStarts, Ttl, UnknownPolicy,
+    Watches, doubt_string, fold_edits, raise_expired, rewrite_string,
 };
 pub use types::chain::{Chain, ELECTED, Position, Term, Voter};
 pub use types::change::Home;

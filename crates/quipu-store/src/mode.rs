@@ -34,14 +34,26 @@ impl fmt::Display for Mode {
     }
 }
 
+/// The error for a name that is not a [`Mode`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnknownMode;
+
+impl fmt::Display for UnknownMode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("expected local, decisions or strong")
+    }
+}
+
+impl std::error::Error for UnknownMode {}
+
 impl FromStr for Mode {
-    type Err = &'static str;
+    type Err = UnknownMode;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut modes = [Self::Local, Self::Decisions, Self::Strong].into_iter();
-        modes
+        [Self::Local, Self::Decisions, Self::Strong]
+            .into_iter()
             .find(|mode| text.eq_ignore_ascii_case(mode.name()))
-            .ok_or("expected local, decisions or strong")
+            .ok_or(UnknownMode)
     }
 }
 

@@ -14,27 +14,27 @@ const ONE: i128 = 10_i128.pow(PLACES);
 /// Multiples of this, such as prices, are converted to and from doubles without a text in between.
 const MILLIONTH: i128 = ONE / 1_000_000;
 
-/// The number that makes 1 of 5^17, in arithmetic modulo 2^64.
+/// The multiplicative inverse of 5^17 modulo 2^64.
 const INVERSE: u64 = inverse(5_u64.pow(PLACES));
 
 /// The first format with numbers of any size.
 const WIDE: u8 = 5;
 
 /// Longest text that is parsed as a number, as in Redis.
-const LONGEST: usize = 5119;
+const MAX_TEXT_LEN: usize = 5119;
 
 /// Maximum number of bits before the decimal point, as in Redis. The largest number is about 1.2 · 10^4932.
-const BITS: u64 = 16_384;
+const MAX_BITS: u64 = 16_384;
 
 /// Range of positions of the first nonzero digit, relative to the decimal point. Redis refuses others.
-const FIRST: std::ops::RangeInclusive<i64> = -4950..=4933;
+const FIRST_DIGIT_POSITIONS: std::ops::RangeInclusive<i64> = -4950..=4933;
 
 /// A decimal with 17 places. Sums are exact, so they do not depend on the order of additions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "EncodedNumber", into = "EncodedNumber")]
 pub(crate) struct Number(Units);
 
-/// A number of units of 10^-17. Each has one form.
+/// A number of units of 10^-17. Each value has exactly one representation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Units {
     /// Up to 120 bits, which is enough for numbers up to 6.6 · 10^18. With the tag, they take 16 bytes.
@@ -42,7 +42,7 @@ enum Units {
     Large(Box<BigInt>),
 }
 
-/// The encoded form, which is short for small integers.
+/// The encoding of a number, which is short for small integers.
 #[derive(Serialize, Deserialize)]
 enum EncodedNumber {
     Whole(i64),
@@ -61,18 +61,27 @@ impl From<Number> for EncodedNumber {
     }
 }
 
+/// The error for an encoded number that no sum can reach.
+struct NumberTooLarge;
+
+impl fmt::Display for NumberTooLarge {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a number is too large")
+    }
+}
+
 impl TryFrom<EncodedNumber> for Number {
-    type Error = &'static str;
+    type Error = NumberTooLarge;
 
     fn try_from(encoded: EncodedNumber) -> Result<Self, Self::Error> {
         match encoded {
             EncodedNumber::Whole(integer) => Ok(integer.into()),
             EncodedNumber::Exact(units) => Ok(Self::of(units)),
             // The sum of many numbers can be a little larger than each of them.
-            EncodedNumber::Wide(bytes) if bytes.len() as u64 <= BITS / 4 => {
+            EncodedNumber::Wide(bytes) if bytes.len() as u64 <= MAX_BITS / 4 => {
                 Ok(Self::of_large(BigInt::from_signed_bytes_le(&bytes)))
             }
-            EncodedNumber::Wide(_) => Err("a number is too large"),
+            EncodedNumber::Wide(_) => Err(NumberTooLarge),
         }
     }
 }
@@ -88,6 +97,7 @@ impl Number {
 
     fn of(units: i128) -> Self {
         let [small @ .., _] = units.to_le_bytes();
+        // The top byte must only extend the sign.
         let is_small = units << 8 >> 8 == units;
         Self(if is_small {
             Units::Small(small)
@@ -120,6 +130,7 @@ impl Number {
         Some(self.plus(other)).filter(Self::is_in_range)
     }
 
+    /// Returns true if there are no decimal places.
     pub(crate) fn is_whole(&self) -> bool {
         self.units().map_or_else(
             || self.to_big() % ONE == BigInt::ZERO,
@@ -127,6 +138,7 @@ impl Number {
         )
     }
 
+    /// Returns the number if it is an integer of 64 bits.
     pub(crate) fn as_integer(&self) -> Option<i64> {
         let units = self.units()?;
         // An exact quotient follows from the lowest bits, because 10^17 is 2^17 times an odd number.
@@ -153,7 +165,7 @@ impl Number {
         float.clamp(f64::MIN, f64::MAX)
     }
 
-    /// Returns a double as a number, if [`Number::to_float`] leads back.
+    /// Returns a double as a number, if [`Number::to_float`] converts that back exactly.
     #[expect(clippy::float_cmp, reason = "the same double must come back")]
     pub(crate) fn of_float(float: f64) -> Option<Self> {
         if float.fract() == 0.0 && float.abs() < 1e15 {
@@ -163,6 +175,7 @@ impl Number {
             )]
             return Some(Self::from(float as i64));
         }
+
         // A decimal with at most 15 digits is the shortest one for its double.
         let millionths = (float * 1e6).round();
         if millionths.abs() < 1e15 && millionths / 1e6 == float {
@@ -172,6 +185,7 @@ impl Number {
             )]
             return Some(Self::of(i128::from(millionths as i64) * MILLIONTH));
         }
+
         Self::parse(format!("{float:e}").as_bytes()).filter(|number| number.to_float() == float)
     }
 
@@ -193,24 +207,25 @@ impl Number {
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(text)
             .ok()
-            .filter(|text| text.len() <= LONGEST)?;
+            .filter(|text| text.len() <= MAX_TEXT_LEN)?;
         let (is_negative, text) = match text.strip_prefix('-') {
             Some(text) => (true, text),
             None => (false, text.strip_prefix('+').unwrap_or(text)),
         };
+
         let hexadecimal = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"));
-        let size = hexadecimal.map_or_else(|| parse_decimal(text), parse_hexadecimal)?;
+        let magnitude = hexadecimal.map_or_else(|| parse_decimal(text), parse_hexadecimal)?;
         let number = if is_negative {
-            Self::ZERO.minus(&size)
+            Self::ZERO.minus(&magnitude)
         } else {
-            size
+            magnitude
         };
         Some(number).filter(Self::is_in_range)
     }
 
     /// Returns true if the number is not larger than Redis allows.
     fn is_in_range(&self) -> bool {
-        self.units().is_some() || (self.to_big() / ONE).bits() <= BITS
+        self.units().is_some() || (self.to_big() / ONE).bits() <= MAX_BITS
     }
 
     pub(crate) fn pack(&self, bytes: &mut Vec<u8>) {
@@ -218,6 +233,7 @@ impl Number {
         *bytes = packed.expect("a number has no part that cannot be encoded");
     }
 
+    /// Takes an encoded number from the beginning of the bytes.
     pub(crate) fn unpack(bytes: &mut &[u8]) -> Self {
         let (number, rest) = postcard::take_from_bytes(bytes).unwrap_or((Self::ZERO, &[]));
         *bytes = rest;
@@ -273,22 +289,27 @@ fn parse_decimal(text: &str) -> Option<Number> {
     if !digits().all(|digit| digit.is_ascii_digit()) {
         return None;
     }
+
     let Some(zeros) = digits().position(|digit| digit != b'0') else {
         return Some(Number::ZERO);
     };
     let first = count(whole.len()) - count(zeros) + i64::from(exponent);
-    if !FIRST.contains(&first) {
+    if !FIRST_DIGIT_POSITIONS.contains(&first) {
         return None;
     }
-    // The digits are a number of units, after they have moved to the left by this many places.
+
+    // The digits are a number of units, after they are shifted to the left by this many places.
     let shift = i64::from(exponent) + i64::from(PLACES) - count(fraction.len());
     let is_short = first + i64::from(PLACES) <= 38 && whole.len() + fraction.len() - zeros <= 38;
     if is_short {
         let digits = digits().fold(0, |number: u128, digit| {
             10 * number + u128::from(digit - b'0')
         });
-        return Some(Number::of(i128::try_from(moved(digits, shift)).ok()?));
+        return Some(Number::of(
+            i128::try_from(shift_digits(digits, shift)).ok()?,
+        ));
     }
+
     let digits: Vec<u8> = digits().skip(zeros).collect();
     let digits = BigUint::parse_bytes(&digits, 10)?;
     let power = BigUint::from(10_u8).pow(u32::try_from(shift.unsigned_abs()).ok()?);
@@ -315,8 +336,9 @@ fn count(digits: usize) -> i64 {
     i64::try_from(digits).unwrap_or(i64::MAX)
 }
 
-/// Moves up to 38 digits to the left by some places, or right, and rounds. The result has at most 38 digits.
-fn moved(digits: u128, places: i64) -> u128 {
+/// Multiplies up to 38 digits by `10^places`, and rounds if `places` is negative. The result has at
+/// most 38 digits.
+fn shift_digits(digits: u128, places: i64) -> u128 {
     let power = |places: i64| {
         u32::try_from(places)
             .ok()
@@ -336,12 +358,14 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
     if !digits.iter().all(u8::is_ascii_hexdigit) {
         return None;
     }
+
     let digits = BigUint::parse_bytes(&digits, 16)?;
     let shift = i64::from(exponent) - 4 * count(fraction.len());
-    let size = shift + i64::try_from(digits.bits()).ok()?;
-    if digits != BigUint::ZERO && size.unsigned_abs() > BITS {
+    let magnitude = shift + i64::try_from(digits.bits()).ok()?;
+    if digits != BigUint::ZERO && magnitude.unsigned_abs() > MAX_BITS {
         return None;
     }
+
     let units = digits * ONE.unsigned_abs();
     let places = shift.unsigned_abs();
     let units = match shift {
@@ -358,16 +382,17 @@ pub fn parse_integer(text: &[u8]) -> Option<i64> {
     if !matches!(digits, [b'1'..=b'9', ..]) || digits.len() > 19 {
         return (text == b"0").then_some(0);
     }
+
     let add = |sum: u64, digit: &u8| {
         digit
             .is_ascii_digit()
             .then(|| 10 * sum + u64::from(digit - b'0'))
     };
-    let size = digits.iter().try_fold(0, add)?;
+    let magnitude = digits.iter().try_fold(0, add)?;
     if digits.len() < text.len() {
-        0_i64.checked_sub_unsigned(size)
+        0_i64.checked_sub_unsigned(magnitude)
     } else {
-        size.try_into().ok()
+        magnitude.try_into().ok()
     }
 }
 
@@ -393,6 +418,7 @@ impl fmt::Display for Number {
             Some(units) => format!("{:018}", units.unsigned_abs()),
             None => self.to_big().magnitude().to_string(),
         };
+
         let (whole, fraction) = digits.split_at(digits.len() - PLACES as usize);
         let sign = if *self < Self::ZERO { "-" } else { "" };
         let fraction = fraction.trim_end_matches('0');
@@ -500,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_are_exact_at_every_size() {
+    fn sums_are_exact_at_every_magnitude() {
         let small = ["0.00000000000000001", "6646139978924579364"].map(number);
         let large = ["-7e18", "9223372036854775807", "1e21", "-1e22", "1e300"].map(number);
         let numbers = [&small[..], &large].concat();

@@ -49,13 +49,16 @@ fn parse(line: &'static str) -> Option<Preset> {
         .collect::<Vec<_>>()
         .try_into()
         .ok()?;
-    let (is_default, is_generic) = (kind == "default", kind == "generic");
-    (is_default || is_generic || kind == "optional").then_some(Preset {
+    if !matches!(kind, "default" | "generic" | "optional") {
+        return None;
+    }
+
+    Some(Preset {
         package,
         prefix,
         mode: mode.parse().ok()?,
-        is_default,
-        is_generic,
+        is_default: kind == "default",
+        is_generic: kind == "generic",
         reason: reason.trim(),
     })
 }

@@ -12,7 +12,7 @@ use crate::store::Store;
 const REVISION: &[u8] = b"\0revision ";
 
 /// The first format whose releases write revisions.
-const FORMAT: u8 = 6;
+const REVISIONS_FORMAT: u8 = 6;
 
 /// The maximum number of deletions that are remembered.
 const MAX_DELETIONS: usize = 1000;
@@ -66,28 +66,25 @@ fn revision_name(field: &[u8], time: u64) -> Vec<u8> {
 /// Sets or deletes the field of the reserved key that holds a user or a library.
 pub fn set_shared(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
     set_reserved(store, field, value);
-    if store.is_range() && store.format() >= FORMAT {
-        let earlier = revisions(store)
-            .into_iter()
-            .filter(|(name, _)| name == field);
-        let time = earlier
-            .map(|(_, revision)| revision.time + 1)
-            .fold(store.now(), u64::max);
-        write_revision(
-            store,
-            field,
-            &Revision {
-                time,
-                value: value.map(<[u8]>::to_vec),
-            },
-        );
+    if !store.is_range() || store.format() < REVISIONS_FORMAT {
+        return;
     }
+
+    // The new revision must be the latest, even if this clock is behind.
+    let time = revisions(store)
+        .into_iter()
+        .filter(|(name, _)| name == field)
+        .map(|(_, revision)| revision.time + 1)
+        .fold(store.now(), u64::max);
+    let value = value.map(<[u8]>::to_vec);
+    write_revision(store, field, &Revision { time, value });
 }
 
 /// Applies the latest revisions, and removes the older ones.
 pub fn apply_revisions(store: &mut Store, latest: &Revisions) {
     let horizon = latest.horizon();
     let is_kept = |revision: &Revision| revision.value.is_some() || revision.time >= horizon;
+
     let mut current = Revisions::default();
     for (field, revision) in revisions(store) {
         match latest.0.get(&field) {
@@ -97,9 +94,13 @@ pub fn apply_revisions(store: &mut Store, latest: &Revisions) {
             _ => _ = current.0.insert(field, revision),
         }
     }
+
     for (field, revision) in &latest.0 {
         set_reserved(store, field, revision.value.as_deref());
-        if store.format() >= FORMAT && is_kept(revision) && current.0.get(field) != Some(revision) {
+        if store.format() >= REVISIONS_FORMAT
+            && is_kept(revision)
+            && current.0.get(field) != Some(revision)
+        {
             write_revision(store, field, revision);
         }
     }
@@ -127,13 +128,8 @@ fn revisions(store: &Store) -> Vec<(Vec<u8>, Revision)> {
     let parse = |(name, value): (Vec<u8>, Vec<u8>)| {
         let (time, field) = name.strip_prefix(REVISION)?.split_first_chunk()?;
         let value = value.strip_prefix(&[1]).map(<[u8]>::to_vec);
-        Some((
-            field.to_vec(),
-            Revision {
-                time: u64::from_be_bytes(*time),
-                value,
-            },
-        ))
+        let time = u64::from_be_bytes(*time);
+        Some((field.to_vec(), Revision { time, value }))
     };
     store
         .reserved_fields(REVISION)

@@ -4,6 +4,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 
 use crate::{Database, FORMAT, Frame, Receipt, Replies, Reply, Store, execute};
 
+/// Returns an empty store that writes the latest format.
 pub(crate) fn store(name: &str, incarnation: u64) -> Store {
     let mut store = Store::new(id(name, incarnation), 7);
     store.write_format(FORMAT);
@@ -34,15 +35,15 @@ pub(crate) fn call_in(store: &mut Store, database: Database, args: &[&[u8]]) -> 
 
 /// Returns the reply to a command whose arguments contain no space.
 pub(crate) fn say(store: &mut Store, line: &str) -> Reply {
-    call(
-        store,
-        &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(),
-    )
+    let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+    call(store, &args)
 }
 
 /// Executes commands that are separated by semicolons.
 pub(crate) fn say_all(store: &mut Store, lines: &str) {
-    lines.split("; ").for_each(|line| _ = say(store, line));
+    for line in lines.split("; ") {
+        say(store, line);
+    }
 }
 
 pub(crate) fn ok() -> Reply {
@@ -57,6 +58,7 @@ pub(crate) fn frames_of(store: &mut Store) -> Vec<Frame> {
     store.take_frames().collect()
 }
 
+/// Lets a store receive frames, all of which it must apply.
 #[track_caller]
 pub(crate) fn apply(store: &mut Store, frames: &[Frame]) {
     for frame in frames {
@@ -66,14 +68,17 @@ pub(crate) fn apply(store: &mut Store, frames: &[Frame]) {
 
 /// Applies all frames that a store lacks and can apply, whatever their order.
 pub(crate) fn receive_all(store: &mut Store, frames: &[Frame]) {
-    while frames
-        .iter()
-        .filter(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied))
-        .count()
-        > 0
-    {}
+    loop {
+        let applied = frames
+            .iter()
+            .filter(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied));
+        if applied.count() == 0 {
+            return;
+        }
+    }
 }
 
+/// Returns an empty store that writes the oldest format.
 pub(crate) fn old_store(name: &str) -> Store {
     Store::new(id(name, 1), 7)
 }
@@ -85,6 +90,7 @@ pub(crate) fn pass(from: &mut Store, to: &mut Store) -> Vec<Receipt> {
         .collect()
 }
 
+/// Returns a new incarnation with the content of a store.
 pub(crate) fn restored(store: &Store, name: &str, incarnation: u64) -> Store {
     let mut new = Store::restore(id(name, incarnation), 7, &store.snapshot_head()).unwrap();
     for chunk in store.chunks(1000) {

@@ -1,4 +1,4 @@
-//! Numbers of variable length: one byte for each 7 bits.
+//! Varints (LEB128): one byte for each 7 bits of a number.
 
 pub(crate) fn write(bytes: &mut Vec<u8>, mut number: u64) {
     while number > 127 {
@@ -31,14 +31,14 @@ fn read_long(bytes: &[u8]) -> (u64, usize) {
     if let Some(word) = bytes.first_chunk().map(|word| u64::from_le_bytes(*word))
         && let ends @ 1.. = !word & 0x8080_8080_8080_8080
     {
+        // Cuts off what follows the last byte, and then packs the groups of 7 bits in three steps.
         let groups = word & (ends ^ (ends - 1));
         let groups = groups & 0x007f_007f_007f_007f | (groups & 0x7f00_7f00_7f00_7f00) >> 1;
         let groups = groups & 0x0000_3fff_0000_3fff | (groups & 0x3fff_0000_3fff_0000) >> 2;
-        return (
-            groups & 0x0fff_ffff | groups >> 32 << 28,
-            ends.trailing_zeros() as usize / 8 + 1,
-        );
+        let number = groups & 0x0fff_ffff | groups >> 32 << 28;
+        return (number, ends.trailing_zeros() as usize / 8 + 1);
     }
+
     let mut number = 0;
     for (at, byte) in bytes.iter().enumerate().take(size(u64::MAX)) {
         number |= u64::from(byte & 127) << (7 * at);

@@ -90,9 +90,7 @@ fn check(
     call: Routed<'_>,
 ) -> Result<(), Rejection> {
     let Routed { command, args, .. } = call;
-    command
-        .check(&args[1..])
-        .map_err(|error| Rejection::InvalidCall(error.into()))?;
+    command.check(&args[1..]).map_err(Rejection::InvalidCall)?;
     session.check(command)?;
     if command.has_reserved_key(args) {
         return Err(Rejection::ReservedKey);

@@ -362,7 +362,7 @@ impl TaskCaller<'_> {
                 }
                 match Script::begin(self.scope.store, command, &args[1..]) {
                     Ok(mut script) => script.run_at_once(self, out),
-                    Err(error) => out.error(&error),
+                    Err(error) => out.error(error.as_str()),
                 }
             }
             Some(command) => self.call(command, args, out),
@@ -390,7 +390,7 @@ impl TaskCaller<'_> {
                 self.database = number;
                 out.status("OK");
             }
-            Err(error) => out.error(error),
+            Err(error) => out.error(error.as_str()),
         }
     }
 
@@ -428,11 +428,11 @@ impl Caller for TaskCaller<'_> {
                 .error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
         if let Err(error) = self.admit(args) {
-            return out.error(&error);
+            return out.error(error.as_str());
         }
         let database = match self.scope.store.database(self.database) {
             Ok(database) => database,
-            Err(error) => return out.error(error),
+            Err(error) => return out.error(error.as_str()),
         };
 
         self.has_written |= command.writes;
@@ -463,7 +463,7 @@ impl Caller for TaskCaller<'_> {
         }
     }
 
-    fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
+    fn admit(&mut self, args: &[&[u8]]) -> Result<(), ErrorReply> {
         if self.is_in_script && self.guard.is_some_and(|guard| guard.hides(args[0])) {
             return Err(HIDDEN_COMMAND.into());
         }
@@ -471,9 +471,7 @@ impl Caller for TaskCaller<'_> {
         if let Some(guard) = self.guard
             && !self.task.user.is_empty()
         {
-            guard
-                .check(&self.task.user, args, self.task.waits().is_some())
-                .map_err(|error| error.to_string())?;
+            guard.check(&self.task.user, args, self.task.waits().is_some())?;
         }
         Ok(())
     }
@@ -506,7 +504,7 @@ impl Caller for TaskCaller<'_> {
             return false;
         }
         match (self.admit(args), Publication::of_call(args)) {
-            (Err(error), _) => out.error(&error),
+            (Err(error), _) => out.error(error.as_str()),
             (Ok(()), Some(message)) => self.publish(args, message, out),
             (Ok(()), None) => {
                 channels::answer(self.scope.store, &self.scope.peers.audience, args, out);

@@ -52,7 +52,7 @@ impl Site {
     /// # Errors
     /// This site cannot make the move, or `site` cannot be a home.
     pub fn move_home(&mut self, prefix: &[u8], site: &[u8]) -> Result<(), ErrorReply> {
-        Ok(quipu_store::move_home(&mut self.store, prefix, site)?)
+        quipu_store::move_home(&mut self.store, prefix, site)
     }
 
     /// Returns true if a call is a coordinated command, which runs at the home of its keys.

@@ -23,7 +23,7 @@ impl Site {
     /// The number is out of range, or some sites run a release that has only database 0.
     #[inline]
     pub fn database(&self, number: usize) -> Result<Database, ErrorReply> {
-        Ok(self.store.database(number)?)
+        self.store.database(number)
     }
 
     /// Looks up and runs a command at this site, whichever site is the home of its keys. `call` begins with
@@ -121,7 +121,7 @@ impl Site {
         database: Database,
         args: &[&[u8]],
     ) -> Result<(usize, Vec<&[u8]>), ErrorReply> {
-        Ok(quipu_store::scan_keys(&self.store, database, args)?)
+        quipu_store::scan_keys(&self.store, database, args)
     }
 }
 

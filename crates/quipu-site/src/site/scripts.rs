@@ -64,8 +64,8 @@ impl<H: ScriptHost> Caller for HostCaller<'_, H> {
         self.0.call_other(args, out)
     }
 
-    fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
-        self.0.admit(args).map_err(|error| error.to_string())
+    fn admit(&mut self, args: &[&[u8]]) -> Result<(), ErrorReply> {
+        self.0.admit(args)
     }
 
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {
@@ -95,7 +95,7 @@ impl Site {
         command: &CommandSpec,
         args: &[&[u8]],
     ) -> Result<Script, ErrorReply> {
-        Ok(Script::begin(&mut self.store, command, args)?)
+        Script::begin(&mut self.store, command, args)
     }
 
     /// Adds a script to the cache as `EVAL` does, for a call that runs at another site.

@@ -37,6 +37,7 @@ impl CommandSpec {
         if database == Database::STORED || self.check(args).is_err() {
             return self.call_with_names(store, database, args, out);
         }
+
         let names: Vec<_> = self
             .keys_in(args)
             .map(|at| (at, database.name_of(args[at])))
@@ -54,13 +55,12 @@ impl CommandSpec {
             return;
         }
         if self.key_range == KeyRange::FIRST && database == Database::STORED {
-            return store.note_lookup(args.first().is_some_and(|key| store.has(key)));
+            return store.count_lookup(args.first().is_some_and(|key| store.has(key)));
         }
+
         for at in self.keys_in(args) {
-            store.note_lookup(
-                args.get(at)
-                    .is_some_and(|key| store.has(&database.name_of(key))),
-            );
+            let key = args.get(at);
+            store.count_lookup(key.is_some_and(|key| store.has(&database.name_of(key))));
         }
     }
 
@@ -72,17 +72,19 @@ impl CommandSpec {
         args: Args<'_>,
         out: &mut dyn Output,
     ) {
-        if let Err(problem) = self.check(args) {
-            return out.error(&problem);
+        if let Err(error) = self.check(args) {
+            return out.error(error.as_str());
         }
+
         let rest = &args[self.subcommand_args()..];
         let result = match self.handler() {
             Handler::OnKeys(handle) => handle(store, rest, out),
             Handler::InDatabase(handle) => handle(store, database, rest, out),
             Handler::Nothing => Err(ErrorReply::MISUSE),
         };
+
         if self.counts_as_use(&store.keys) {
-            self.note_uses(&mut store.keys, args);
+            self.record_uses(&mut store.keys, args);
         }
         if let Err(error) = result {
             self.write_error(&error, args, out);
@@ -97,11 +99,11 @@ impl CommandSpec {
             && (!keys.is_no_touch() || self.has(flag::TOUCH))
     }
 
-    /// Notes that the command has used its keys.
+    /// Records that the command has used its keys.
     #[cold]
-    fn note_uses(&self, keys: &mut Keyspace, args: Args<'_>) {
+    fn record_uses(&self, keys: &mut Keyspace, args: Args<'_>) {
         // Other sites receive the change that a command has made.
-        let note = if self.writes {
+        let record = if self.writes {
             Keyspace::note_use
         } else {
             Keyspace::note_read
@@ -109,10 +111,10 @@ impl CommandSpec {
         if self.key_range == KeyRange::FIRST
             && let Some(key) = args.first()
         {
-            return note(keys, key);
+            return record(keys, key);
         }
         for at in self.keys_in(args) {
-            note(keys, args[at]);
+            record(keys, args[at]);
         }
     }
 }

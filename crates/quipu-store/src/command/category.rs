@@ -43,11 +43,14 @@ pub const fn named(names: &[&str]) -> Categories {
     }
 }
 
+/// Returns the categories that follow from flags.
 pub(super) const fn implied_by(flags: Flags) -> Categories {
     let mut categories = 0;
     let mut rules = IMPLIED.as_slice();
     while let [(flag, implied), rest @ ..] = rules {
-        categories |= if flags & *flag == 0 { 0 } else { *implied };
+        if flags & *flag != 0 {
+            categories |= *implied;
+        }
         rules = rest;
     }
     categories

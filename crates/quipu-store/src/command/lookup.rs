@@ -8,7 +8,7 @@ use crate::protocol::Output;
 const SLOTS: usize = 1024;
 
 /// The maximum length of a name. Longer arguments are not hashed.
-const MAX_NAME: usize = 32;
+const MAX_NAME_LEN: usize = 32;
 
 /// The commands of one group, each with its handler.
 pub type Section<'a, H> = (CommandGroup, &'a [(CommandSpec, H)]);
@@ -39,11 +39,12 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
             handlers: [handler; N],
             slots: [u16::MAX; SLOTS],
         };
+
         let mut at: u16 = 0;
         while let [(group, entries), other_sections @ ..] = sections {
             let mut entries = *entries;
             while let [(spec, handler), other_entries @ ..] = entries {
-                table.specs[at as usize] = spec.placed(first_id + at as usize, *group);
+                table.specs[at as usize] = spec.in_table(first_id + at as usize, *group);
                 table.handlers[at as usize] = *handler;
                 table.index(at);
                 at += 1;
@@ -62,8 +63,11 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
             slot = (slot + 1) % SLOTS;
         }
         self.slots[slot] = at;
+
         while let [byte, rest @ ..] = name {
-            spec.flags |= if *byte == b'|' { SUBCOMMAND } else { 0 };
+            if *byte == b'|' {
+                spec.flags |= SUBCOMMAND;
+            }
             name = rest;
         }
     }
@@ -85,11 +89,12 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
     #[inline]
     pub fn find(&self, call: &[impl AsRef<[u8]>]) -> Option<&CommandSpec> {
         let spec = self.command(call.first()?.as_ref())?;
-        let name = call.get(1).filter(|_| spec.has(CONTAINER));
-        Some(
-            name.and_then(|name| self.subcommand(spec, name.as_ref()))
-                .unwrap_or(spec),
-        )
+        if spec.has(CONTAINER)
+            && let Some(name) = call.get(1)
+        {
+            return self.subcommand(spec, name.as_ref()).or(Some(spec));
+        }
+        Some(spec)
     }
 
     fn command(&self, name: &[u8]) -> Option<&CommandSpec> {
@@ -108,7 +113,7 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
 
     /// Returns the commands that can have a name. `prefix` is the hash of what precedes it.
     fn candidates(&self, prefix: usize, name: &[u8]) -> impl Iterator<Item = &CommandSpec> {
-        let first = hash(prefix, &name[..name.len().min(MAX_NAME)]) % SLOTS;
+        let first = hash(prefix, &name[..name.len().min(MAX_NAME_LEN)]) % SLOTS;
         (first..).map_while(|slot| self.specs.get(usize::from(self.slots[slot % SLOTS])))
     }
 }
@@ -133,5 +138,5 @@ pub fn write_help<'a>(
         .filter(|name| *name != "help");
     let mut lines: Vec<String> = names.map(str::to_ascii_uppercase).collect();
     lines.sort();
-    container.write_forms(lines.iter().map(String::as_str), out);
+    container.write_usages(lines.iter().map(String::as_str), out);
 }

@@ -23,12 +23,13 @@ pub(super) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> boo
         .is_some_and(|key| store.is_claim(&database.name_of(key)))
 }
 
-/// Returns true unless the script says that it only reads.
+/// Returns true unless the script declares `no-writes`.
 pub(super) fn can_write(store: &Store, _: Database, args: Args<'_>) -> bool {
     args.first()
         .is_none_or(|script| !store.script_flags(ScriptSource::Text, script).is_reader())
 }
 
+/// Returns true unless the function declares `no-writes`.
 pub(super) fn can_function_write(store: &Store, _: Database, args: Args<'_>) -> bool {
     args.first()
         .is_none_or(|name| !store.script_flags(ScriptSource::Function, name).is_reader())
@@ -63,7 +64,7 @@ pub(super) fn bitfield_access(args: Args<'_>) -> Option<Access> {
 }
 
 /// Returns true for the forms of `QUIPU.STOCK` and `QUIPU.WINDOW` that change nothing.
-pub(super) fn only_asks(args: Args<'_>) -> bool {
+pub(super) fn is_query(args: Args<'_>) -> bool {
     args.first().is_some_and(|action| {
         ["show", "count", "help"]
             .iter()

@@ -2,15 +2,14 @@
 //!
 //! Here, a `call` is the command's name and its `args`. These include the name of a subcommand.
 
-use crate::database::Database;
-use crate::script::state::ScriptSource;
 use std::ops::Range;
 
 use super::category::{self, Categories};
 use super::flag::{self, Flags};
 use super::key_spec::{self, Access, KeyRange, KeySearch, KeySpec};
-use crate::database::RESERVED;
+use crate::database::{Database, RESERVED};
 use crate::protocol::{Args, ErrorReply, Output, is};
+use crate::script::state::ScriptSource;
 use crate::store::Store;
 
 /// Maximum length of a call that takes microseconds, if its time depends on the number of arguments.
@@ -53,7 +52,7 @@ pub struct CommandSpec {
     parse_keys: Option<fn(Args<'_>) -> Range<usize>>,
     narrow_access: Option<fn(Args<'_>) -> Option<Access>>,
     home: Option<fn(&Store, Database, Args<'_>) -> bool>,
-    /// The least number of arguments with which `home` can be true.
+    /// The minimum number of arguments with which `home` can be true.
     home_from: u8,
     only_reads: Option<Test>,
     hands_out: Option<Test>,
@@ -208,11 +207,9 @@ impl CommandSpec {
             free += 1;
         }
         self.key_specs[free] = Some(KeySpec { search, access });
-        self.flags |= if matches!(search, KeySearch::Range(_)) {
-            0
-        } else {
-            flag::MOVABLE_KEYS
-        };
+        if !matches!(search, KeySearch::Range(_)) {
+            self.flags |= flag::MOVABLE_KEYS;
+        }
         self
     }
 
@@ -236,7 +233,7 @@ impl CommandSpec {
         }
     }
 
-    /// Says which arguments are channels.
+    /// Sets which arguments are channels.
     pub const fn channels(self, channels: ChannelArgs) -> Self {
         Self {
             channels: Some(channels),
@@ -260,7 +257,8 @@ impl CommandSpec {
         }
     }
 
-    /// Marks a command run at the home: it hands something out, picks a winner, or decides in steps.
+    /// Marks a command that runs at the home: it hands something out, picks a winner, or decides in
+    /// steps.
     pub const fn home(self) -> Self {
         self.home_if(|_, _, _| true)
     }
@@ -343,15 +341,13 @@ impl CommandSpec {
         }
     }
 
-    /// Completes an entry with what follows from its place in a table.
-    pub(super) const fn placed(mut self, id: usize, group: CommandGroup) -> Self {
+    /// Completes an entry with its id, its group and the categories that follow from these.
+    pub(super) const fn in_table(mut self, id: usize, group: CommandGroup) -> Self {
         if !self.has(flag::OWN_CATEGORIES) {
             self.categories |= category::implied_by(self.flags);
-            self.categories |= if self.has(flag::CONTAINER) {
-                0
-            } else {
-                group.categories
-            };
+            if !self.has(flag::CONTAINER) {
+                self.categories |= group.categories;
+            }
         }
         Self {
             id,
@@ -379,7 +375,8 @@ impl CommandSpec {
     #[inline]
     pub const fn is_quick_with(&self, args: usize) -> bool {
         // The further argument of a pop is a count.
-        self.is_quick() || self.has(flag::FAST) && args <= if self.grows { FEW_ARGS } else { 2 }
+        let max_args = if self.grows { FEW_ARGS } else { 2 };
+        self.is_quick() || self.has(flag::FAST) && args <= max_args
     }
 
     /// Returns true if the command can need more memory, by itself or through a script.
@@ -406,17 +403,17 @@ impl CommandSpec {
     /// Returns true if the command can be called with this many arguments, including the name.
     #[inline]
     pub const fn takes(&self, length: usize) -> bool {
-        let least = self.arity.unsigned_abs() as usize;
+        let min = self.arity.unsigned_abs() as usize;
         if self.arity < 0 {
-            length >= least
+            length >= min
         } else {
-            length == least
+            length == min
         }
     }
 
     /// Checks a call's subcommand, if it needs one, and its number of arguments. Fails with the error reply.
     #[inline]
-    pub fn check(&self, args: &[&[u8]]) -> Result<(), String> {
+    pub fn check(&self, args: &[&[u8]]) -> Result<(), ErrorReply> {
         let is_unknown = self.has(flag::CONTAINER) && !args.is_empty();
         if !is_unknown && self.takes(args.len() + 1) {
             Ok(())
@@ -427,44 +424,42 @@ impl CommandSpec {
 
     /// Returns the error for wrong arguments. Quipu's commands show the usage, which Redis's manual lacks.
     #[cold]
-    pub fn misuse(&self, args: &[&[u8]]) -> String {
-        if let Some(name) = args.first().filter(|_| self.has(flag::CONTAINER)) {
-            return ErrorReply::unknown_subcommand(&self.name.to_ascii_uppercase(), name)
-                .to_string();
+    pub fn misuse(&self, args: &[&[u8]]) -> ErrorReply {
+        if self.has(flag::CONTAINER)
+            && let Some(name) = args.first()
+        {
+            return ErrorReply::unknown_subcommand(&self.name.to_ascii_uppercase(), name);
         }
         if self.group != CommandGroup::QUIPU || self.usage.is_empty() {
-            return ErrorReply::wrong_number(self.name).to_string();
+            return ErrorReply::wrong_number(self.name);
         }
+
         let forms = match self.usage.rsplit_once(" | ") {
             Some((others, last)) => format!("{} or {last}", others.replace(" | ", ", ")),
             None => self.usage.to_owned(),
         };
-        format!(
-            "ERR {} is called with {forms}",
-            self.name.to_ascii_uppercase()
-        )
+        let name = self.name.to_ascii_uppercase();
+        format!("ERR {name} is called with {forms}").into()
     }
 
     /// Writes the reply to a failed call. A command with several forms lists them for `HELP`.
     #[cold]
     pub(crate) fn write_error(&self, error: &ErrorReply, args: &[&[u8]], out: &mut dyn Output) {
         match (self.name.split_once('|'), args) {
-            _ if *error != ErrorReply::MISUSE => out.error(&error.to_string()),
+            _ if *error != ErrorReply::MISUSE => out.error(error.as_str()),
             (Some((container, _)), [name, ..]) => {
-                out.error(
-                    &ErrorReply::wrong_subcommand(&container.to_ascii_uppercase(), name)
-                        .to_string(),
-                );
+                let error = ErrorReply::wrong_subcommand(&container.to_ascii_uppercase(), name);
+                out.error(error.as_str());
             }
             (_, [only]) if is(only, "help") && self.usage.contains(" | ") => {
-                self.write_forms(self.usage.split(" | "), out);
+                self.write_usages(self.usage.split(" | "), out);
             }
-            _ => out.error(&self.misuse(args)),
+            _ => out.error(self.misuse(args).as_str()),
         }
     }
 
     /// Replies to `HELP` with the subcommands or forms of the command.
-    pub(super) fn write_forms<'a>(
+    pub(super) fn write_usages<'a>(
         &self,
         forms: impl Iterator<Item = &'a str>,
         out: &mut dyn Output,
@@ -510,6 +505,7 @@ impl CommandSpec {
         let parsed = self
             .parse_keys
             .and_then(|parse| Some((parse(args).step_by(1), self.key_specs().last()?.access)));
+
         // A third specification is always one for the parser.
         let found = [
             self.key_specs[0].map(find),
@@ -530,9 +526,11 @@ impl CommandSpec {
     /// Returns the key in `args`, if the command always has exactly one and that comes first.
     #[inline]
     pub fn only_key<'a>(&self, args: &[&'a [u8]]) -> Option<&'a [u8]> {
-        args.first()
-            .copied()
-            .filter(|_| self.key_range == KeyRange::FIRST && !self.has(flag::MOVABLE_KEYS))
+        if self.key_range == KeyRange::FIRST && !self.has(flag::MOVABLE_KEYS) {
+            args.first().copied()
+        } else {
+            None
+        }
     }
 
     /// Returns the keys of a call.
@@ -609,9 +607,10 @@ impl CommandSpec {
 
     /// Returns the command with this call's effect on its source, for a destination in another shard.
     pub fn source_removal(&self, args: &[&[u8]]) -> Option<&'static str> {
-        self.source_removal
-            .filter(|_| self.takes(args.len() + 1))
-            .map(|removal| removal(args))
+        if !self.takes(args.len() + 1) {
+            return None;
+        }
+        self.source_removal.map(|removal| removal(args))
     }
 
     /// Returns true if this call decides whether the rest of its transaction runs.
@@ -621,9 +620,9 @@ impl CommandSpec {
 
     /// Returns the position in a call from which the arguments may be passwords.
     pub fn secrets_from(&self, call: &[&[u8]]) -> usize {
-        let secrets = self
-            .secrets
-            .filter(|(at, keyword)| call.get(*at).is_some_and(|arg| is(arg, keyword)));
-        secrets.map_or(call.len(), |(at, _)| at + 1)
+        match self.secrets {
+            Some((at, keyword)) if call.get(at).is_some_and(|arg| is(arg, keyword)) => at + 1,
+            _ => call.len(),
+        }
     }
 }

@@ -35,11 +35,13 @@ use crate::types::stream::commands::{claims, deletion, groups, info, reading};
 use crate::types::string::commands as string;
 use crate::types::string::commands::{bits, conditions, lcs};
 use crate::types::zset::commands as zset;
-use crate::types::zset::commands::geo::Form::{Radius, RadiusByMember, Search, SearchStore};
+use crate::types::zset::commands::geo::SearchCommand::{
+    Radius, RadiusByMember, Search, SearchStore,
+};
 use crate::types::zset::commands::geo::{search, search_only};
 use crate::types::zset::commands::ranges::{By, count_range, range, remove_range};
 use crate::types::zset::commands::unions::Operation::{Difference, Intersection, Union};
-use crate::types::zset::commands::unions::{answer, keep};
+use crate::types::zset::commands::unions::{reply_with_result, store_result};
 use crate::types::zset::commands::{geo, ranges, unions};
 
 static TABLE: CommandTable<Handler, { count_commands(SECTIONS) }> = CommandTable::new(SECTIONS, 0);
@@ -67,11 +69,8 @@ impl Spec {
 }
 
 fn help(container: &str, out: &mut dyn Output) -> Result {
-    write_help(
-        Spec::find(&[container]).ok_or(ErrorReply::MISUSE)?,
-        COMMANDS.iter(),
-        out,
-    );
+    let container = Spec::find(&[container]).ok_or(ErrorReply::MISUSE)?;
+    write_help(container, COMMANDS.iter(), out);
     Ok(())
 }
 
@@ -292,17 +291,17 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
     (Spec::new("bzmpop", -5, WRITE).search(Counted(2), TAKES).pops(|_| "ZADD").blocks(SortedSet)
         .doc("timeout numkeys key... MIN|MAX [COUNT count]", "Blocking ZMPOP"), OnKeys(zset::bzmpop)),
     (Spec::new("zunion", -3, READ).search(Counted(1), READS)
-        .doc("numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", "Lists the union"), OnKeys(|store, args, out| answer(store, "zunion", args, Union, out))),
+        .doc("numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", "Lists the union"), OnKeys(|store, args, out| reply_with_result(store, "zunion", args, Union, out))),
     (Spec::new("zinter", -3, READ).search(Counted(1), READS)
-        .doc("numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", "Lists the intersection"), OnKeys(|store, args, out| answer(store, "zinter", args, Intersection, out))),
+        .doc("numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", "Lists the intersection"), OnKeys(|store, args, out| reply_with_result(store, "zinter", args, Intersection, out))),
     (Spec::new("zdiff", -3, READ).search(Counted(1), READS)
-        .doc("numkeys key... [WITHSCORES]", "Lists the difference"), OnKeys(|store, args, out| answer(store, "zdiff", args, Difference, out))),
+        .doc("numkeys key... [WITHSCORES]", "Lists the difference"), OnKeys(|store, args, out| reply_with_result(store, "zdiff", args, Difference, out))),
     (Spec::new("zunionstore", -4, GROW).key(1, REPLACES).search(Counted(2), READS)
-        .doc("destination numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]", "Stores the union"), OnKeys(|store, args, out| keep(store, "zunionstore", args, Union, out))),
+        .doc("destination numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]", "Stores the union"), OnKeys(|store, args, out| store_result(store, "zunionstore", args, Union, out))),
     (Spec::new("zinterstore", -4, GROW).key(1, REPLACES).search(Counted(2), READS)
-        .doc("destination numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]", "Stores the intersection"), OnKeys(|store, args, out| keep(store, "zinterstore", args, Intersection, out))),
+        .doc("destination numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]", "Stores the intersection"), OnKeys(|store, args, out| store_result(store, "zinterstore", args, Intersection, out))),
     (Spec::new("zdiffstore", -4, GROW).key(1, REPLACES).search(Counted(2), READS)
-        .doc("destination numkeys key...", "Stores the difference"), OnKeys(|store, args, out| keep(store, "zdiffstore", args, Difference, out))),
+        .doc("destination numkeys key...", "Stores the difference"), OnKeys(|store, args, out| store_result(store, "zdiffstore", args, Difference, out))),
     (Spec::new("zintercard", -3, READ).search(Counted(1), READS).doc("numkeys key... [LIMIT limit]", "Counts the intersection"), OnKeys(unions::zintercard)),
     (Spec::new("zrandmember", -2, READ).key(1, READS).doc("key [count [WITHSCORES]]", "Samples members"), OnKeys(zset::zrandmember)),
     (Spec::new("zscan", -3, READ).key(1, READS).doc("key cursor [MATCH pattern] [COUNT count]", "Pages through the members"), OnKeys(zset::zscan)),
@@ -345,7 +344,7 @@ const STREAMS: &[(Spec, Handler)] = &[
         .doc("key group consumer", "Removes a consumer"), OnKeys(groups::delete_consumer)),
     (Spec::new("xgroup|destroy", 4, WRITE).key(2, DELETES).home().doc("key group", "Removes a group"), OnKeys(groups::destroy)),
     (Spec::new("xgroup|setid", -5, WRITE).key(2, UPDATES).home()
-        .doc("key group id|$ [ENTRIESREAD count]", "Moves a group's cursor"), OnKeys(groups::set_place)),
+        .doc("key group id|$ [ENTRIESREAD count]", "Moves a group's cursor"), OnKeys(groups::set_id)),
     (Spec::help("xgroup|help"), OnKeys(|_, _, out| help("xgroup", out))),
     (Spec::container("xinfo").doc("<subcommand> <key>", "The state of streams"), Nothing),
     (Spec::new("xinfo|consumers", 4, READ).key(2, READS).doc("key group", "Describes a group's consumers"), OnKeys(info::xinfo_consumers)),
@@ -461,9 +460,9 @@ const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.incrby", 5, GROW | QUICK).key(1, MODIFIES).doc("key n ID id", "Adds to a counter once per ID"), OnKeys(once::incrby)),
     (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).home()
         .doc("source [position [AFTER previous]]", "Records the offset up to which events are counted"), OnKeys(once::from)),
-    (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::only_asks)
+    (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::is_query)
         .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
-    (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::only_asks).also_in(&["hash"])
+    (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::is_query).also_in(&["hash"])
         .doc("ADD key n | TAKE key n [ID id] | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
     (Spec::container("quipu.state").doc("<subcommand> <key>", "States of the library: carts, texts, documents"), Nothing),
     (Spec::new("quipu.state|join", -4, GROW).key(2, UPDATES)

@@ -3,7 +3,7 @@
 use super::flag;
 use super::key_spec::EXPOSES;
 use super::spec::{Blocking, CommandSpec};
-use crate::protocol::{Args, is, milliseconds, seconds};
+use crate::protocol::{Args, ErrorReply, is, milliseconds, seconds};
 use crate::types::stock::commands as stock;
 use crate::types::stream::commands::reading::ReadOptions;
 
@@ -35,8 +35,8 @@ impl CommandSpec {
     ///
     /// # Errors
     /// The error reply, if the timeout is invalid.
-    pub fn timeout(&self, args: &[&[u8]]) -> Result<u64, String> {
-        let time = match self.reading(args).and_then(|reading| reading.block) {
+    pub fn timeout(&self, args: &[&[u8]]) -> Result<u64, ErrorReply> {
+        match self.reading(args).and_then(|reading| reading.block) {
             Some(millis) => milliseconds(millis),
             None if self.blocking == Some(Blocking::Stock) => Ok(stock::TIMEOUT),
             // The timeout precedes a counted list of keys, and follows any other.
@@ -44,8 +44,7 @@ impl CommandSpec {
                 seconds(args.first().copied().unwrap_or_default())
             }
             None => seconds(args.last().copied().unwrap_or_default()),
-        };
-        time.map_err(|error| error.to_string())
+        }
     }
 
     /// Returns the number of units that a call takes from a stock, if it takes some.
@@ -64,6 +63,7 @@ impl CommandSpec {
             .is_some_and(|reading| reading.block.is_some())
     }
 
+    /// Returns the parsed arguments of a call that reads streams.
     pub(crate) fn reading<'a>(&self, args: Args<'a>) -> Option<ReadOptions<'a>> {
         match self.blocking? {
             Blocking::Stream => ReadOptions::parse(args, false).ok(),

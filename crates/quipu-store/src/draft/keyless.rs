@@ -9,7 +9,7 @@ use crate::protocol::{Args, Output, Result, reply};
 use crate::store::Store;
 
 /// Number of random keys that `RANDOMKEY` tries before it lists all.
-const TRIES: usize = 100;
+const MAX_TRIES: usize = 100;
 
 type KeylessHandler = fn(&mut Store, &mut Store, Database, Args<'_>, &mut dyn Output) -> Result;
 
@@ -31,6 +31,7 @@ pub(super) fn run(
         "flushall" => return clear_unheld(draft, source, None, args),
         _ => return false,
     };
+
     // Each other key is then visible by the clocks of both stores, or by neither.
     for name in source.keys.depending_on_time(draft.now()) {
         load(draft, source, &name);
@@ -72,10 +73,13 @@ fn scan(
     args: Args<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    let (draft, source) = (&*draft, &*source);
+    let draft = &*draft;
+    let source = &*source;
     let store_of = |name: &[u8]| if holds(source, name) { draft } else { source };
     let (next, mut keys) = scan_keys_in(source, &store_of, database, args)?;
-    if args[0].iter().all(|digit| matches!(digit, b'0' | b'+')) {
+
+    let is_first_page = args[0].iter().all(|digit| matches!(digit, b'0' | b'+'));
+    if is_first_page {
         let everything = i64::MAX.to_string();
         let (_, held) = scan_keys(
             draft,
@@ -110,8 +114,10 @@ fn randomkey(
     out: &mut dyn Output,
 ) -> Result {
     let mut rng = draft.rng.fork();
-    let (draft, source) = (&*draft, &*source);
-    let [held, others] = [draft, source].map(|store| store.keys.cells_at(database.place()));
+    let draft = &*draft;
+    let source = &*source;
+    let [held, others] = [draft, source].map(|store| store.keys.cells_at(database.namespace()));
+
     let sample = |_| {
         let rank = rng.usize(..(held.len() + others.len()).max(1));
         let (store, cell) = match rank.checked_sub(held.len()) {
@@ -119,15 +125,18 @@ fn randomkey(
             Some(rank) => (source, others.nth(rank)?),
         };
         let (name, _) = store.keys.at(cell)?;
-        database
-            .key_of(name)
-            .filter(|_| store.has(name) && holds(source, name) == (rank < held.len()))
+        // A held key counts only in the draft.
+        let is_current = holds(source, name) == (rank < held.len());
+        if is_current && store.has(name) {
+            database.key_of(name)
+        } else {
+            None
+        }
     };
-    let key = (0..TRIES).find_map(sample);
-    reply(
-        out,
-        key.or_else(|| rng.choice(all_keys(draft, source, database, b"*"))),
-    )
+
+    let sampled = (0..MAX_TRIES).find_map(sample);
+    let key = sampled.or_else(|| rng.choice(all_keys(draft, source, database, b"*")));
+    reply(out, key)
 }
 
 /// Removes the keys of a flush that the draft does not hold, with a copy of only one at a time. Returns
@@ -139,7 +148,7 @@ fn clear_unheld(
     mode: Args<'_>,
 ) -> bool {
     if check_flush(mode).is_ok() {
-        for name in flushed_keys(source, database.map(Database::place)) {
+        for name in flushed_keys(source, database.map(Database::namespace)) {
             if !holds(source, &name) {
                 load(draft, source, &name);
                 draft.clear(&name);

@@ -1,9 +1,9 @@
-//! The draft of an elected home: a second [`Store`] in which the leader runs its tasks.
+//! The speculative store of an elected home, or *draft*: a second [`Store`] in which the leader runs its tasks.
 //!
 //! A decision must not reach a real store before a majority has it, because a store cannot undo a change.
-//! The leader therefore decides in a draft, which writes as the chain. The draft copies a key from the
+//! The leader therefore decides in a draft, which writes as the Raft group. The draft copies a key from the
 //! leader's real store, its *source*, at first use, and then receives the source's changes of that key. Its
-//! frames are *open* until the source has applied them.
+//! frames are *open* (uncommitted or unapplied) until the source has applied them.
 //!
 //! The host creates a draft with [`new`], and passes the same source to every function. It runs each batch of
 //! tasks between [`enter`] and [`leave`], proposes the [frames](Store::take_frames), and calls [`trim`] at
@@ -47,17 +47,14 @@ pub fn run(
         return execute::run(draft, database, command, args, out);
     }
     if command.is_script() {
-        return run_script(
-            &mut DraftCaller {
-                draft,
-                source,
-                database,
-            },
-            command,
-            args,
-            out,
-        );
+        let mut caller = DraftCaller {
+            draft,
+            source,
+            database,
+        };
+        return run_script(&mut caller, command, args, out);
     }
+
     let names: SmallVec<[_; 2]> = command
         .keys_in(args)
         .map(|at| database.name_of(args[at]))
@@ -74,12 +71,17 @@ pub fn run(
     {
         return execute::run(source, database, command, args, out);
     }
-    names.iter().for_each(|name| load(draft, source, name));
+
+    for name in &names {
+        load(draft, source, name);
+    }
     load_undeclared(draft, source, database, command, args);
     execute::run(draft, database, command, args, out);
     if !command.writes && command.counts_as_use(&source.keys) {
         // A write counts as a use once the source applies it.
-        names.iter().for_each(|name| source.keys.note_read(name));
+        for name in &names {
+            source.keys.note_read(name);
+        }
     }
 }
 
@@ -88,6 +90,7 @@ fn source_can_reply(draft: &Store, source: &Store, command: &CommandSpec, name: 
     if command.writes || command.blocking.is_some() || command.reads_by_pattern() {
         return false;
     }
+    // Only the source records the uses of keys.
     if matches!(command.name, "object|idletime" | "object|freq")
         && draft.has(name)
         && source.has(name)
@@ -100,17 +103,20 @@ fn source_can_reply(draft: &Store, source: &Store, command: &CommandSpec, name: 
 
 /// Returns true if no reply about some content depends on the clock.
 fn is_timeless(content: Content<'_>) -> bool {
-    content.expiry() == NEVER
-        && !content.part().is_some_and(Fields::has_expiries)
-        && match content.kind() {
-            Some(Kind::Stream) => content
-                .part()
-                .is_some_and(|stream: &Stream| stream.count_consumers() == 0),
-            Some(
-                Kind::String | Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List | Kind::Hll,
-            ) => true,
-            _ => false,
+    if content.expiry() != NEVER || content.part().is_some_and(Fields::has_expiries) {
+        return false;
+    }
+
+    match content.kind() {
+        // Consumers have idle times.
+        Some(Kind::Stream) => content
+            .part()
+            .is_some_and(|stream: &Stream| stream.count_consumers() == 0),
+        Some(Kind::String | Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List | Kind::Hll) => {
+            true
         }
+        _ => false,
+    }
 }
 
 /// Loads the keys that a command uses without declaring them.
@@ -136,15 +142,14 @@ fn load_undeclared(
             }
         }
     }
+
+    // `MOVE` and `COPY` can write to another database.
     let (key, number) = match (command.name, args) {
         ("move", [key, number]) => (key, Some(number)),
-        ("copy", [_, key, options @ ..]) => (
-            key,
-            options
-                .windows(2)
-                .rfind(|pair| is(pair[0], "db"))
-                .map(|pair| &pair[1]),
-        ),
+        ("copy", [_, key, options @ ..]) => {
+            let option = options.windows(2).rfind(|pair| is(pair[0], "db"));
+            (key, option.map(|pair| &pair[1]))
+        }
         _ => return,
     };
     if let Some(Ok(name)) = number.map(|number| databases::name_in(draft, number, key)) {
@@ -160,7 +165,7 @@ fn run_script(
 ) {
     match Script::begin(caller.draft, command, args) {
         Ok(mut script) => while !script.run(caller, out) {},
-        Err(error) => out.error(&error),
+        Err(error) => out.error(error.as_str()),
     }
 }
 

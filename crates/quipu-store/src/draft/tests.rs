@@ -25,7 +25,7 @@ fn texts(reply: Reply) -> Vec<String> {
 
 fn integer(reply: &Reply) -> i64 {
     let Reply::Integer(number) = reply else {
-        panic!("{reply:?} is no integer")
+        panic!("{reply:?} is not an integer")
     };
     *number
 }
@@ -63,16 +63,19 @@ fn a_large_copy_and_its_source_do_not_see_each_others_changes() {
                 &fill.replace('#', &number.to_string()),
             );
         }
+
         cluster.task(decision);
         assert_eq!(cluster.plain(0, count), Reply::Integer(5000), "{decision}");
         cluster.plain(0, plain);
         assert_eq!(cluster.task(count), Reply::Integer(4301), "{decision}");
+
         draft::release(&mut cluster.draft, &mut cluster.sites[0]);
         assert_eq!(
             (cluster.copies(), cluster.task(count)),
             (0, Reply::Integer(4301)),
             "{decision}"
         );
+
         cluster.commit_all();
         assert_eq!(cluster.plain(0, count), Reply::Integer(4301), "{decision}");
     }
@@ -135,13 +138,15 @@ fn a_new_leader_inherits_the_open_frames() {
 }
 
 #[test]
-fn frames_that_do_not_continue_the_chain_are_not_inherited() {
+fn frames_that_do_not_continue_the_raft_log_are_not_inherited() {
     let mut cluster = Cluster::new();
     cluster.task("INCR n");
     cluster.plain(0, "SET unseen 1");
     cluster.task("INCR n");
-    let (chain, open) = (cluster.chain(), cluster.open());
-    let mut is_inherited = |frames| draft::new(&mut cluster.sites[1], chain, frames, 1).is_ok();
+
+    let group = cluster.chain();
+    let open = cluster.open();
+    let mut is_inherited = |frames| draft::new(&mut cluster.sites[1], group, frames, 1).is_ok();
     assert_eq!(
         [&open[..1], &open[1..], &open].map(&mut is_inherited),
         [true, false, false]
@@ -166,6 +171,7 @@ fn reads_and_commands_for_all_keys_copy_nothing() {
     let mut cluster = cluster_with("SADD s a; SET k v; RPUSH l a");
     cluster.draft.set_lag(5);
     cluster.tick(100);
+
     for line in [
         "SCARD s",
         "MGET k k",
@@ -179,6 +185,7 @@ fn reads_and_commands_for_all_keys_copy_nothing() {
         cluster.task(line);
         assert_eq!(cluster.copies(), 0, "{line}");
     }
+
     assert_eq!(cluster.task("DBSIZE"), Reply::Integer(0));
     assert_eq!(
         cluster
@@ -191,15 +198,17 @@ fn reads_and_commands_for_all_keys_copy_nothing() {
 }
 
 #[test]
-fn only_changes_of_held_keys_are_news() {
+fn only_changes_of_held_keys_wake_the_draft() {
     let mut cluster = Cluster::new();
     cluster.task("BLPOP jobs 0");
     cluster.draft.watches.await_key(b"jobs");
     cluster.rest();
+
     cluster.plain(0, "SET k v; INCR n");
     cluster.plain(1, "SET k v; INCR n");
     cluster.sync();
     assert!(!draft::has_news(&cluster.draft, &cluster.sites[0]));
+
     cluster.plain(1, "RPUSH jobs a");
     cluster.sync();
     assert!(draft::has_news(&cluster.draft, &cluster.sites[0]));
@@ -228,7 +237,7 @@ fn blocked_clients_find_the_keys_of_a_swapped_database() {
 #[test]
 fn a_task_and_its_result_are_one_frame_whatever_the_size() {
     let mut cluster = Cluster::new();
-    let asker = cluster.sites[1].id();
+    let requester = cluster.sites[1].id();
     cluster.decide(|draft, source| {
         run(
             draft,
@@ -237,8 +246,9 @@ fn a_task_and_its_result_are_one_frame_whatever_the_size() {
             &format!("SET a {}", "x".repeat(17_000_000)),
         );
         run(draft, source, 0, "SET b 1");
-        draft.answer(asker, 1, 0, b"done");
+        draft.answer(requester, 1, 0, b"done");
     });
+
     let [frame] = &cluster.open()[..] else {
         panic!("there is one frame")
     };
@@ -249,13 +259,13 @@ fn a_task_and_its_result_are_one_frame_whatever_the_size() {
 #[test]
 fn a_draft_knows_the_results_of_other_homes_and_of_open_frames() {
     let mut cluster = Cluster::new();
-    let asker = cluster.sites[1].id();
-    cluster.decide(|draft, _| draft.answer(asker, 1, 0, b"done"));
+    let requester = cluster.sites[1].id();
+    cluster.decide(|draft, _| draft.answer(requester, 1, 0, b"done"));
     cluster.elect(2, 1, 0);
-    cluster.sites[0].answer(asker, 2, 0, b"done");
+    cluster.sites[0].answer(requester, 2, 0, b"done");
     cluster.sync();
-    let known =
-        cluster.decide(|draft, _| [1, 2, 3].map(|number| draft.answers.is_answered(asker, number)));
+    let known = cluster
+        .decide(|draft, _| [1, 2, 3].map(|number| draft.answers.is_answered(requester, number)));
     assert_eq!(known, [true, true, false]);
 }
 
@@ -292,7 +302,9 @@ fn a_scan_returns_each_key_although_commits_come_between_its_pages() {
     let mut cluster = cluster_with("MSET gone 1 a 1 b 1 c 1 d 1 e 1; DEL gone");
     cluster.task("MSETNX new 1");
     cluster.task("GETDEL e");
-    let (mut cursor, mut found) = ("0".to_owned(), BTreeSet::new());
+
+    let mut cursor = "0".to_owned();
+    let mut found = BTreeSet::new();
     for _ in 0..10 {
         let mut page = texts(cluster.task(&format!("SCAN {cursor} COUNT 2")));
         cursor = page.remove(0);
@@ -341,6 +353,7 @@ fn scripts_belong_to_the_site_and_functions_wait_for_the_commit() {
         [cluster.task(&call), cluster.plain(0, &call)],
         [Reply::Integer(7), Reply::Integer(7)]
     );
+
     let library = b"#!lua name=lib\nredis.register_function('f', function() return 7 end)";
     cluster.decide(|draft, _| {
         crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default());
@@ -437,6 +450,7 @@ fn counters_lists_and_streams_continue_across_leaders() {
         cluster.commit(usize::try_from(round).unwrap());
         cluster.elect((cluster.leader + 1) % 3, usize::MAX, 0);
     }
+
     cluster.commit_all();
     let counts = ["GET n", "PFCOUNT p", "XLEN x"].map(|line| cluster.plain(1, line));
     assert_eq!(counts, [bulk("6"), Reply::Integer(6), Reply::Integer(6)]);
@@ -444,7 +458,7 @@ fn counters_lists_and_streams_continue_across_leaders() {
 }
 
 #[test]
-fn the_chain_drops_its_leftovers_although_another_site_led_when_they_arose() {
+fn the_raft_group_drops_its_leftovers_although_another_site_led_when_they_arose() {
     let mut cluster = Cluster::new();
     cluster.task("PFADD visitors a");
     cluster.task("EVAL redis.call('SADD','s','a')_redis.call('EXPIRE','s',9999) 0");
@@ -471,6 +485,7 @@ fn a_rate_limiter_leaves_nothing_behind() {
         cluster.tick(100);
         cluster.commit(user % 3);
     }
+
     for _ in 0..3 {
         cluster.tick(3000);
         cluster.purge();
@@ -496,6 +511,7 @@ fn events_reach_the_leader_and_the_client_once_and_only_with_the_commit() {
         site.declare_event_filter();
     }
     cluster.sync();
+
     let counts = |cluster: &mut Cluster| {
         cluster
             .sites
@@ -524,6 +540,7 @@ fn fencing_tokens_grow_across_leaders_and_are_the_same_at_every_site() {
         cluster.commit(round % 2 * 10);
         cluster.elect((round + 1) % 3, usize::MAX, 5000);
     }
+
     cluster.commit_all();
     assert!(
         tokens
@@ -540,7 +557,7 @@ fn fencing_tokens_grow_across_leaders_and_are_the_same_at_every_site() {
 }
 
 #[test]
-fn the_clock_starts_at_the_last_time_of_the_chain() {
+fn the_clock_starts_at_the_last_time_of_the_raft_group() {
     for (commits, reloads) in [(0, false), (1, false), (1, true)] {
         let mut cluster = Cluster::new();
         cluster.tick(1199);
@@ -581,6 +598,7 @@ fn is_settled_after(cluster: &mut Cluster, millis: u64) -> bool {
             .unwrap(),
         cluster.sites[1].last_number(),
     );
+
     cluster.tick(millis);
     (0..3).for_each(|site| _ = cluster.plain(site, "SET k v"));
     cluster.sync();
@@ -589,13 +607,14 @@ fn is_settled_after(cluster: &mut Cluster, millis: u64) -> bool {
 }
 
 #[test]
-fn changes_settle_once_the_chain_has_seen_them_or_has_ended_by_consent() {
+fn changes_settle_once_the_raft_group_has_seen_them_or_has_ended_by_consent() {
     const DAY: u64 = 24 * 60 * 60 * 1000;
     let mut cluster = Cluster::new();
     assert!(
         !is_settled_after(&mut cluster, 31 * DAY),
-        "the chain is active, however old its last entry is"
+        "the Raft group is active, however old its last entry is"
     );
+
     for (line, site, is_soon) in [
         ("QUIPU.HOME * paris", None, true),
         ("QUIPU.HOME * tokyo FORCE", Some(1), false),
@@ -616,7 +635,7 @@ fn changes_settle_once_the_chain_has_seen_them_or_has_ended_by_consent() {
 }
 
 #[test]
-fn ids_are_forgotten_once_the_chain_has_seen_them() {
+fn ids_are_forgotten_once_the_raft_group_has_seen_them() {
     let mut cluster = cluster_with("QUIPU.INCRBY n 1 ID a");
     cluster.sites[0].remember_ids(1000);
     let has_ids = |cluster: &mut Cluster| {
@@ -676,7 +695,7 @@ fn reads_in_a_draft_keep_a_key_from_eviction() {
 }
 
 #[test]
-fn a_draft_begins_anew_after_a_merge_and_after_frames_of_another_leader() {
+fn a_draft_is_rebuilt_after_a_merge_and_after_frames_of_another_leader() {
     let mut cluster = Cluster::new();
     cluster.task("INCR n");
     let mut other = restored(&cluster.sites[1], "tokyo", 2);
@@ -684,8 +703,9 @@ fn a_draft_begins_anew_after_a_merge_and_after_frames_of_another_leader() {
     frames_of(&mut other);
     cluster.sites[0].merge(other.snapshot()).unwrap();
     assert_eq!(cluster.task("GET n"), bulk("11"));
-    let chain = cluster.chain();
-    let mut rival = draft::new(&mut cluster.sites[2], chain, &[], 1).unwrap();
+
+    let group = cluster.chain();
+    let mut rival = draft::new(&mut cluster.sites[2], group, &[], 1).unwrap();
     run(&mut rival, &mut cluster.sites[2], 0, "MSET a 1 b 1");
     crate::testing::apply(&mut cluster.sites[0], &frames_of(&mut rival));
     assert_eq!(

@@ -20,9 +20,7 @@ fn database_number(text: &[u8]) -> Result<usize> {
 
 /// Returns the stored name that the key with another stored name has in the database with a number.
 pub(crate) fn name_in(store: &Store, number: &[u8], name: &[u8]) -> Result<Vec<u8>> {
-    let database = store
-        .database(database_number(number)?)
-        .map_err(ErrorReply::new)?;
+    let database = store.database(database_number(number)?)?;
     Ok(database.name_of(key_at(name)).into_owned())
 }
 
@@ -62,9 +60,10 @@ fn flush(
     out: &mut dyn Output,
 ) -> Result {
     check_flush(mode)?;
+
     let is_all = database.is_none_or(|database| store.len() == store.len_of(database));
     if !(is_all && store.flush()) {
-        for key in flushed_keys(store, database.map(Database::place)) {
+        for key in flushed_keys(store, database.map(Database::namespace)) {
             store.clear(&key);
         }
     }
@@ -85,11 +84,12 @@ pub(crate) fn check_flush(mode: Args<'_>) -> Result {
     }
 }
 
-/// Returns the stored names that a flush of one place, or of all, must remove one after the other.
-pub(crate) fn flushed_keys(store: &Store, place: Option<u8>) -> Vec<Vec<u8>> {
-    let cells = place.map_or(store.keys.table().cells(), |place| {
-        store.keys.cells_at(place)
+/// Returns the stored names that a flush of one namespace, or of all, must remove one after the other.
+pub(crate) fn flushed_keys(store: &Store, namespace: Option<u8>) -> Vec<Vec<u8>> {
+    let cells = namespace.map_or(store.keys.table().cells(), |namespace| {
+        store.keys.cells_at(namespace)
     });
+
     let keys = cells
         .from(0)
         .filter_map(|cell| store.keys.at(cell))
@@ -122,9 +122,11 @@ pub(crate) fn move_key(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 pub(crate) fn swapdb(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     integer(args[0]).map_err(|_| "ERR invalid first DB index")?;
     integer(args[1]).map_err(|_| "ERR invalid second DB index")?;
-    let (one, other) = (database_number(args[0])?, database_number(args[1])?);
+    let one = database_number(args[0])?;
+    let other = database_number(args[1])?;
+
     if one != other {
-        store.swap(one, other).map_err(ErrorReply::new)?;
+        store.swap(one, other)?;
     }
     reply(out, OK)
 }

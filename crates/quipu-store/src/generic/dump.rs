@@ -1,6 +1,6 @@
 //! `DUMP` and `RESTORE`: the content of a key as bytes, in the formats of Redis.
 //!
-//! `RESTORE` reads dumps of Redis 6.2 or later and of Valkey. `DUMP` writes the simplest forms of Redis 7.0,
+//! `RESTORE` reads dumps of Redis 6.2 or later and of Valkey. `DUMP` writes the simplest encodings of Redis 7.0,
 //! and a hash with expiries of fields as Redis 7.4 does.
 
 use quipu_rdb::{REDIS_7_0, REDIS_7_4, Value, mark, open_dump, seal_dump};
@@ -12,7 +12,7 @@ use crate::types::string::writes::write_string;
 use crate::types::{self, AnyPart};
 
 const BUSY: ErrorReply = ErrorReply::new("BUSYKEY Target key name already exists.");
-const DAMAGED: ErrorReply = ErrorReply::new("ERR DUMP payload version or checksum are wrong");
+const CORRUPT: ErrorReply = ErrorReply::new("ERR DUMP payload version or checksum are wrong");
 const MALFORMED: ErrorReply = ErrorReply::new("ERR Bad data format");
 
 /// `DUMP key`.
@@ -20,6 +20,7 @@ pub(crate) fn dump(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let Some(content) = store.get(args[0]) else {
         return reply(out, Null);
     };
+
     let mut bytes = Vec::new();
     content.put_rdb(&mut bytes, None, &store.history);
     let version = if bytes[0] == mark::HASH_WITH_EXPIRIES {
@@ -46,6 +47,7 @@ macro_rules! transfers {
             Ok(())
         }
 
+        /// Writes a value under a key without content.
         fn write_value(store: &mut Store, key: &[u8], value: &Value) {
             $($(#[$only])* if types::$content::write_dump(store, key, value).is_some() {
                 return;
@@ -67,7 +69,7 @@ fn is_empty(value: &Value) -> bool {
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ
 /// frequency]`. `FREQ` counts under an LFU policy and `IDLETIME` otherwise.
 pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, span, payload, options @ ..] = args else {
+    let [key, ttl, payload, options @ ..] = args else {
         return Err(ErrorReply::SYNTAX);
     };
     let RestoreOptions {
@@ -75,14 +77,14 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         is_absolute,
         idle,
         frequency,
-    } = options_in(options)?;
+    } = parse_options(options)?;
     let existed = store.has(key);
     if existed && !replaces {
         return Err(BUSY);
     }
 
-    let span: u64 = unsigned(span, "ERR Invalid TTL value, must be >= 0")?;
-    let (content, version) = open_dump(payload).ok_or(DAMAGED)?;
+    let ttl: u64 = unsigned(ttl, "ERR Invalid TTL value, must be >= 0")?;
+    let (content, version) = open_dump(payload).ok_or(CORRUPT)?;
     // The source of a replay removes expired fields itself.
     let now = if store.replay.is_running() {
         0
@@ -96,14 +98,14 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
     store.empty(key);
     let expiry = if is_absolute {
-        span
+        ttl
     } else {
-        store.now().saturating_add(span)
+        store.now().saturating_add(ttl)
     };
     let expiry = store.replay.held(expiry.min(i64::MAX.cast_unsigned()));
-    if span == 0 || expiry > store.now() {
+    if ttl == 0 || expiry > store.now() {
         write_value(store, key, &value);
-        if span > 0 {
+        if ttl > 0 {
             store.set_expiry(key, expiry);
         }
         store.keys.restore_uses(key, idle, frequency);
@@ -130,7 +132,7 @@ struct RestoreOptions {
     frequency: Option<u8>,
 }
 
-fn options_in(args: Args<'_>) -> Result<RestoreOptions> {
+fn parse_options(args: Args<'_>) -> Result<RestoreOptions> {
     let mut parsed = RestoreOptions::default();
     let mut options = OptionParser(args);
     while options.has_more() {
@@ -283,7 +285,7 @@ mod tests {
             busy,
             Reply::Error("BUSYKEY Target key name already exists.".into())
         );
-        let there = |span| (ok(), bulk("new"), Reply::Integer(span));
+        let there = |ttl| (ok(), bulk("new"), Reply::Integer(ttl));
         assert_eq!(
             restore(&[b"500", b"REPLACE", b"IDLETIME", b"5"]),
             there(500)
@@ -323,10 +325,10 @@ mod tests {
     }
 
     #[test]
-    fn damaged_and_hostile_payloads_are_refused() {
+    fn corrupt_and_hostile_payloads_are_rejected() {
         let mut store = store("paris", 1);
         let mut rng = Rng::with_seed(1);
-        let damaged = Reply::Error("ERR DUMP payload version or checksum are wrong".into());
+        let corrupt = Reply::Error("ERR DUMP payload version or checksum are wrong".into());
         for (write, read) in KEYS {
             say(&mut store, write);
             let payload = payload(&mut store, read.split(' ').nth(1).unwrap());
@@ -335,13 +337,14 @@ mod tests {
                 wrong[at] ^= 1 << rng.u8(0..8);
                 assert_eq!(
                     call(&mut store, &[b"RESTORE", b"none", b"0", &wrong]),
-                    damaged
+                    corrupt
                 );
                 assert_eq!(
                     call(&mut store, &[b"RESTORE", b"none", b"0", &payload[..at]]),
-                    damaged
+                    corrupt
                 );
             }
+
             // With a valid checksum, each part can be wrong.
             for _ in 0..2000 {
                 let mut content = payload[..payload.len() - 10].to_vec();
@@ -364,6 +367,7 @@ mod tests {
                 assert!(matches!(kept, Reply::Bulk(_) | Reply::Null), "{kept:?}");
             }
         }
+
         // A number of elements that the payload does not have.
         let huge = seal_dump(
             vec![mark::HASH, 0x80, 0xff, 0xff, 0xff, 0xff, 1, b'a'],

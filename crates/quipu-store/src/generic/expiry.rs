@@ -10,10 +10,10 @@ use crate::store::{Store, Ttl};
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "one for each option")]
 struct Conditions {
-    none: bool,
-    some: bool,
-    later: bool,
-    earlier: bool,
+    if_persistent: bool,
+    if_expiring: bool,
+    if_later: bool,
+    if_earlier: bool,
 }
 
 impl Conditions {
@@ -21,10 +21,10 @@ impl Conditions {
         let mut conditions = Self::default();
         for option in options {
             let condition = match () {
-                () if is(option, "nx") => &mut conditions.none,
-                () if is(option, "xx") => &mut conditions.some,
-                () if is(option, "gt") => &mut conditions.later,
-                () if is(option, "lt") => &mut conditions.earlier,
+                () if is(option, "nx") => &mut conditions.if_persistent,
+                () if is(option, "xx") => &mut conditions.if_expiring,
+                () if is(option, "gt") => &mut conditions.if_later,
+                () if is(option, "lt") => &mut conditions.if_earlier,
                 () => {
                     return Err(format!(
                         "ERR Unsupported option {}",
@@ -35,12 +35,15 @@ impl Conditions {
             };
             *condition = true;
         }
-        if conditions.none && (conditions.some || conditions.later || conditions.earlier) {
+
+        if conditions.if_persistent
+            && (conditions.if_expiring || conditions.if_later || conditions.if_earlier)
+        {
             return Err(
                 "ERR NX and XX, GT or LT options at the same time are not compatible".into(),
             );
         }
-        if conditions.later && conditions.earlier {
+        if conditions.if_later && conditions.if_earlier {
             return Err("ERR GT and LT options at the same time are not compatible".into());
         }
         Ok(conditions)
@@ -49,10 +52,10 @@ impl Conditions {
     /// A key without an expiry counts as one whose expiry never comes.
     const fn allow(&self, current: u64, new: u64) -> bool {
         let has_one = current != NEVER;
-        !(self.none && has_one
-            || self.some && !has_one
-            || self.later && new <= current
-            || self.earlier && new >= current)
+        !(self.if_persistent && has_one
+            || self.if_expiring && !has_one
+            || self.if_later && new <= current
+            || self.if_earlier && new >= current)
     }
 }
 
@@ -90,7 +93,7 @@ pub(crate) fn persist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 /// Replies with the expiry, -1 if there is none, or -2 if there is no key. A TTL is rounded to its unit.
 pub(crate) fn ttl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Output) -> Result {
-    let answer: i64 = match store.ttl(args[0]) {
+    let ttl: i64 = match store.ttl(args[0]) {
         Ttl::Missing => -2,
         Ttl::Never => -1,
         Ttl::Until(expiry) => {
@@ -100,5 +103,5 @@ pub(crate) fn ttl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Outpu
             millis.saturating_add(half) / unit.millis
         }
     };
-    reply(out, answer)
+    reply(out, ttl)
 }

@@ -6,7 +6,7 @@ use crate::database::{Database, key_at};
 use crate::format::{HOMES, MODES, REMOVALS};
 use crate::mode::{Mode, prefix_of};
 use crate::protocol::{Args, ErrorReply, OK, OLDER_SITES, Output, Result, is, reply};
-use crate::store::chain::begin_chain;
+use crate::store::raft_group::bootstrap_raft_group;
 use crate::store::{SiteNames, Store};
 use crate::types::chain::ELECTED;
 
@@ -47,21 +47,23 @@ pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 /// Moves or removes a home as `QUIPU.HOME prefix site` does. Fails with the error reply.
-pub fn move_home(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result<(), String> {
-    change_home(store, prefix, site, false).map_err(|error| error.to_string())
+pub fn move_home(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
+    change_home(store, prefix, site, false)
 }
 
 /// Returns the prefix that an argument names.
 fn named_prefix(argument: &[u8]) -> &[u8] {
-    Some(key_at(argument))
-        .filter(|prefix| *prefix != b"*")
-        .unwrap_or_default()
+    match key_at(argument) {
+        b"*" => b"",
+        prefix => prefix,
+    }
 }
 
 fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> Result {
     let prefix = named_prefix(prefix);
     store.require(HOMES, "homes")?;
-    // A site can have this name.
+
+    // A member with the name of a keyword takes precedence.
     if is(site, "remove") && member(store, site).is_err() {
         return remove(store, prefix, forced);
     }
@@ -72,6 +74,7 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
             elect(store, prefix)
         };
     }
+
     let site = if is(site, "none") {
         NodeName::new("")
     } else {
@@ -81,7 +84,7 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
     if !forced {
         check_new_home(store, site)?;
     } else if is_elected(store, prefix) {
-        // The chain has lost its majority, for all of its prefixes.
+        // The Raft group has lost its majority, for all of its prefixes.
         let others = store
             .homes
             .all()
@@ -102,7 +105,7 @@ fn elect(store: &mut Store, prefix: &[u8]) -> Result {
         .get(prefix)
         .is_none_or(|home| home.site != ELECTED)
     {
-        begin_chain(store)?;
+        bootstrap_raft_group(store)?;
         name_home(store, prefix, ELECTED, false);
     }
     Ok(())
@@ -112,12 +115,12 @@ fn elect(store: &mut Store, prefix: &[u8]) -> Result {
 fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
     let name = member(store, site)?;
     let site = name.as_str();
-    let chain = store
-        .homes
-        .chain()
-        .filter(|_| is_elected(store, prefix))
-        .ok_or(ErrorReply::new(NOT_ELECTED))?;
-    if !chain.voters.iter().any(|voter| voter.name.as_str() == site) {
+    let group = match store.homes.chain() {
+        Some(group) if is_elected(store, prefix) => group,
+        _ => return Err(ErrorReply::new(NOT_ELECTED)),
+    };
+
+    if !group.voters.iter().any(|voter| voter.name.as_str() == site) {
         return Err(format!(
             "ERR {site} is not a voter, so it cannot lead: `quipu home` lists the voters"
         )
@@ -127,7 +130,8 @@ fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
         return Err(format!("ERR {site} is not linked to the leader").into());
     }
     store.peers.check_clock(site)?;
-    store.homes.note_successor(name);
+
+    store.homes.set_successor(name);
     Ok(())
 }
 
@@ -140,7 +144,7 @@ fn is_elected(store: &Store, prefix: &[u8]) -> bool {
 
 fn name_home(store: &mut Store, prefix: &[u8], site: &str, forced: bool) {
     store.set_home(prefix, site, forced);
-    // Naming the home of a prefix also says which commands run there.
+    // Naming the home of a prefix also determines which commands run there.
     if !prefix.is_empty() && store.homes.chosen_mode(prefix).is_some() {
         store.set_mode(prefix, None);
     }
@@ -169,6 +173,7 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
     if !forced && let Some(home) = store.homes.above(prefix) {
         check_new_home(store, &home.site)?;
     }
+
     store.remove_home(prefix, forced);
     Ok(())
 }
@@ -180,21 +185,21 @@ pub(crate) fn consistency(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
             let modes = store
                 .homes
                 .modes()
-                .map(|(prefix, mode)| (shown(prefix), mode.name()));
+                .map(|(prefix, mode)| (display_prefix(prefix), mode.name()));
             return reply(out, modes.collect::<Vec<_>>());
         }
         [prefix, mode] if is(mode, "remove") => (prefix_of(prefix), None),
-        [prefix, mode] => (
-            prefix_of(prefix),
-            Some(
-                String::from_utf8_lossy(mode)
-                    .parse()
-                    .map_err(|_| ErrorReply::MISUSE)?,
-            ),
-        ),
+        [prefix, mode] => {
+            let mode = String::from_utf8_lossy(mode).parse();
+            (
+                prefix_of(prefix),
+                Some(mode.map_err(|_| ErrorReply::MISUSE)?),
+            )
+        }
         _ => return Err(ErrorReply::MISUSE),
     };
     store.require(MODES, "consistency modes")?;
+
     let has_home = store
         .homes
         .home_of(prefix)
@@ -231,14 +236,14 @@ fn list(store: &Store) -> Vec<(&[u8], Vec<u8>)> {
     homes
         .map(|(prefix, home)| {
             (
-                shown(prefix),
+                display_prefix(prefix),
                 long_names.spell_out(name(&home.site)).into_bytes(),
             )
         })
         .collect()
 }
 
-const fn shown(prefix: &[u8]) -> &[u8] {
+const fn display_prefix(prefix: &[u8]) -> &[u8] {
     if prefix.is_empty() { b"*" } else { prefix }
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn del(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
     for key in args {
         if store.has(key) {
             store.delete(key);
-            races::note_deleted(store, key);
+            races::record_deleted(store, key);
             removed += 1;
         }
     }
@@ -38,15 +38,8 @@ pub(crate) fn exists(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn type_of(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(
-        out,
-        Status(
-            store
-                .get(args[0])
-                .and_then(Content::kind)
-                .map_or("none", Kind::name),
-        ),
-    )
+    let kind = store.get(args[0]).and_then(Content::kind);
+    reply(out, Status(kind.map_or("none", Kind::name)))
 }
 
 pub(crate) fn randomkey(
@@ -56,20 +49,21 @@ pub(crate) fn randomkey(
     out: &mut dyn Output,
 ) -> Result {
     let table = store.keys.table();
-    let cells = store.keys.cells_at(database.place());
-    let shows = |cell: &u32| {
+    let cells = store.keys.cells_at(database.namespace());
+    let is_visible = |cell: &u32| {
         table
             .at(*cell)
             .is_some_and(|(name, _)| database.key_of(name).is_some() && store.has(name))
     };
+
     let mut rng = store.rng.clone();
-    let cell = (0..100).map_while(|_| cells.random(&mut rng)).find(shows);
+    let cell = (0..100)
+        .map_while(|_| cells.random(&mut rng))
+        .find(is_visible);
     // Nearly all keys are hidden or removed.
-    let cell = cell.or_else(|| rng.choice(cells.from(0).filter(shows).collect::<Vec<_>>()));
-    let result = reply(
-        out,
-        cell.and_then(|cell| database.key_of(table.at(cell)?.0)),
-    );
+    let cell = cell.or_else(|| rng.choice(cells.from(0).filter(is_visible).collect::<Vec<_>>()));
+    let key = cell.and_then(|cell| database.key_of(table.at(cell)?.0));
+    let result = reply(out, key);
     store.rng = rng;
     result
 }
@@ -90,7 +84,7 @@ pub fn matching_keys<'a>(store: &'a Store, database: Database, pattern: &[u8]) -
             .key_of(name)
             .filter(|key| fits(pattern, key) && store.has(name))
     };
-    let cells = store.keys.cells_at(database.place()).from(0);
+    let cells = store.keys.cells_at(database.namespace()).from(0);
     cells
         .filter_map(|cell| matching(store.keys.table().at(cell)?.0))
         .collect()
@@ -111,7 +105,7 @@ pub fn scan_keys<'a>(
     store: &'a Store,
     database: Database,
     args: &[&[u8]],
-) -> std::result::Result<(usize, Vec<&'a [u8]>), String> {
+) -> Result<(usize, Vec<&'a [u8]>)> {
     scan_keys_in(store, &|_| store, database, args)
 }
 
@@ -121,40 +115,33 @@ pub(crate) fn scan_keys_in<'a>(
     store_of: &dyn Fn(&[u8]) -> &'a Store,
     database: Database,
     args: &[&[u8]],
-) -> std::result::Result<(usize, Vec<&'a [u8]>), String> {
-    let mut scan =
-        Scan::parse(args[0], &args[1..], Scanned::Keys).map_err(|error| error.to_string())?;
+) -> Result<(usize, Vec<&'a [u8]>)> {
+    let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys)?;
     let is_visible =
         |name: &[u8], _: &_| database.key_of(name).is_some() && store_of(name).has(name);
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
     let (next, mut found) = scan.page(
         store.keys.table(),
-        store.keys.cells_at(database.place()),
+        store.keys.cells_at(database.namespace()),
         is_visible,
     );
+
     if let Some(wanted) = scan.kind {
         let kind_of = |name| store_of(name).get(name).and_then(Content::kind);
         found.retain(|(name, _)| kind_of(name).is_some_and(|kind| is(wanted, kind.name())));
     }
     let keys = found
         .into_iter()
-        .filter_map(|(name, _)| database.key_of(name));
-    Ok((
-        next,
-        keys.filter(|key| pattern.is_none_or(|pattern| fits(pattern, key)))
-            .collect(),
-    ))
+        .filter_map(|(name, _)| database.key_of(name))
+        .filter(|key| pattern.is_none_or(|pattern| fits(pattern, key)));
+    Ok((next, keys.collect()))
 }
 
 /// `OBJECT ENCODING key`.
 pub(crate) fn object_encoding(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(
-        out,
-        store
-            .get(args[0])
-            .map(|content| content.encoding(&store.history)),
-    )
+    let content = store.get(args[0]);
+    reply(out, content.map(|content| content.encoding(&store.history)))
 }
 
 pub(crate) fn object_refcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -163,25 +150,23 @@ pub(crate) fn object_refcount(store: &mut Store, args: Args<'_>, out: &mut dyn O
 
 /// `OBJECT IDLETIME key`. Without an eviction policy, the idle time is 0.
 pub(crate) fn object_idletime(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let is_timed = !store.keys.counts_uses();
-    let seconds = |_| {
-        is_timed
-            .then(|| store.keys.idle(args[0]) / 1000)
-            .ok_or(ErrorReply::NO_TIMES)
-    };
-    reply(out, store.get(args[0]).map(seconds).transpose()?)
+    if !store.has(args[0]) {
+        return reply(out, Null);
+    }
+    if store.keys.counts_uses() {
+        return Err(ErrorReply::NO_TIMES);
+    }
+    reply(out, store.keys.idle(args[0]) / 1000)
 }
 
 pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let frequency = || i64::from(store.keys.frequency(args[0]));
-    let value = store.get(args[0]).map(|_| {
-        store
-            .keys
-            .counts_uses()
-            .then(frequency)
-            .ok_or(ErrorReply::NO_COUNTS)
-    });
-    reply(out, value.transpose()?)
+    if !store.has(args[0]) {
+        return reply(out, Null);
+    }
+    if !store.keys.counts_uses() {
+        return Err(ErrorReply::NO_COUNTS);
+    }
+    reply(out, i64::from(store.keys.frequency(args[0])))
 }
 
 /// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and
@@ -196,6 +181,7 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
         },
         _ => return Err(ErrorReply::SYNTAX),
     };
+
     let Some(content) = store.get(key) else {
         return reply(out, Null);
     };
@@ -287,11 +273,8 @@ pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         if options.flag("replace") {
             replaces = true;
         } else {
-            to = name_in(
-                store,
-                options.value("db").ok_or(ErrorReply::SYNTAX)?,
-                args[1],
-            )?;
+            let number = options.value("db").ok_or(ErrorReply::SYNTAX)?;
+            to = name_in(store, number, args[1])?;
         }
     }
     if args[0] == to {
@@ -310,6 +293,7 @@ pub(crate) fn explain(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let Some(content) = store.get(args[0]) else {
         return reply(out, Null);
     };
+
     let (kinds, values) = match content {
         Content::Object(object) => (
             object.kinds().collect::<Vec<_>>(),
@@ -324,6 +308,7 @@ pub(crate) fn explain(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
                 .collect(),
         ),
     };
+
     let types: Vec<_> = kinds.into_iter().map(Kind::name).collect();
     write_map(out, &[("types", &types), ("values", &values)]);
     Ok(())

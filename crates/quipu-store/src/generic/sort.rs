@@ -16,7 +16,7 @@ use crate::types::string::value::LONGEST;
 use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 
 /// Maximum bytes that `SORT` copies from other keys. Patterns can repeat a key, so the data is no bound.
-const MAX_COPIED: usize = LONGEST;
+const MAX_COPIED_BYTES: usize = LONGEST;
 
 const TOO_LARGE: ErrorReply = ErrorReply::new(
     "ERR Insufficient memory, the values that SORT looks up exceed proto-max-bulk-len",
@@ -67,7 +67,9 @@ impl<'a> Sort<'a> {
         Ok(sort)
     }
 
+    /// Returns the selected elements in their order.
     fn run<'b>(&self, store: &'b Store, key: &[u8]) -> Result<Vec<&'b [u8]>> {
+        // A pattern without `*` disables sorting.
         let by = self.by.filter(|pattern| pattern.contains(&b'*'));
         let keeps_order = self.by.is_some() && by.is_none();
         let from = usize::try_from(self.limit.0).unwrap_or(0);
@@ -75,6 +77,7 @@ impl<'a> Sort<'a> {
         let Some(content) = store.get(key) else {
             return Ok(Vec::new());
         };
+
         if keeps_order && content.kind() != Some(Kind::Set) {
             let mut elements = elements(content, |len| {
                 let [from, until] = [from, from.saturating_add(count)].map(|index| index.min(len));
@@ -89,6 +92,7 @@ impl<'a> Sort<'a> {
             }
             return Ok(elements);
         }
+
         let elements = self.sorted(store, elements(content, |len| 0..len)?, by)?;
         Ok(elements.into_iter().skip(from).take(count).collect())
     }
@@ -108,12 +112,10 @@ impl<'a> Sort<'a> {
                 find(store, self.database, pattern, element)
             });
             let weight = if is_alphabetic {
-                copied += if let Some(Cow::Owned(copy)) = &value {
-                    copy.len()
-                } else {
-                    0
-                };
-                if copied > MAX_COPIED {
+                if let Some(Cow::Owned(copy)) = &value {
+                    copied += copy.len();
+                }
+                if copied > MAX_COPIED_BYTES {
                     return Err(TOO_LARGE);
                 }
                 Weight::Text(value)
@@ -122,6 +124,7 @@ impl<'a> Sort<'a> {
             };
             weighed.push((weight, element));
         }
+
         weighed.sort_by(|one, other| {
             let order = one.0.partial_cmp(&other.0).unwrap_or(Ordering::Equal);
             let order = if is_alphabetic {
@@ -261,15 +264,18 @@ pub(crate) fn lookups<'a>(
     let Ok(sort) = Sort::parse(database, &args[1..], true) else {
         return Default::default();
     };
+
     let patterns: Vec<_> = sort
         .by
         .into_iter()
         .chain(sort.gets)
         .filter(|text| text.contains(&b'*'))
         .collect();
-    let content = store
-        .get(&database.name_of(args[0]))
-        .filter(|_| !patterns.is_empty());
+    if patterns.is_empty() {
+        return Default::default();
+    }
+
+    let content = store.get(&database.name_of(args[0]));
     let elements = content
         .and_then(|content| elements(content, |len| 0..len).ok())
         .unwrap_or_default();
@@ -305,15 +311,17 @@ pub(crate) fn sort(
     let Some(target) = sort.target else {
         return sort.write(store, args[0], out);
     };
+
     let elements = sort.run(store, args[0])?;
     if !sort.gets.is_empty() {
         let mut sizes = sort
             .parts(store, &elements)
             .map(|part| ENTRY + part.map_or(0, |part| part.len()));
         sizes
-            .try_fold(MAX_COPIED, usize::checked_sub)
+            .try_fold(MAX_COPIED_BYTES, usize::checked_sub)
             .ok_or(TOO_LARGE)?;
     }
+
     let values: Vec<_> = sort
         .parts(store, &elements)
         .map(|part| part.unwrap_or_default().into_owned())

@@ -12,12 +12,13 @@ mod streams;
 mod tests;
 
 use std::borrow::Cow;
+use std::fmt;
 
 use crate::command::{CommandSpec, flag};
 use crate::database::{DATABASES, Database};
 use crate::execute::run;
 use crate::number::Number;
-use crate::protocol::{Replies, Reply, float, is};
+use crate::protocol::{ErrorReply, Replies, Reply, float, is};
 use crate::store::Store;
 use crate::types::SortedSet;
 use crate::types::stream::id::Id;
@@ -29,14 +30,46 @@ pub const PRODUCER_IDS: &str = "IDs with which a stream deduplicates XADD";
 const REORDERED: &str =
     "clients changed the key on both sides, so a command may have affected other elements";
 const GONE: &str = "a client of Quipu removed the key or set its TTL before Redis extended it";
-const UNNOTED: &str =
+const UNRECORDED: &str =
     "clients of Quipu changed too many keys, so Redis may overwrite their increments and TTLs";
 const OVERWRITTEN: &str =
     "a number with a TTL, as INCREX replicates it, has overwritten increments of Quipu's clients";
 const RENUMBERED: &str = "a stream entry has a new ID, because a client of Quipu had used its ID";
 
 /// Time by which the source's clock may be ahead when it expires a key, in milliseconds.
-const SKEW: u64 = 1000;
+const MAX_SKEW: u64 = 1000;
+
+/// The reason for which the result of a replayed command differs from the source's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReplayError {
+    /// The command has failed here, and has changed nothing.
+    Failed(ErrorReply),
+    /// The command was translated or has run, but with another result.
+    Diverged {
+        /// An explanation for the operator.
+        reason: &'static str,
+    },
+}
+
+impl fmt::Display for ReplayError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Failed(error) => error.fmt(f),
+            Self::Diverged { reason } => f.write_str(reason),
+        }
+    }
+}
+
+impl std::error::Error for ReplayError {}
+
+impl From<ReplayError> for ErrorReply {
+    fn from(error: ReplayError) -> Self {
+        match error {
+            ReplayError::Failed(reply) => reply,
+            ReplayError::Diverged { reason } => Self::new(reason),
+        }
+    }
+}
 
 /// The translation of one command. `None` means that it runs as it is.
 type Translator = for<'a> fn(&SourceCall<'_, 'a>) -> Option<Translation<'a>>;
@@ -131,11 +164,12 @@ impl<'a> SourceCall<'_, 'a> {
 
     /// Returns the source's expiry of the key, if a client has replaced it.
     fn replaced_expiry(&self) -> Option<u64> {
-        self.store
-            .replay
-            .note_on(self.stored)?
-            .expiry
-            .filter(|_| !is_held(&self.store.keys, self.stored))
+        let expiry = self.store.replay.client_changes(self.stored)?.expiry?;
+        if is_held(&self.store.keys, self.stored) {
+            None
+        } else {
+            Some(expiry)
+        }
     }
 
     /// Returns the sum of the clients' increments, if the source's new value is a number.
@@ -143,7 +177,7 @@ impl<'a> SourceCall<'_, 'a> {
         let sum = self
             .store
             .replay
-            .note_on(self.stored)?
+            .client_changes(self.stored)?
             .increments
             .get(&field.map(<[u8]>::to_vec))?;
         Number::parse(value).map(|_| sum)
@@ -160,7 +194,7 @@ pub struct Translation<'a> {
     pub calls: Vec<ReplayCall<'a>>,
     /// The reason for which the result differs from the source's.
     pub lacks: Option<&'static str>,
-    /// True if the key begins anew, so that the changes of clients no longer matter.
+    /// True if the key is replaced, so that the changes of clients no longer matter.
     replaces: bool,
 }
 
@@ -182,30 +216,33 @@ impl ReplayCall<'_> {
 
     /// Executes the command. Its expiries are held until [`Store::release_expiries`].
     /// Fails with the command's error, or the reason for which its result differs from the source's.
-    pub fn run(&self, store: &mut Store, database: Database) -> Result<(), String> {
+    pub fn run(&self, store: &mut Store, database: Database) -> Result<(), ReplayError> {
         let call = self.args();
         let mut replies = Replies::default();
         let Some((name, args)) = call.split_first() else {
             return Ok(());
         };
-        // The arguments would make each unknown command a reason of its own.
-        let unknown = || {
-            format!(
-                "ERR unknown command '{}'",
-                name[..name.len().min(64)].escape_ascii()
-            )
+        let Some(command) = CommandSpec::find(&call) else {
+            // The error omits the arguments, so that the host can count it once for each command.
+            let name = name[..name.len().min(64)].escape_ascii();
+            return Err(ReplayError::Failed(
+                format!("ERR unknown command '{name}'").into(),
+            ));
         };
-        let command = CommandSpec::find(&call).ok_or_else(unknown)?;
+
         store.replay.set_running(!self.is_clients);
         run(store, database, command, args, &mut replies);
         store.replay.set_running(false);
+
         let is_renumbered = |given: &[u8]| {
             self.entry_id
                 .is_some_and(|id| given != id.to_string().as_bytes())
         };
         match replies.take().pop() {
-            Some(Reply::Error(error)) => Err(error),
-            Some(Reply::Bulk(given)) if is_renumbered(&given) => Err(RENUMBERED.to_owned()),
+            Some(Reply::Error(error)) => Err(ReplayError::Failed(error.into())),
+            Some(Reply::Bulk(given)) if is_renumbered(&given) => {
+                Err(ReplayError::Diverged { reason: RENUMBERED })
+            }
             _ => Ok(()),
         }
     }
@@ -262,6 +299,7 @@ pub fn split_by_key<'a>(args: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
         .unwrap_or_else(|| vec![args.to_vec()])
 }
 
+/// Returns the function of a command in a table.
 fn find<F: Copy>(table: &[(&[&str], F)], call: &[&[u8]]) -> Option<F> {
     let name = call.first()?;
     table
@@ -279,14 +317,16 @@ fn sets<'a>(pairs: &[&'a [u8]], options: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
 }
 
 /// Executes a command of the source. Fails with the reason for which the result differs from the source's.
-pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(), String> {
+pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(), ReplayError> {
     let mut result = Ok(());
     for args in split_by_key(args) {
         let Translation { calls, lacks, .. } = translate(store, database, &args);
         for call in &calls {
             result = result.and(call.run(store, database));
         }
-        result = result.and(lacks.map_or(Ok(()), |reason| Err(reason.to_owned())));
+        if let Some(reason) = lacks {
+            result = result.and(Err(ReplayError::Diverged { reason }));
+        }
     }
     result
 }
@@ -297,6 +337,7 @@ pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -
     let [_, key, rest @ ..] = args else {
         return Translation::of(args);
     };
+
     let stored = database.name_of(key);
     let call = SourceCall {
         store,
@@ -307,10 +348,11 @@ pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -
     };
     let translation = find(TRANSLATORS, args).and_then(|translate| translate(&call));
     let mut translation = translation.unwrap_or_else(|| Translation::of(args));
+
     if store
         .replay
-        .note_on(&stored)
-        .is_some_and(|note| note.is_reordered)
+        .client_changes(&stored)
+        .is_some_and(|changes| changes.is_reordered)
         && CommandSpec::find(args).is_some_and(|command| command.has(flag::BY_POSITION))
     {
         translation.lacks = Some(REORDERED);
@@ -319,7 +361,7 @@ pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -
         store.replay.forget(&stored);
     }
     if translation.lacks.is_none() && store.replay.take_overflow() {
-        translation.lacks = Some(UNNOTED);
+        translation.lacks = Some(UNRECORDED);
     }
     translation
 }
@@ -332,16 +374,13 @@ fn del<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     // The source has expired its value, and a client has given the key another TTL or value.
     let has_expired = call
         .replaced_expiry()
-        .is_some_and(|expiry| expiry <= call.store.now() + SKEW);
-    let stays = has_expired && call.rest.is_empty();
-    Some(
-        if stays {
-            Translation::default()
-        } else {
-            Translation::of(call.args)
-        }
-        .replacing(true),
-    )
+        .is_some_and(|expiry| expiry <= call.store.now() + MAX_SKEW);
+    let translation = if has_expired && call.rest.is_empty() {
+        Translation::default()
+    } else {
+        Translation::of(call.args)
+    };
+    Some(translation.replacing(true))
 }
 
 /// Translates a change of an expiry. `unconditional` is the command without its options.
@@ -367,7 +406,7 @@ fn move_key<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
 }
 
 /// Translates `SET`. With `KEEPTTL`, it is the form in which Redis replicates `INCRBYFLOAT`. With a TTL, it can
-/// stand for `INCREX` or for a client's `SET` that resets the counter. The stream does not tell which.
+/// stand for `INCREX` or for a client's `SET` that resets the counter. The stream does not show which.
 fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let (value, mut options) = call.rest.split_first()?;
     let mut args = vec![b"SET", call.key, value];
@@ -384,10 +423,10 @@ fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let keeps_ttl = args[3..].iter().any(|option| is(option, "keepttl"));
     let sets_ttl = !keeps_ttl && args.len() > 3;
     let increments = call.increments(None, value);
-    let write = Translation::of(&args).and_increment(
-        &[b"INCRBYFLOAT", call.key],
-        increments.filter(|_| keeps_ttl),
-    );
+    let mut write = Translation::of(&args);
+    if keeps_ttl {
+        write = write.and_increment(&[b"INCRBYFLOAT", call.key], increments);
+    }
     let lacks = (sets_ttl && increments.is_some()).then_some(OVERWRITTEN);
     Some(Translation { lacks, ..write }.replacing(!keeps_ttl))
 }
@@ -400,6 +439,7 @@ fn hsetex<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
             .iter()
             .any(|condition| is(option, condition))
     });
+
     let write = call.renamed(
         "HSETEX",
         &[&options, counted(call.rest, pairs.len())?].concat(),
@@ -452,11 +492,12 @@ fn increment_score<'a>(call: &SourceCall<'_, 'a>, args: &[&'a [u8]]) -> Option<T
     let sum = store.part::<SortedSet>(stored).ok()??.score(member)? + float(by)?;
     if store
         .replay
-        .note_on(stored)
-        .is_some_and(|note| note.is_reordered)
+        .client_changes(stored)
+        .is_some_and(|changes| changes.is_reordered)
     {
         return Some(Translation::of(&[b"ZINCRBY", key, by, member]));
     }
+
     let mut write = Translation::default().and(&[b"ZADD", key], [format!("{sum:e}")]);
     write.calls[0].args.push(Cow::Borrowed(member));
     Some(write)

@@ -4,7 +4,7 @@
 //! replayed expiry is therefore *held*. It is stored with its highest bit set, so that every site sees an
 //! expiry that never comes. Its site releases it when the replay ends, or at its next start.
 //!
-//! The source never sees what Quipu's clients change. The store notes those that a replay would undo.
+//! The source never sees what Quipu's clients change. The store records those that a replay would undo.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +14,15 @@ use crate::number::Number;
 use crate::types::string::expiry::FieldChange;
 use crate::types::{Change, Kind};
 
-/// Maximum memory for the notes on clients' changes, in bytes.
-const MAX_NOTES: usize = 64 << 20;
+/// Maximum memory for the records on clients' changes, in bytes.
+const MAX_RECORDED_BYTES: usize = 64 << 20;
 
-/// Estimated memory of a note apart from its names, in bytes.
-const NOTE: usize = 200;
+/// Estimated memory of a record apart from its names, in bytes.
+const RECORD_OVERHEAD: usize = 200;
 
 /// The changes of Quipu's clients to one key.
 #[derive(Default)]
-pub(crate) struct Note {
+pub(crate) struct ClientChanges {
     /// The source's expiry, if a client has replaced it.
     pub(crate) expiry: Option<u64>,
     /// The sums of increments of the string (`None`) and of fields.
@@ -44,9 +44,9 @@ pub struct Replay {
     is_running: bool,
     /// True from the first replayed command until the release.
     is_on: bool,
-    notes: BTreeMap<Vec<u8>, Note>,
+    records: BTreeMap<Vec<u8>, ClientChanges>,
     size: usize,
-    /// True if a change was not noted, and the host has not been told.
+    /// True if a change was not recorded, and that has not been reported yet.
     has_overflowed: bool,
     /// The held expiry that was examined last, with its cell.
     cursor: Option<(u64, u32)>,
@@ -55,7 +55,7 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// Begins to note the changes of clients. The host calls this regularly until the replay ends.
+    /// Begins to record the changes of clients. The host calls this regularly until the replay ends.
     pub const fn begin(&mut self) {
         self.is_on = true;
     }
@@ -74,20 +74,22 @@ impl Replay {
                 ..Self::default()
             };
         }
+
         let after = self.cursor.unwrap_or((HELD - 1, u32::MAX));
         let mut due = Vec::new();
         let mut examined = 0;
-        for (place, name, object) in keys.hiding(0, after, NEVER).take(max) {
+        for (position, name, object) in keys.hiding(0, after, NEVER).take(max) {
             let mut held = object
                 .expiries
                 .iter()
-                .filter(|expiry| expiry.until == place.0);
+                .filter(|expiry| expiry.until == position.0);
             if held.all(|expiry| may_release(expiry.dot)) {
-                due.push((name.to_vec(), real_expiry(place.0)));
+                due.push((name.to_vec(), real_expiry(position.0)));
             }
-            self.cursor = Some(place);
+            self.cursor = Some(position);
             examined += 1;
         }
+
         if examined < max {
             self.cursor = None;
             self.is_releasing = false;
@@ -99,6 +101,7 @@ impl Replay {
         self.is_releasing
     }
 
+    /// Returns true while a command of the source runs.
     pub(crate) const fn is_running(&self) -> bool {
         self.is_running
     }
@@ -107,13 +110,13 @@ impl Replay {
         self.is_running = is_running;
     }
 
-    /// Returns true if a change was not noted since the last call.
+    /// Returns true if a change was not recorded since the last call.
     pub(crate) const fn take_overflow(&mut self) -> bool {
         std::mem::replace(&mut self.has_overflowed, false)
     }
 
     pub(crate) fn forget_all(&mut self) {
-        self.notes.clear();
+        self.records.clear();
         self.size = 0;
     }
 
@@ -126,33 +129,34 @@ impl Replay {
         }
     }
 
-    pub(crate) fn note_on(&self, name: &[u8]) -> Option<&Note> {
-        self.notes.get(name)
+    /// Returns the recorded changes of Quipu's clients to a key.
+    pub(crate) fn client_changes(&self, name: &[u8]) -> Option<&ClientChanges> {
+        self.records.get(name)
     }
 
     /// Must be called before a change is applied.
     #[inline]
     pub(crate) fn track_change(&mut self, change: &Change<'_>, keys: &Keyspace) {
         if self.is_on {
-            self.note_change(change, keys);
+            self.record_change(change, keys);
         }
     }
 
-    /// Must be called for an increment of a string that is no [`Change`].
+    /// Must be called for an increment of a string that is not a [`Change`].
     #[inline]
     pub(crate) fn track_increment(&mut self, key: &[u8], by: impl FnOnce() -> Number) {
         if self.is_on {
-            self.note_increment(key, None, &by());
+            self.record_increment(key, None, &by());
         }
     }
 
     #[cold]
-    fn note_change(&mut self, change: &Change<'_>, keys: &Keyspace) {
+    fn record_change(&mut self, change: &Change<'_>, keys: &Keyspace) {
         let key = change.key();
         let is_source = self.is_running;
-        let is_noted = self.notes.contains_key(key);
+        let is_recorded = self.records.contains_key(key);
         match (change, change.field()) {
-            (Change::Increment { by, .. }, field) => self.note_increment(key, field, by),
+            (Change::Increment { by, .. }, field) => self.record_increment(key, field, by),
             (Change::Write { .. } | Change::Clear { .. }, Some(field)) => {
                 self.forget_increment(key, field);
             }
@@ -167,89 +171,94 @@ impl Replay {
                 self.forget_increment(key, field);
             }
             (Change::WriteFields { fields, .. }, _) => {
-                fields
-                    .iter()
-                    .for_each(|(field, _)| self.forget_increment(key, field));
+                for (field, _) in fields {
+                    self.forget_increment(key, field);
+                }
             }
-            _ if is_noted && (change.removes_key() || matches!(change, Change::Free { .. })) => {
-                self.edit(key, None, |note| {
-                    note.increments.clear();
-                    note.is_reordered &= !is_source;
+            _ if is_recorded && (change.removes_key() || matches!(change, Change::Free { .. })) => {
+                self.edit(key, None, |record| {
+                    record.increments.clear();
+                    record.is_reordered &= !is_source;
                 });
             }
             _ if !is_source && matches!(change.part(), Some(Kind::List | Kind::SortedSet)) => {
-                self.edit(key, None, |note| note.is_reordered = true);
+                self.edit(key, None, |record| record.is_reordered = true);
             }
             _ => {}
         }
+
         if !change.is_of_expiries() || matches!(change, Change::Retain { .. }) {
             return;
         }
-        if is_source && is_noted {
-            self.edit(key, None, |note| note.expiry = None);
+        if is_source && is_recorded {
+            self.edit(key, None, |record| record.expiry = None);
         } else if !is_source && is_held(keys, key) {
             let expiry = keys
                 .content(key)
                 .map(|content| real_expiry(content.expiry()));
-            self.edit(key, None, |note| note.expiry = expiry);
+            self.edit(key, None, |record| record.expiry = expiry);
         }
     }
 
-    /// Notes an increment, unless it is the source's.
+    /// Records an increment, unless it is the source's.
     #[cold]
-    fn note_increment(&mut self, key: &[u8], field: Option<&[u8]>, by: &Number) {
+    fn record_increment(&mut self, key: &[u8], field: Option<&[u8]>, by: &Number) {
         if self.is_running {
             return;
         }
+
         let field = field.map(<[u8]>::to_vec);
         let is_new = self
-            .note_on(key)
-            .is_none_or(|note| !note.increments.contains_key(&field));
-        self.edit(
-            key,
-            field.as_ref().map(Vec::len).filter(|_| is_new),
-            |note| {
-                let sum = note.increments.entry(field).or_insert(Number::ZERO);
-                *sum = sum.plus(by);
-            },
-        );
+            .client_changes(key)
+            .is_none_or(|record| !record.increments.contains_key(&field));
+        let added = if is_new {
+            field.as_ref().map(Vec::len)
+        } else {
+            None
+        };
+        self.edit(key, added, |record| {
+            let sum = record.increments.entry(field).or_insert(Number::ZERO);
+            *sum = sum.plus(by);
+        });
     }
 
-    /// Changes the note on a key. `more` is the length of the names that this adds.
-    fn edit(&mut self, key: &[u8], more: Option<usize>, edit: impl FnOnce(&mut Note)) {
-        let new = if self.notes.contains_key(key) {
+    /// Changes the record on a key. `more` is the length of the names that this adds.
+    fn edit(&mut self, key: &[u8], more: Option<usize>, edit: impl FnOnce(&mut ClientChanges)) {
+        let new = if self.records.contains_key(key) {
             0
         } else {
-            NOTE + key.len()
+            RECORD_OVERHEAD + key.len()
         };
-        let size = new + more.map_or(0, |length| NOTE + length);
-        if size > 0 && self.size + size > MAX_NOTES {
+        let size = new + more.map_or(0, |length| RECORD_OVERHEAD + length);
+        if size > 0 && self.size + size > MAX_RECORDED_BYTES {
             self.has_overflowed = true;
             return;
         }
-        let note = self.notes.entry(key.to_vec()).or_default();
-        note.size += size;
+
+        let record = self.records.entry(key.to_vec()).or_default();
+        record.size += size;
         self.size += size;
-        edit(note);
-        if note.expiry.is_none() && note.increments.is_empty() && !note.is_reordered {
+        edit(record);
+        if record.expiry.is_none() && record.increments.is_empty() && !record.is_reordered {
             self.forget(key);
         }
     }
 
     pub(crate) fn forget(&mut self, key: &[u8]) {
-        self.size -= self.notes.remove(key).map_or(0, |note| note.size);
+        self.size -= self.records.remove(key).map_or(0, |record| record.size);
     }
 
     fn forget_increment(&mut self, key: &[u8], field: &[u8]) {
-        if let Some(note) = self.notes.get_mut(key)
-            && note.increments.remove(&Some(field.to_vec())).is_some()
+        if let Some(record) = self.records.get_mut(key)
+            && record.increments.remove(&Some(field.to_vec())).is_some()
         {
-            note.size -= NOTE + field.len();
-            self.size -= NOTE + field.len();
+            record.size -= RECORD_OVERHEAD + field.len();
+            self.size -= RECORD_OVERHEAD + field.len();
         }
     }
 }
 
+/// Returns true if a replay holds the expiry of a key.
 pub(crate) fn is_held(keys: &Keyspace, name: &[u8]) -> bool {
     keys.content(name)
         .map(Content::expiry)

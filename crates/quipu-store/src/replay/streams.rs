@@ -53,22 +53,26 @@ impl<'a, 'b> TrimOptions<'a, 'b> {
             .range(Id::MIN, Id::MAX)
             .map(|entry| entry.id)
             .chain(new);
-        let may_go = |id: &Id| self.references != References::Acked || !stream.is_referenced(*id);
+        let may_remove =
+            |id: &Id| self.references != References::Acked || !stream.is_referenced(*id);
         // No group has acknowledged an entry that it has not read.
-        let read = stream
-            .groups()
-            .map(|group| group.last)
-            .min()
-            .filter(|_| self.references == References::Acked);
+        let read = if self.references == References::Acked {
+            stream.groups().map(|group| group.last).min()
+        } else {
+            None
+        };
         let ids = ids.take_while(|id| read.is_none_or(|read| *id <= read));
+
         let limit = self.trim.last()?;
         Some(if is(self.trim[0], "minid") {
             let first = id(limit, 0).ok()?;
-            ids.take_while(|id| *id < first).filter(may_go).collect()
+            ids.take_while(|id| *id < first)
+                .filter(may_remove)
+                .collect()
         } else {
             let surplus =
                 (stream.len() + usize::from(new.is_some())).saturating_sub(number(limit)?);
-            ids.filter(may_go).take(surplus).collect()
+            ids.filter(may_remove).take(surplus).collect()
         })
     }
 }
@@ -86,6 +90,7 @@ pub(super) fn xadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
         // The source has recognized a duplicate.
         return Some(Translation::default());
     }
+
     // Clients may have added newer entries here.
     let mut add = Translation::of(&[&[b"XADD", call.key, b"LATE"], options.rest].concat());
     add.calls[0].entry_id = id(new, 0).ok();
@@ -107,6 +112,7 @@ fn trim<'a>(
     if options.trim.is_empty() {
         return Some(before);
     }
+
     let key = call.key;
     let plain = [&[b"XTRIM", key], options.trim].concat();
     let Some(stream) = call
@@ -115,6 +121,7 @@ fn trim<'a>(
     else {
         return Some(before.and(&plain, []));
     };
+
     Some(match options.references {
         References::Keep => before.and(&plain, []),
         References::Delete => {
@@ -133,12 +140,14 @@ pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let stream = call.stream()?;
     let (ids, options) = listed(args, "ids", 1)?;
     let group = stream.group(name)?;
+
     let forces = options.iter().any(|arg| is(arg, "force"));
     let given = options
         .iter()
         .skip_while(|arg| !is(arg, "retrycount"))
         .nth(1)
         .and_then(|count| number(count));
+
     let mut all = Translation::default();
     for text in ids {
         let id = id(text, 0).ok()?;
@@ -155,6 +164,7 @@ pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
             None if is(mode, "fatal") => i64::MAX.cast_unsigned(),
             None => before.saturating_sub(is(mode, "silent").into()),
         };
+
         // A claim would remove the reference to a removed entry.
         if stream.has_entry(id) {
             let claim: [&[u8]; 11] = [
@@ -183,7 +193,11 @@ fn acknowledge<'a>(
     stream: &Stream,
     ids: &[Id],
 ) -> Translation<'a> {
-    for group in stream.groups().filter(|_| !ids.is_empty()) {
+    if ids.is_empty() {
+        return all;
+    }
+
+    for group in stream.groups() {
         all = with_ids(all, &[b"XACK", key], ids);
         if let Some(call) = all.calls.last_mut() {
             call.args.insert(2, group.name.clone().into());

@@ -1,9 +1,10 @@
+use super::{OVERWRITTEN, RENUMBERED, REORDERED, ReplayError};
 use crate::testing::{apply, call, frames_of, pass, say, say_all, store_at};
 use crate::{Database, RESERVED, Reply, Store};
 
 const NOW: u64 = 1_000_000;
 
-fn replay(store: &mut Store, line: &str) -> Result<(), String> {
+fn replay(store: &mut Store, line: &str) -> Result<(), ReplayError> {
     crate::replay(
         store,
         Database::STORED,
@@ -41,6 +42,7 @@ fn only_the_source_expires_its_keys_until_the_holder_releases_them() {
                 apply(store, &frames);
             }
         };
+
         call(
             &mut paris,
             &[b"HSET", RESERVED, b"paris", b"here", b"tokyo", b"there"],
@@ -52,6 +54,7 @@ fn only_the_source_expires_its_keys_until_the_holder_releases_them() {
         replay_all(&mut paris, "PSETEX old 1 v; RENAME old moved");
         send(&mut paris, [&mut tokyo, &mut again]);
         assert_eq!(shown(&mut tokyo, "PTTL long"), "100");
+
         for store in [&mut paris, &mut tokyo, &mut again] {
             store.set_time(NOW + 5000);
         }
@@ -60,6 +63,7 @@ fn only_the_source_expires_its_keys_until_the_holder_releases_them() {
         send(&mut paris, [&mut tokyo, &mut again]);
         assert_eq!(shown(&mut tokyo, "EXISTS long short moved"), "3");
         assert_eq!(shown(&mut tokyo, "PTTL short"), "0");
+
         let last = match ending {
             "end" => &mut paris,
             "restart" => &mut again,
@@ -107,6 +111,7 @@ fn increments_of_all_sites_add_up_with_the_floats_of_the_source() {
         say_all(store, "INCRBY f 10; INCRBYFLOAT f 0.5; HINCRBYFLOAT h f 10");
     }
     pass(&mut tokyo, &mut paris);
+
     replay_all(
         &mut paris,
         "SET f 101 KEEPTTL; SET f 201 KEEPTTL; HSET h f 101; HINCRBY h f 1",
@@ -117,6 +122,7 @@ fn increments_of_all_sites_add_up_with_the_floats_of_the_source() {
         [shown(&mut tokyo, "GET f"), shown(&mut tokyo, "HGET h f")],
         ["222", "222"]
     );
+
     replay_all(&mut paris, "SET f 5; SET f 6 KEEPTTL; HDEL h f; HSET h f 6");
     assert_eq!(
         [shown(&mut paris, "GET f"), shown(&mut paris, "HGET h f")],
@@ -132,23 +138,18 @@ fn a_command_that_clients_have_disturbed_is_reported() {
     let mut paris = store_at("paris", 1, NOW);
     replay_all(&mut paris, "RPUSH jobs a b c; LPOP jobs; XADD s 1-1 a 1");
     say_all(&mut paris, "LPOP jobs; XADD s 2-1 a mine");
-    assert!(
-        replay(&mut paris, "LPOP jobs")
-            .unwrap_err()
-            .contains("both sides")
-    );
-    assert!(
-        replay(&mut paris, "XADD s 2-1 a theirs")
-            .unwrap_err()
-            .contains("new ID")
+    let diverged = |reason| Err(ReplayError::Diverged { reason });
+    assert_eq!(replay(&mut paris, "LPOP jobs"), diverged(REORDERED));
+    assert_eq!(
+        replay(&mut paris, "XADD s 2-1 a theirs"),
+        diverged(RENUMBERED)
     );
 
     replay_all(&mut paris, "SET hits 1 PX 5000; SET hits 2 PX 5000");
     say(&mut paris, "INCR hits");
-    assert!(
-        replay(&mut paris, "SET hits 3 PX 5000")
-            .unwrap_err()
-            .contains("overwritten increments")
+    assert_eq!(
+        replay(&mut paris, "SET hits 3 PX 5000"),
+        diverged(OVERWRITTEN)
     );
     replay_all(&mut paris, "SET hits 4 PX 5000");
 }
@@ -192,6 +193,7 @@ fn commands_of_newer_servers_have_their_effect() {
             );
             say(&mut store, "XACK ids acked 1-3");
         }
+
         for command in commands.split("; ") {
             let result = replay(&mut store, command.trim_start_matches('!'));
             assert_eq!(
@@ -217,6 +219,7 @@ fn only_the_source_expires_its_fields_until_the_replay_ends() {
         &format!("HPEXPIREAT h {} FIELDS 1 b", NOW + 5000),
     );
     assert_eq!(shown(&mut paris, "HKEYS h"), "a b c");
+
     while paris.release_expiries(1) {}
     paris.set_time(NOW + 2000);
     assert_eq!(shown(&mut paris, "HKEYS h"), "b c");

@@ -15,7 +15,7 @@ use crate::command::CommandSpec;
 use crate::command::flag::FAST;
 use crate::database::RESERVED;
 use crate::draft::state::copied_bytes;
-use crate::protocol::{Output, as_integer, text_of};
+use crate::protocol::{ErrorReply, Output, as_integer, text_of};
 use crate::script::state::ScriptFlags;
 
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
@@ -24,11 +24,11 @@ const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scrip
 const ALWAYS_REPLICATED: &str = "ERR all writes are logged and replicated here: call redis.set_repl(redis.REPL_ALL) before a write";
 
 /// The work of a command, as the number of bytes that are written in the same time.
-const COMMAND: usize = 3200;
+const COMMAND_COST: usize = 3200;
 
-/// The work for an argument of a command, and for one that is a fraction, in the unit of [`COMMAND`].
+/// The work for an argument of a command, and for one that is a fraction, in the unit of [`COMMAND_COST`].
 const ARG_OVERHEAD: usize = 64;
-const FRACTION: usize = 1024;
+const FRACTION_COST: usize = 1024;
 
 /// The time after which a script that calls commands pauses. Steps do not show how long a command takes.
 const MAX_SLICE: Duration = Duration::from_millis(20);
@@ -40,12 +40,12 @@ const MAX_UNTIMED: u32 = 8;
 const MAX_GROWTH: usize = 4;
 
 /// Maximum number of bytes of a message of `redis.log`, as in Redis.
-const MAX_MESSAGE: usize = 1024;
+const MAX_MESSAGE_LEN: usize = 1024;
 
 /// The value of `redis.REPL_ALL`.
 pub(super) const REPL_ALL: u8 = 3;
 
-/// The state of a script between two of its parts.
+/// The state of a script between two time slices.
 #[derive(Default)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -75,12 +75,12 @@ impl ScriptState {
     }
 }
 
-/// The host of one part of a script.
+/// The Lua host for one time slice of a script.
 pub(super) struct Context<'a> {
     caller: &'a mut dyn Caller,
     state: &'a mut ScriptState,
     gauges: Option<Gauges>,
-    /// The time at which this part began.
+    /// The time at which this slice began.
     begin: Duration,
     /// The commands since the clock was last read. One that can be slow counts as [`MAX_UNTIMED`].
     untimed: u32,
@@ -134,12 +134,12 @@ impl<'a> Context<'a> {
     /// Runs `redis.call`, which raises errors, or `redis.pcall`.
     fn call_command(&mut self, call: &mut Call<'_>, raises: bool) -> Result<(), Error> {
         let mut reply = LuaReply::new(call.maker(), self.state.is_resp3);
-        match with_args(call, |args| {
-            self.execute(args, call.maker().limit(), &mut reply)
-        }) {
+        let execute = |args: &[&[u8]]| self.execute(args, call.maker().limit(), &mut reply);
+        match with_args(call, execute) {
             Ok(result) => result?,
-            Err(error) => reply.error(error),
+            Err(error) => reply.error(error.as_str()),
         }
+
         if self.untimed >= MAX_UNTIMED {
             self.untimed = 0;
             if self
@@ -150,6 +150,7 @@ impl<'a> Context<'a> {
                 call.interrupt();
             }
         }
+
         let is_error = reply.is_error;
         let value = reply.take().ok_or_else(Error::out_of_memory)?;
         if is_error && raises {
@@ -172,6 +173,7 @@ impl<'a> Context<'a> {
         } else {
             MAX_UNTIMED
         };
+
         let publishes =
             command.is_none() && (PUBLISH.is_called_by(args) || SPUBLISH.is_called_by(args));
         let max = self
@@ -184,6 +186,7 @@ impl<'a> Context<'a> {
         if self.state.growth > max && (publishes || command.is_some_and(|command| command.writes)) {
             return Err(Error::end("the script writes too much and was stopped"));
         }
+
         match command {
             None if publishes && self.state.is_read_only => out.error(READ_ONLY),
             None => {
@@ -195,11 +198,16 @@ impl<'a> Context<'a> {
                 }
                 self.execute_other(args, out);
             }
-            Some(command) if let Some(error) = self.refusal(command, args) => out.error(&error),
+            Some(command) if let Err(error) = self.check(command, args) => {
+                out.error(error.as_str());
+            }
             Some(command) if command.writes => {
                 self.state.has_written = true;
-                let (before, copied) = (self.memory(), copied_bytes(self.caller.store()));
+                let before = self.memory();
+                let copied = copied_bytes(self.caller.store());
                 self.caller.call(command, args, out);
+
+                // The keys that a draft has copied for the command do not count.
                 let exempt =
                     usize::try_from(copied_bytes(self.caller.store()) - copied).unwrap_or(0);
                 self.state.growth =
@@ -220,7 +228,8 @@ impl<'a> Context<'a> {
         outbox.unsent_memory().max(outbox.uncommitted_bytes())
     }
 
-    fn refusal(&self, command: &CommandSpec, args: &[&[u8]]) -> Option<String> {
+    /// Fails if this script may not make a call.
+    fn check(&self, command: &CommandSpec, args: &[&[u8]]) -> Result<(), ErrorReply> {
         let error = if command.is_script() {
             NO_SCRIPT
         } else if !command.takes(args.len()) {
@@ -235,11 +244,12 @@ impl<'a> Context<'a> {
         } else if command.writes && self.state.hides_writes {
             ALWAYS_REPLICATED
         } else {
-            return None;
+            return Ok(());
         };
-        Some(error.to_owned())
+        Err(ErrorReply::new(error))
     }
 
+    /// Executes a command that the store does not have, such as `TIME` or `PUBLISH`.
     fn execute_other(&mut self, args: &[&[u8]], out: &mut dyn Output) {
         let Some((command, answer)) = IN_SCRIPTS
             .iter()
@@ -250,32 +260,33 @@ impl<'a> Context<'a> {
             }
             return;
         };
+
         if let Err(error) = self.caller.admit(args) {
-            out.error(&error);
+            out.error(error.as_str());
         } else if !command.takes(args.len()) {
             out.error(WRONG_NUMBER);
         } else if let Err(error) = answer(self.caller, &args[1..], out) {
-            out.error(&error.to_string());
+            out.error(error.as_str());
         }
     }
 
     fn set_resp(&mut self, call: &Call<'_>) -> Result<(), Error> {
-        self.state.is_resp3 =
-            setting(call, "setresp", 2..=3, "ERR RESP version must be 2 or 3.")? == 3;
+        let version = setting(call, "setresp", 2..=3, "ERR RESP version must be 2 or 3.")?;
+        self.state.is_resp3 = version == 3;
         Ok(())
     }
 
     fn set_repl(&mut self, call: &Call<'_>) -> Result<(), Error> {
         let invalid =
             "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
-        self.state.hides_writes =
-            setting(call, "set_repl", 0..=REPL_ALL.into(), invalid)? != i64::from(REPL_ALL);
+        let flags = setting(call, "set_repl", 0..=REPL_ALL.into(), invalid)?;
+        self.state.hides_writes = flags != i64::from(REPL_ALL);
         Ok(())
     }
 
     fn check_acl(&mut self, call: &mut Call<'_>) -> Result<(), Error> {
         let verdict = with_args(call, |args| self.caller.allows(args))
-            .map_err(|error| coded_error(call, error))?;
+            .map_err(|error| coded_error(call, error.as_str()))?;
         let unknown = || coded_error(call, "ERR Invalid command passed to redis.acl_check_cmd()");
         let is_allowed = verdict.ok_or_else(unknown)?;
         call.give(is_allowed);
@@ -299,18 +310,22 @@ impl<'a> Context<'a> {
             .ok()
             .filter(|level| *level < 4);
         let level = level.ok_or_else(|| coded_error(call, "ERR Invalid log level."))?;
+
         let mut text = Vec::new();
         for part in (1..call.len())
-            .take(MAX_MESSAGE)
+            .take(MAX_MESSAGE_LEN)
             .filter_map(|index| call.get(index).to_bytes())
         {
-            text.extend((!text.is_empty()).then_some(b' '));
-            text.extend(part.iter().take(MAX_MESSAGE.saturating_sub(text.len())));
-            if text.len() >= MAX_MESSAGE {
+            if !text.is_empty() {
+                text.push(b' ');
+            }
+            text.extend(part.iter().take(MAX_MESSAGE_LEN.saturating_sub(text.len())));
+            if text.len() >= MAX_MESSAGE_LEN {
                 break;
             }
         }
-        call.spend(COMMAND + 16 * text.len());
+        call.spend(COMMAND_COST + 16 * text.len());
+
         // A line break would let a script forge other messages.
         let text = String::from_utf8_lossy(&text).replace(char::is_control, " ");
         self.caller.store().scripts.log(level, text);
@@ -331,9 +346,12 @@ fn setting(
             &format!("ERR redis.{name}() requires one argument."),
         ));
     }
-    Some(integer(call.get(0)))
-        .filter(|value| range.contains(value))
-        .ok_or_else(|| coded_error(call, invalid))
+
+    let value = integer(call.get(0));
+    if !range.contains(&value) {
+        return Err(coded_error(call, invalid));
+    }
+    Ok(value)
 }
 
 /// Returns a value as an integer, or 0.
@@ -342,11 +360,12 @@ fn integer(value: &Value) -> i64 {
 }
 
 /// Passes the arguments to a function as bytes, and counts the work of a command with them.
-fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, &'static str> {
-    call.spend(COMMAND + ARG_OVERHEAD * call.len());
+fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, ErrorReply> {
+    call.spend(COMMAND_COST + ARG_OVERHEAD * call.len());
     if call.is_empty() {
-        return Err("ERR Please specify at least one argument for this redis lib call");
+        return Err("ERR Please specify at least one argument for this redis lib call".into());
     }
+
     let values = (0..call.len()).map(|index| call.get(index));
     // The digits of all numbers, with a space after each.
     let mut digits = Vec::new();
@@ -356,27 +375,33 @@ fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, &
         if let Some(integer) = as_integer(number + 0.0) {
             digits.extend_from_slice(itoa::Buffer::new().format(integer).as_bytes());
         } else {
-            call.spend(FRACTION);
+            call.spend(FRACTION_COST);
             digits.extend_from_slice(text_of(number).as_bytes());
         }
         digits.push(b' ');
     }
+
     let mut numbers = digits.split(|byte| *byte == b' ');
     let mut args = SmallVec::<[&[u8]; 16]>::new();
     for value in values {
         args.push(match value {
             Value::Text(text) => text.bytes(),
             Value::Number(_) => numbers.next().unwrap_or_default(),
-            _ => return Err("ERR Lua redis lib command arguments must be strings or integers"),
+            _ => {
+                return Err(
+                    "ERR Lua redis lib command arguments must be strings or integers".into(),
+                );
+            }
         });
     }
+
     // A text counts once for the script's memory, however often it is passed.
     let size = args
         .iter()
         .fold(0_usize, |size, arg| size.saturating_add(arg.len()));
     if size > call.maker().limit() {
         return Err(
-            "ERR the arguments of this command are larger than the memory limit of scripts",
+            "ERR the arguments of this command are larger than the memory limit of scripts".into(),
         );
     }
     call.spend(size);

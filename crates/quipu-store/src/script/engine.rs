@@ -2,25 +2,26 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use quipu_lua::{Machine, Program, Table, Value};
 
 use super::loaded::{LibraryKey, LoadedLibraries};
 use super::registry::Registry;
-use super::{MEMORY, library};
+use super::{MAX_MEMORY, library};
 use crate::protocol::Result;
 use crate::script::state::{Hash, ScriptFlags};
 use crate::store::Store;
 
-/// Maximum compiled programs. All are dropped when there are more.
-const PROGRAMS: usize = 1000;
+/// Maximum number of compiled programs. All are dropped when there are more.
+const MAX_PROGRAMS: usize = 1000;
 
 /// Maximum size of the compiled programs, in bytes. All are dropped when they exceed it.
 const MAX_PROGRAM_BYTES: usize = 16 << 20;
 
 /// The names of scripts and libraries in errors, as in Redis.
-const NAME: &str = "user_script";
-const LIBRARY: &str = "user_function";
+const SCRIPT_CHUNK: &str = "user_script";
+const LIBRARY_CHUNK: &str = "user_function";
 
 /// Runs a library unless it is loaded, and then one of its functions.
 const LAUNCHER: &[u8] = b"
@@ -35,7 +36,7 @@ thread_local! {
     static LOADED: RefCell<LoadedLibraries<Box<Interpreter>>> = const { RefCell::new(LoadedLibraries::new()) };
 }
 
-/// An interpreter that a script uses. Others can use it afterwards.
+/// An interpreter in use by one script. Dropping the lease makes it available again.
 pub(super) struct Lease {
     /// `None` only while it is dropped.
     inner: Option<Box<Interpreter>>,
@@ -88,10 +89,9 @@ impl Drop for Lease {
         };
         match &inner.library {
             None => {
-                inner
-                    .names
-                    .iter()
-                    .for_each(|name| inner.machine.globals().set(name, Value::Nil));
+                for name in &inner.names {
+                    inner.machine.globals().set(name, Value::Nil);
+                }
                 inner.machine.stop();
                 IDLE.set(Some(inner));
             }
@@ -138,17 +138,19 @@ impl Lease {
             unload_deleted(store);
             LOADED.with_borrow_mut(|loaded| loaded.shrink(&mut store.scripts));
         }
+
         let key = LibraryKey::new(&store.scripts, hash);
-        let (mut inner, opened) =
-            if let Some(inner) = LOADED.with_borrow_mut(|loaded| loaded.take(&key)) {
-                (inner, None)
-            } else {
-                // The library may have replaced another one.
-                unload_deleted(store);
-                let mut inner = Interpreter::new(&store.rng);
-                let opened = inner.open_library(Some(key), text)?;
-                (inner, Some(opened))
-            };
+        let loaded = LOADED.with_borrow_mut(|loaded| loaded.take(&key));
+        let (mut inner, opened) = if let Some(inner) = loaded {
+            (inner, None)
+        } else {
+            // The library may have replaced another one.
+            unload_deleted(store);
+            let mut inner = Interpreter::new(&store.rng);
+            let opened = inner.open_library(Some(key), text)?;
+            (inner, Some(opened))
+        };
+
         let (program, registry) = opened.unzip();
         inner.launch(program.as_ref(), Some(name), args, store.rng.u64(..));
         Ok((Self { inner: Some(inner) }, registry))
@@ -188,11 +190,12 @@ impl Interpreter {
         if let Some(known) = self.programs.get(hash) {
             return Ok(known.clone());
         }
+
         let flags = ScriptFlags::of_script(text)?;
-        if self.programs.len() >= PROGRAMS || self.machine.memory() > MAX_PROGRAM_BYTES {
+        if self.programs.len() >= MAX_PROGRAMS || self.machine.memory() > MAX_PROGRAM_BYTES {
             self.forget_programs();
         }
-        let program = self.compile(text, NAME, "script (new function)")?;
+        let program = self.compile(text, SCRIPT_CHUNK, "script (new function)")?;
         self.programs.insert(*hash, (program.clone(), flags));
         Ok((program, flags))
     }
@@ -205,7 +208,7 @@ impl Interpreter {
         for (name, args) in self.names.iter().zip([keys, args]) {
             self.machine.globals().set(name, self.list_of(args));
         }
-        self.machine.begin(program, MEMORY, seed);
+        self.machine.begin(program, MAX_MEMORY, seed);
     }
 
     /// Returns true if the interpreter belongs to a function library.
@@ -219,11 +222,13 @@ impl Interpreter {
         key: Option<LibraryKey>,
         text: &[u8],
     ) -> Result<(Program, Registry)> {
-        let program = self.compile(text, LIBRARY, "function")?;
+        let program = self.compile(text, LIBRARY_CHUNK, "function")?;
         let launcher = self.compile(LAUNCHER, "", "function")?;
+
         let functions = self.machine.maker().table(0, 1);
         self.machine.keep(functions.clone().into());
         self.machine.keep_state();
+
         let registry = Registry::open(
             self.machine.globals().clone(),
             self.redis.clone(),
@@ -253,6 +258,7 @@ impl Interpreter {
         else {
             return;
         };
+
         let args = [
             functions.clone().into(),
             name.map_or(Value::Nil, |name| {
@@ -263,19 +269,18 @@ impl Interpreter {
             program.map_or(Value::Nil, Program::function),
             Value::Native(&library::CLOSE),
         ];
-        self.machine.begin_with(launcher, &args, MEMORY, seed);
+        self.machine.begin_with(launcher, &args, MAX_MEMORY, seed);
     }
 
     /// Compiles a text. Errors show its `name` and its `kind`.
     fn compile(&self, text: &[u8], name: &str, kind: &str) -> Result<Program> {
-        let program = if text.len() > MEMORY {
-            Err("chunk is too large".to_owned())
-        } else {
-            self.machine
-                .compile(text, name)
-                .map_err(|error| error.to_string())
-        };
-        Ok(program.map_err(|error| format!("ERR Error compiling {kind}: {error}"))?)
+        let error = |cause: &dyn Display| format!("ERR Error compiling {kind}: {cause}").into();
+        if text.len() > MAX_MEMORY {
+            return Err(error(&"chunk is too large"));
+        }
+        self.machine
+            .compile(text, name)
+            .map_err(|cause| error(&cause))
     }
 
     fn list_of(&self, args: &[&[u8]]) -> Value {

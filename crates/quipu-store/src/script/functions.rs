@@ -8,7 +8,7 @@ use std::time::Duration;
 use quipu_rdb::{libraries, seal_libraries};
 
 use super::engine::{Lease, unload, unload_deleted};
-use super::{DirectCaller, SLICE, Script, library};
+use super::{DirectCaller, SLICE_STEPS, Script, library};
 use crate::database::Database;
 use crate::protocol::{
     ErrorReply, OK, OptionParser, Output, Result, fits, is, reply, write_fields,
@@ -18,13 +18,14 @@ use crate::script::state::{FLAGS, LIBRARY_FIELD, Library, LibraryFunction, Scrip
 use crate::store::Store;
 
 /// The first format whose releases know libraries.
-const FORMAT: u8 = 5;
+const LIBRARIES_FORMAT: u8 = 5;
 
 /// Maximum number of steps of a library until it has registered its functions.
-const STEPS: u64 = 50 * SLICE;
+const MAX_LOAD_STEPS: u64 = 50 * SLICE_STEPS;
 
-pub(super) const NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
+pub(super) const INVALID_NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
 
+/// Returns true if a library or a function can have this name.
 pub(super) fn is_name(name: &str) -> bool {
     !name.is_empty()
         && name
@@ -41,6 +42,7 @@ fn name_of(text: &[u8]) -> Result<String> {
     let line = String::from_utf8_lossy(&line[..end.ok_or("ERR Invalid library metadata")?]);
     let mut args = line.split_whitespace();
     let engine = args.next().unwrap_or_default();
+
     let mut name = None;
     for arg in args {
         let value = arg
@@ -53,9 +55,10 @@ fn name_of(text: &[u8]) -> Result<String> {
             );
         }
     }
+
     let name = name.ok_or("ERR Library name was not given")?;
     if !is_name(&name) {
-        return Err(format!("ERR {NAME}").into());
+        return Err(format!("ERR {INVALID_NAME}").into());
     }
     if !engine.eq_ignore_ascii_case("lua") {
         return Err(format!("ERR Engine '{engine}' not found").into());
@@ -77,13 +80,13 @@ pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Out
         [name, options @ ..] if is(name, "list") => list_libraries(store, options, out),
         _ => {
             let name = String::from_utf8_lossy(args.first().copied().unwrap_or_default());
-            let problem = "unknown subcommand or wrong number of arguments";
-            Err(format!("ERR {problem} for '{name}'. Try FUNCTION HELP.").into())
+            Err(format!("ERR unknown subcommand or wrong number of arguments for '{name}'. Try FUNCTION HELP.").into())
         }
     };
+
     unload_deleted(store);
     if let Err(error) = result {
-        out.error(&error.to_string());
+        out.error(error.as_str());
     }
 }
 
@@ -92,20 +95,19 @@ fn load_library(store: &mut Store, options: &[&[u8]], text: &[u8], out: &mut dyn
         let option = String::from_utf8_lossy(option);
         return Err(format!("ERR Unknown option given: {option}").into());
     }
-    store.require(FORMAT, "functions")?;
+    store.require(LIBRARIES_FORMAT, "functions")?;
     let name = name_of(text)?;
     if options.is_empty() && store.libraries().all().contains_key(&name) {
         return Err(format!("ERR Library '{name}' already exists").into());
     }
-    let new = [(
-        name,
-        Library {
-            functions: functions_in(store, text)?,
-            code: text.to_vec(),
-        },
-    )];
+
+    let library = Library {
+        functions: functions_in(store, text)?,
+        code: text.to_vec(),
+    };
+    let new = [(name, library)];
     check_functions(store, &new)?;
-    keep(store, &new)?;
+    store_libraries(store, &new)?;
     reply(out, &new[0].0)
 }
 
@@ -123,7 +125,8 @@ fn restore_libraries(
                 .into(),
         );
     }
-    store.require(FORMAT, "functions")?;
+    store.require(LIBRARIES_FORMAT, "functions")?;
+
     let codes = libraries(dump).ok_or("ERR DUMP payload version or checksum are wrong")?;
     let mut new = Vec::new();
     for code in codes {
@@ -131,20 +134,16 @@ fn restore_libraries(
         if !(flushes || replaces) && store.libraries().all().contains_key(&name) {
             return Err(format!("ERR Library {name} already exists").into());
         }
-        new.push((
-            name,
-            Library {
-                functions: functions_in(store, &code)?,
-                code,
-            },
-        ));
+        let functions = functions_in(store, &code)?;
+        new.push((name, Library { functions, code }));
     }
+
     if flushes {
         forget_libraries(store);
     } else {
         check_functions(store, &new)?;
     }
-    keep(store, &new)?;
+    store_libraries(store, &new)?;
     reply(out, OK)
 }
 
@@ -157,6 +156,7 @@ fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
         .iter()
         .filter(|(name, _)| stays(name));
     let others = others.flat_map(|(_, library)| &library.functions);
+
     let mut names = new
         .iter()
         .flat_map(|(_, library)| &library.functions)
@@ -166,12 +166,13 @@ fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
             .clone()
             .any(|other| other.name.eq_ignore_ascii_case(name))
     };
-    names.find(is_taken).map_or(Ok(()), |name| {
-        Err(format!("ERR Function {name} already exists").into())
-    })
+    match names.find(is_taken) {
+        Some(name) => Err(format!("ERR Function {name} already exists").into()),
+        None => Ok(()),
+    }
 }
 
-fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result {
+fn store_libraries(store: &mut Store, libraries: &[(String, Library)]) -> Result {
     for (name, library) in libraries {
         let value = postcard::to_allocvec(library).map_err(|_| ErrorReply::SYNTAX)?;
         set_shared(
@@ -189,20 +190,14 @@ fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> 
     let (engine, registry) = Lease::check_library(store, text)?;
     let mut script = Script::new(engine, &[], ScriptFlags::default(), true)?;
     script.state.registry = Some(registry);
-    let error = match script.advance(
-        &mut DirectCaller::new(store, Database::STORED),
-        STEPS,
-        Duration::ZERO,
-    ) {
+
+    let mut caller = DirectCaller::new(store, Database::STORED);
+    let error = match script.advance(&mut caller, MAX_LOAD_STEPS, Duration::ZERO) {
         Ok(true) => {
-            let functions = script
-                .state
-                .registry
-                .take()
-                .map(|registry| registry.functions);
-            return Ok(functions
-                .filter(|all| !all.is_empty())
-                .ok_or("ERR No functions registered")?);
+            return match script.state.registry.take() {
+                Some(registry) if !registry.functions.is_empty() => Ok(registry.functions),
+                _ => Err("ERR No functions registered".into()),
+            };
         }
         Ok(false) => "ERR FUNCTION LOAD timeout".to_owned(),
         Err(error) => library::error_text(&error),
@@ -250,6 +245,7 @@ fn list_libraries(store: &Store, args: &[&[u8]], out: &mut dyn Output) -> Result
             return Err(format!("ERR Unknown argument {}", String::from_utf8_lossy(option)).into());
         }
     }
+
     let is_wanted = |name: &str| {
         pattern
             .as_ref()
@@ -261,6 +257,7 @@ fn list_libraries(store: &Store, args: &[&[u8]], out: &mut dyn Output) -> Result
         .iter()
         .filter(|(name, _)| is_wanted(name))
         .collect();
+
     out.array(found.len());
     for (name, library) in found {
         write_library(library, name, has_code, out);
@@ -280,6 +277,7 @@ impl Script {
         let (function, hash, library) = found.ok_or("ERR Function not found")?;
         let (engine, registry) =
             Lease::begin_function(store, (&hash, &library.code), &function.name, args)?;
+
         let mut script = Self::new(
             engine,
             function.name.as_bytes(),
@@ -294,6 +292,7 @@ impl Script {
 fn write_library(library: &Library, name: &str, has_code: bool, out: &mut dyn Output) {
     out.map(3 + usize::from(has_code));
     write_fields(out, &[("library_name", &name), ("engine", &"LUA")]);
+
     out.bulk(b"functions");
     out.array(library.functions.len());
     for function in &library.functions {
@@ -305,13 +304,17 @@ fn write_library(library: &Library, name: &str, has_code: bool, out: &mut dyn Ou
                 ("description", &function.description),
             ],
         );
+
         out.bulk(b"flags");
         let flags = (0..)
             .zip(FLAGS)
             .filter(|(bit, _)| function.flags >> bit & 1 > 0);
         out.set(flags.clone().count());
-        flags.for_each(|(_, flag)| out.status(flag));
+        for (_, flag) in flags {
+            out.status(flag);
+        }
     }
+
     if has_code {
         write_fields(out, &[("library_code", &library.code)]);
     }

@@ -17,6 +17,7 @@ pub const PING: Spec = Spec::new(
     FAST | ALLOW_SUBSCRIBED | NEEDS_DATA | BESIDE_SCRIPTS | BESIDE_FORWARDED,
 )
 .doc("[message]", "Tests the connection");
+
 /// The entry of `ECHO`.
 pub const ECHO: Spec = Spec::new(
     "echo",
@@ -24,12 +25,15 @@ pub const ECHO: Spec = Spec::new(
     LOADING | STALE | FAST | BESIDE_SCRIPTS | BESIDE_FORWARDED,
 )
 .doc("message", "Repeats a message");
+
 /// The entry of `SELECT`.
 pub const SELECT: Spec = Spec::new("select", 2, LOADING | STALE | FAST | BESIDE_FORWARDED)
     .doc("database", "Chooses a database");
+
 /// The entry of `TIME`.
 pub const TIME: Spec =
     Spec::new("time", 1, LOADING | STALE | FAST | NEEDS_CLOCK).doc("", "Reads the clock");
+
 /// The entry of `PUBLISH`, which a script leaves to its [caller](Caller::call_other).
 pub const PUBLISH: Spec = Spec::new(
     "publish",
@@ -38,6 +42,7 @@ pub const PUBLISH: Spec = Spec::new(
 )
 .channels(ChannelArgs::First)
 .doc("channel message", "Sends a message to all sites");
+
 /// The entry of `SPUBLISH`. Its channel has a hash slot, as a key has.
 pub const SPUBLISH: Spec = Spec::new(
     "spublish",
@@ -47,6 +52,7 @@ pub const SPUBLISH: Spec = Spec::new(
 .key(1, NOT_KEY)
 .channels(ChannelArgs::First)
 .doc("channel message", "Sends a message on a shard channel");
+
 /// The entry of `FUNCTION`, which changes the libraries at the home.
 pub const FUNCTION: Spec = Spec::container("function").doc("", "Function libraries");
 
@@ -79,7 +85,7 @@ pub fn run_stateless(caller: &mut dyn Caller, call: &[&[u8]], out: &mut dyn Outp
         .iter()
         .find(|(command, _)| command.is_called_by(call));
     if let Some(Err(error)) = handler.map(|(_, answer)| answer(caller, &call[1..], out)) {
-        out.error(&error.to_string());
+        out.error(error.as_str());
     }
 }
 
@@ -88,7 +94,7 @@ pub fn run_script_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Outpu
     match args {
         [name, text] if is(name, "load") => match Script::load(store, text) {
             Ok(hash) => out.bulk(&hash),
-            Err(error) => out.error(&error),
+            Err(error) => out.error(error.as_str()),
         },
         [name, hashes @ ..] if is(name, "exists") => {
             out.array(hashes.len());
@@ -107,7 +113,7 @@ pub fn run_script_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Outpu
             Script::forget_all(store);
             out.status("OK");
         }
-        _ => out.error(&ErrorReply::SYNTAX.to_string()),
+        _ => out.error(ErrorReply::SYNTAX.as_str()),
     }
 }
 
@@ -130,8 +136,7 @@ fn select(caller: &mut dyn Caller, args: Args<'_>, out: &mut dyn Output) -> Resu
 
 fn time(caller: &mut dyn Caller, _: Args<'_>, out: &mut dyn Output) -> Result {
     let now = caller.store().now();
-    reply(
-        out,
-        ((now / 1000).to_string(), (now % 1000 * 1000).to_string()),
-    )
+    let seconds = now / 1000;
+    let micros = now % 1000 * 1000;
+    reply(out, (seconds.to_string(), micros.to_string()))
 }

@@ -10,7 +10,7 @@ pub(super) const NOT_LOADING: &str =
     "ERR redis.register_function can only be called on FUNCTION LOAD command";
 
 /// The time for hashing a byte, as the number of bytes that are copied in the same time.
-const HASHING: usize = 8;
+const HASH_COST: usize = 8;
 
 /// The functions that the [context](super::context::Context) implements.
 #[derive(Clone, Copy)]
@@ -63,7 +63,7 @@ static FUNCTIONS: &[Native] = &[
     }),
     Native::new("debug", |_| Ok(())),
     Native::new("error_reply", |call| {
-        let text = single(call)?;
+        let text = single_string(call)?;
         let text = text.strip_prefix(b"-").unwrap_or(&text);
         let code: &[u8] = if text.contains(&b' ') { b"" } else { b"ERR " };
         call.give(text_field(&call.maker(), b"err", &[code, text].concat()));
@@ -78,12 +78,12 @@ static FUNCTIONS: &[Native] = &[
             return Err(coded_error(call, "ERR wrong number of arguments"));
         }
         let text = call.get(0).to_bytes().unwrap_or_default();
-        call.spend(HASHING * (text.len() + 64));
+        call.spend(HASH_COST * (text.len() + 64));
         call.give(call.maker().text(&hash(&text)));
         Ok(())
     }),
     Native::new("status_reply", |call| {
-        let text = single(call)?;
+        let text = single_string(call)?;
         call.give(text_field(&call.maker(), b"ok", &text));
         Ok(())
     }),
@@ -101,6 +101,7 @@ static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
 pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let globals = machine.globals();
     let maker = machine.maker();
+
     let redis = maker.table(0, FUNCTIONS.len());
     for function in FUNCTIONS {
         redis.set(&machine.name(function.name), Value::Native(function));
@@ -121,37 +122,43 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
         redis.set(&machine.name(name), Value::from(number));
     }
     redis.set(&maker.text(b"REDIS_VERSION"), maker.text(b"7.4.0"));
+
     let meta = maker.table(0, 1);
     meta.set(&machine.name("__index"), Value::Native(&UNKNOWN_GLOBAL));
     globals.set_meta(Some(meta.clone()));
-    let shown = maker.table(0, 8);
+
+    // While a library loads, it sees only the functions that need no store.
+    let for_libraries = maker.table(0, 8);
     for (name, value) in redis.entries() {
         let is_shown = |name: &[u8]| {
             name == b"log" || name.starts_with(b"LOG_") || name.starts_with(b"REDIS_")
         };
         if name.to_bytes().is_some_and(|name| is_shown(&name)) {
-            shown.set(&name, value);
+            for_libraries.set(&name, value);
         }
     }
-    shown.set(
+    for_libraries.set(
         &maker.text(REGISTER_FUNCTION.name.as_bytes()),
         Value::Native(&REGISTER_FUNCTION),
     );
-    shown.set_meta(Some(meta.clone()));
+    for_libraries.set_meta(Some(meta.clone()));
+
     let name = machine.name("redis");
     globals.set(&name, Value::Table(redis.clone()));
     let os = maker.table(0, 1);
     os.set(&machine.name(CLOCK.name), Value::Native(&CLOCK));
     globals.set(&machine.name("os"), Value::Table(os));
+
     let libraries: Vec<_> = globals.entries().map(|(_, value)| value).collect();
-    let own = [&meta, globals, machine.strings(), &shown];
+    let own = [&meta, globals, machine.strings(), &for_libraries];
     own.into_iter()
         .chain(libraries.iter().filter_map(Value::table))
         .for_each(quipu_lua::Table::fix);
+
     // Only one of the two is a global variable at a time.
     machine.keep(Value::Table(redis.clone()));
-    machine.keep(Value::Table(shown.clone()));
-    [name, Value::Table(redis), Value::Table(shown)]
+    machine.keep(Value::Table(for_libraries.clone()));
+    [name, Value::Table(redis), Value::Table(for_libraries)]
 }
 
 /// Returns an error with a code, as commands raise it.
@@ -159,7 +166,7 @@ pub(super) fn coded_error(call: &Call<'_>, text: &str) -> Error {
     Error::new(text_field(&call.maker(), b"err", text.as_bytes()))
 }
 
-fn single(call: &Call<'_>) -> Result<Vec<u8>, Error> {
+fn single_string(call: &Call<'_>) -> Result<Vec<u8>, Error> {
     match call.get(0) {
         Value::Text(text) if call.len() == 1 => Ok(text.bytes().to_vec()),
         _ => Err(coded_error(call, "ERR wrong number or type of arguments")),
@@ -168,13 +175,14 @@ fn single(call: &Call<'_>) -> Result<Vec<u8>, Error> {
 
 /// Returns the error reply for an error that the script with this name has not caught.
 pub(super) fn uncaught_text(error: &Error, name: &str) -> String {
-    let place = error
+    let location = error
         .place()
         .map(|(source, line)| format!(", on @{source}:{line}."))
         .unwrap_or_default();
-    format!("{} script: {name}{place}", error_text(error))
+    format!("{} script: {name}{location}", error_text(error))
 }
 
+/// Returns the error reply for a Lua error, without its location.
 pub(super) fn error_text(error: &Error) -> String {
     match error.value() {
         _ if error.reason().is_some() => format!("ERR {error}"),

@@ -31,7 +31,7 @@ impl LibraryKey {
         }
     }
 
-    fn position(&self) -> (usize, Hash) {
+    fn sort_key(&self) -> (usize, Hash) {
         (self.store.as_ptr().addr(), self.hash)
     }
 }
@@ -53,13 +53,13 @@ impl<T> LoadedLibraries<T> {
 
     pub(super) fn put(&mut self, key: LibraryKey, bytes: usize, interpreter: T) {
         self.bytes += bytes;
-        if let Some((_, replaced, _)) = self.all.insert(key.position(), (key, bytes, interpreter)) {
+        if let Some((_, replaced, _)) = self.all.insert(key.sort_key(), (key, bytes, interpreter)) {
             self.bytes -= replaced;
         }
     }
 
     pub(super) fn take(&mut self, key: &LibraryKey) -> Option<T> {
-        let (_, bytes, interpreter) = self.all.remove(&key.position())?;
+        let (_, bytes, interpreter) = self.all.remove(&key.sort_key())?;
         self.bytes -= bytes;
         Some(interpreter)
     }
@@ -81,7 +81,8 @@ impl<T> LoadedLibraries<T> {
                 .values()
                 .max_by_key(|(key, bytes, _)| (*bytes, key.hash))
         {
-            let (key, limit) = (key.clone(), MAX_BYTES >> 20);
+            let key = key.clone();
+            let limit = MAX_BYTES >> 20;
             let text = format!(
                 "function libraries hold more than {limit} MB; the variables of one with {bytes} bytes are reset"
             );

@@ -1,7 +1,7 @@
 //! Scripts: `EVAL`, `FCALL` and their relatives.
 //!
 //! A script runs in steps, so that a host can serve others meanwhile. It sees the content as it was at its
-//! begin: the host must not change the store until the script has ended. Its changes go into one frame.
+//! start: the host must not change the store until the script has ended. Its changes go into one frame.
 //!
 //! Scripts leave nothing behind but their changes. The tables that they share cannot be changed, and each
 //! begins with the settings of the libraries. So one interpreter serves all stores of a thread. Only function
@@ -40,13 +40,13 @@ pub use functions::run_function_command;
 use replies::{Types, reply};
 
 /// Maximum number of steps of a script. They take a few seconds.
-const STEPS: u64 = 500_000_000;
+const MAX_STEPS: u64 = 500_000_000;
 
 /// Number of steps after which other clients are served. They take a few milliseconds.
-const SLICE: u64 = 1_000_000;
+const SLICE_STEPS: u64 = 1_000_000;
 
 /// Maximum number of steps of a script that runs without a pause. They take less than a second.
-const WITHOUT_PAUSE: u64 = 50 * SLICE;
+const MAX_STEPS_WITHOUT_PAUSE: u64 = 50 * SLICE_STEPS;
 
 /// Maximum time of a script, and of one without pauses. Only slow commands reach these before the steps end.
 const MAX_TIME: Duration = Duration::from_mins(1);
@@ -55,14 +55,14 @@ const MAX_TIME_WITHOUT_PAUSE: Duration = Duration::from_secs(3);
 /// The first format whose recorded replies have booleans, big numbers and verbatim strings.
 const ALL_TYPES: u8 = 6;
 
-const NO_ROOM: &str =
+const OUT_OF_MEMORY: &str =
     "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'";
 
 const TOO_LONG: &str =
     "the script runs too long for a transaction, another site or an elected home, and was stopped";
 
 /// Maximum number of bytes that a script may use.
-const MEMORY: usize = 64 << 20;
+const MAX_MEMORY: usize = 64 << 20;
 
 /// The host's measures for the budgets of scripts. They decide when a script pauses or is stopped.
 #[derive(Clone, Copy, Debug)]
@@ -87,7 +87,7 @@ pub trait Caller {
     }
 
     /// Checks a command that the script answers itself, such as `TIME`. Fails with the error reply.
-    fn admit(&mut self, _args: &[&[u8]]) -> Result<(), String> {
+    fn admit(&mut self, _args: &[&[u8]]) -> Result<(), ErrorReply> {
         Ok(())
     }
 
@@ -140,32 +140,34 @@ impl Caller for DirectCaller<'_> {
     }
 }
 
-/// A script that runs.
+/// A running script.
 pub struct Script {
     engine: Lease,
     /// The hash of the script, or the name of the function.
     name: SmallVec<[u8; size_of::<Hash>()]>,
     state: ScriptState,
-    /// The time that its parts have taken.
+    /// The time that it has run, without its pauses.
     time: Duration,
 }
 
 impl Script {
     /// Begins the script that a command runs. Returns the error reply if there is none.
-    pub fn begin(store: &mut Store, command: &CommandSpec, args: &[&[u8]]) -> Result<Self, String> {
+    pub fn begin(
+        store: &mut Store,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<Self, ErrorReply> {
         let source = command
             .script
             .ok_or_else(|| format!("ERR {} runs no script", command.name))?;
-        Self::of_source(store, args, source, !command.writes).map_err(|error| error.to_string())
+        Self::of_source(store, args, source, !command.writes)
     }
 
     /// Makes a script known for `EVALSHA`. Fails with the error reply if it does not compile.
-    pub fn load(store: &mut Store, text: &[u8]) -> Result<Hash, String> {
+    pub fn load(store: &mut Store, text: &[u8]) -> Result<Hash, ErrorReply> {
         let hash = hash(text);
-        let checked = Lease::take(&store.rng).program(&hash, text);
-        checked
-            .and_then(|_| store.scripts.cache.load(hash, text))
-            .map_err(|error| error.to_string())?;
+        Lease::take(&store.rng).program(&hash, text)?;
+        store.scripts.cache.load(hash, text)?;
         Ok(hash)
     }
 
@@ -208,9 +210,11 @@ impl Script {
         let count = usize::try_from(count).map_err(|_| "ERR Number of keys can't be negative")?;
         let too_many = ErrorReply::new("ERR Number of keys can't be greater than number of args");
         let (keys, rest) = rest.split_at_checked(count).ok_or(too_many)?;
+
         if source == ScriptSource::Function {
             return Self::of_function(store, script, (keys, rest), is_read_only);
         }
+
         let mut engine = Lease::take(&store.rng);
         let (hash, (program, flags)) = if source == ScriptSource::Hash {
             let (hash, text) = store
@@ -227,6 +231,7 @@ impl Script {
             store.scripts.cache.add(hash, script);
             (hash, compiled)
         };
+
         engine.begin(&program, keys, rest, store.rng.u64(..));
         Self::new(engine, &hash, flags, is_read_only)
     }
@@ -259,10 +264,12 @@ impl Script {
         let store = caller.store();
         store.homes.set_deciding(true);
         store.scripts.allow_oom(self.state.flags.allows_oom());
+
         let progress = self
             .engine
             .machine
             .run(&mut Context::new(caller, &mut self.state, now), steps);
+
         let store = caller.store();
         store.homes.set_deciding(false);
         store.scripts.allow_oom(false);
@@ -274,13 +281,14 @@ impl Script {
         let steps = self.engine.machine.steps();
         let flags = self.state.flags;
         if steps == 0 && flags.is_writer() && !flags.allows_oom() && caller.is_full() {
-            out.error(NO_ROOM);
+            out.error(OUT_OF_MEMORY);
             return true;
         }
+
         let clock = caller.gauges().map(|gauges| gauges.clock);
         let now = || clock.map_or(Duration::ZERO, |clock| clock());
         let begin = now();
-        let progress = self.advance(caller, steps + SLICE, begin);
+        let progress = self.advance(caller, steps + SLICE_STEPS, begin);
         if matches!(progress, Ok(true)) {
             let are_all_known = !caller.is_remote() || caller.store().format() >= ALL_TYPES;
             let types = Types {
@@ -290,8 +298,9 @@ impl Script {
             reply(self.engine.machine.results().first(), types, out);
         }
         self.time += now().saturating_sub(begin);
+
         match progress {
-            Ok(false) if self.is_within(STEPS, MAX_TIME) => return false,
+            Ok(false) if self.is_within(MAX_STEPS, MAX_TIME) => return false,
             Ok(false) => self.stop("the script runs too long and was stopped", out),
             Ok(true) => {}
             Err(error) => out.error(&library::uncaught_text(&error, self.name())),
@@ -299,10 +308,10 @@ impl Script {
         true
     }
 
-    /// Runs the script to its end, and stops it if that takes too long: nobody else is served meanwhile.
+    /// Runs the script to its end, and stops it if that takes too long: no other client is served meanwhile.
     pub fn run_at_once(&mut self, caller: &mut dyn Caller, out: &mut dyn Output) {
         while !self.run(caller, out) {
-            if !self.is_within(WITHOUT_PAUSE, MAX_TIME_WITHOUT_PAUSE) {
+            if !self.is_within(MAX_STEPS_WITHOUT_PAUSE, MAX_TIME_WITHOUT_PAUSE) {
                 return self.stop(TOO_LONG, out);
             }
         }
@@ -319,8 +328,8 @@ impl Script {
 
     /// Ends the script with an error as its reply. Its changes stay.
     pub fn stop(&mut self, reason: &str, out: &mut dyn Output) {
-        let place = self.engine.machine.place();
-        out.error(&format!("ERR {reason} script: {}{place}", self.name()));
+        let location = self.engine.machine.place();
+        out.error(&format!("ERR {reason} script: {}{location}", self.name()));
         self.engine.machine.stop();
     }
 

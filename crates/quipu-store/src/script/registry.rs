@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quipu_lua::{Call, Error, Table, Value};
 
-use super::functions::{NAME, is_name};
+use super::functions::{INVALID_NAME, is_name};
 use super::library::{NOT_LOADING, coded_error};
 use crate::script::state::{LibraryFunction, bit_of};
 
@@ -30,8 +30,12 @@ pub(super) struct Registry {
 impl Registry {
     /// Begins a library, whose functions go into `callbacks`. `redis` has that name, its value, and its value for
     /// libraries.
-    pub(super) fn open(globals: Table, [name, redis, shown]: [Value; 3], callbacks: Table) -> Self {
-        globals.set(&name, shown);
+    pub(super) fn open(
+        globals: Table,
+        [name, redis, for_libraries]: [Value; 3],
+        callbacks: Table,
+    ) -> Self {
+        globals.set(&name, for_libraries);
         Self {
             globals,
             redis: [name, redis],
@@ -55,31 +59,35 @@ impl Registry {
         if self.callbacks.is_fixed() {
             return Err(coded_error(call, NOT_LOADING));
         }
+
         let (function, callback) = match (call.len(), call.get(0)) {
-            (1, Value::Table(options)) => named(call, options).map_err(|text| fail(&text))?,
+            (1, Value::Table(options)) => named(call, options)?,
             (1, _) => {
                 return Err(fail(
                     "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).",
                 ));
             }
             (2, name) => {
-                let wrong =
-                    |place, kind| fail(&format!("{place} argument to {REGISTER} must be a {kind}"));
+                let wrong = |ordinal, kind| {
+                    fail(&format!(
+                        "{ordinal} argument to {REGISTER} must be a {kind}"
+                    ))
+                };
                 let name = text(call, name).ok_or_else(|| wrong("first", "string"))?;
                 let callback = function(call.get(1)).ok_or_else(|| wrong("second", "function"))?;
-                (
-                    LibraryFunction {
-                        name,
-                        ..LibraryFunction::default()
-                    },
-                    callback,
-                )
+                let function = LibraryFunction {
+                    name,
+                    ..LibraryFunction::default()
+                };
+                (function, callback)
             }
             _ => return Err(fail("wrong number of arguments to redis.register_function")),
         };
+
         if !is_name(&function.name) {
-            return Err(fail(NAME));
+            return Err(fail(INVALID_NAME));
         }
+
         let bytes = size_of::<LibraryFunction>()
             + function.name.len()
             + function.description.as_ref().map_or(0, String::len);
@@ -92,6 +100,7 @@ impl Registry {
         if !self.names.insert(function.name.to_ascii_lowercase()) {
             return Err(fail("Function already exists in the library"));
         }
+
         self.callbacks
             .set(&call.maker().text(function.name.as_bytes()), callback);
         self.functions.push(function);
@@ -101,13 +110,18 @@ impl Registry {
 }
 
 /// Reads the named arguments of `redis.register_function`.
-fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), String> {
+fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), Error> {
+    let fail = |text: &str| coded_error(call, &format!("ERR {text}"));
     let mut found = LibraryFunction::default();
     let mut name = None;
     let mut callback = None;
     for (key, value) in options.entries() {
         let key = text(call, &key).unwrap_or_default();
-        let wrong = |kind: &str| format!("{key} argument given to {REGISTER} must be a {kind}");
+        let wrong = |kind: &str| {
+            fail(&format!(
+                "{key} argument given to {REGISTER} must be a {kind}"
+            ))
+        };
         match &*key {
             "function_name" => name = Some(text(call, &value).ok_or_else(|| wrong("string"))?),
             "description" => {
@@ -115,22 +129,22 @@ fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), S
             }
             "callback" => callback = Some(function(&value).ok_or_else(|| wrong("function"))?),
             "flags" => {
-                let flags = value.table().ok_or_else(|| {
-                    format!(
+                let Some(flags) = value.table() else {
+                    return Err(fail(&format!(
                         "flags argument to {REGISTER} must be a table representing function flags"
-                    )
-                })?;
+                    )));
+                };
                 call.spend(64 * flags.len());
-                found.flags = flags_in(flags).ok_or("unknown flag given")?;
+                found.flags = flags_in(flags).ok_or_else(|| fail("unknown flag given"))?;
             }
-            _ => return Err(format!("unknown argument given to {REGISTER}")),
+            _ => return Err(fail(&format!("unknown argument given to {REGISTER}"))),
         }
     }
-    found.name = name.ok_or("redis.register_function must get a function name argument")?;
-    Ok((
-        found,
-        callback.ok_or("redis.register_function must get a callback argument")?,
-    ))
+
+    let missing = |what: &str| fail(&format!("{REGISTER} must get a {what} argument"));
+    found.name = name.ok_or_else(|| missing("function name"))?;
+    let callback = callback.ok_or_else(|| missing("callback"))?;
+    Ok((found, callback))
 }
 
 /// Returns the set of flags in a list, unless one is unknown.

@@ -4,17 +4,17 @@ use quipu_lua::{Maker, Table, Text, Value, to_integer};
 
 use crate::protocol::Output;
 
-/// Deepest nesting of a reply.
-const DEEPEST: usize = 500;
+/// Maximum nesting of a reply.
+const MAX_DEPTH: usize = 500;
 
-/// Largest reply in bytes. A table can contain another one, or a long text, many times.
-const LARGEST: usize = 256 << 20;
+/// Maximum size of a reply. A table can contain another one, or a long text, many times.
+const MAX_REPLY_BYTES: usize = 256 << 20;
 
 /// The size that a value counts in a reply beside its text, and what a table and a double add. Writing a
 /// reply cannot pause, so these follow the time that it takes.
-const VALUE: usize = 64;
-const TABLE: usize = 192;
-const DOUBLE: usize = 768;
+const VALUE_COST: usize = 64;
+const TABLE_COST: usize = 192;
+const DOUBLE_COST: usize = 768;
 
 /// Builds the value that a script sees of a command's reply.
 pub(super) struct LuaReply {
@@ -22,7 +22,7 @@ pub(super) struct LuaReply {
     /// True if the script has asked for the types of RESP3.
     is_resp3: bool,
     /// Incomplete tables.
-    open: Vec<Open>,
+    open: Vec<OpenTable>,
     done: Value,
     /// True if the whole reply is an error.
     pub(super) is_error: bool,
@@ -30,7 +30,7 @@ pub(super) struct LuaReply {
     is_full: bool,
 }
 
-struct Open {
+struct OpenTable {
     table: Table,
     kind: TableKind,
     /// The number of all values, and of those that are missing.
@@ -72,10 +72,12 @@ impl LuaReply {
         !self.is_full
     }
 
+    /// Adds a value to the innermost open table, and closes the tables that it completes.
     fn push(&mut self, mut value: Value) {
         if !self.reserve(0) {
             return;
         }
+
         while let Some(open) = self.open.last_mut() {
             match (open.kind, open.key.take()) {
                 // Only RESP3 has `nil`, which leaves a hole.
@@ -88,11 +90,12 @@ impl LuaReply {
                 (TableKind::Map, Some(key)) => open.table.set(&key, value),
                 (TableKind::Map, None) => open.key = Some(value),
             }
+
             open.missing -= 1;
             if open.missing > 0 {
                 return;
             }
-            let Some(Open { table, kind, .. }) = self.open.pop() else {
+            let Some(OpenTable { table, kind, .. }) = self.open.pop() else {
                 return;
             };
             value = self.wrap(table, kind);
@@ -119,11 +122,12 @@ impl LuaReply {
         if !self.reserve(missing.saturating_mul(size_of::<Value>())) {
             return;
         }
+
         let table = self.maker.table(elements, entries);
         if missing == 0 {
             self.push(self.wrap(table, kind));
         } else {
-            self.open.push(Open {
+            self.open.push(OpenTable {
                 table,
                 kind,
                 length: missing,
@@ -170,18 +174,13 @@ impl Output for LuaReply {
     }
 
     fn number(&mut self, text: &str) {
-        let number = || {
-            field(
-                &self.maker,
-                b"double",
-                Value::from(text.parse().unwrap_or(0.0)),
-            )
-        };
-        self.push(if self.is_resp3 {
-            number()
+        let value = if self.is_resp3 {
+            let number = Value::from(text.parse().unwrap_or(0.0));
+            field(&self.maker, b"double", number)
         } else {
             self.maker.text(text.as_bytes())
-        });
+        };
+        self.push(value);
     }
 
     fn null(&mut self) {
@@ -261,6 +260,7 @@ impl TableReply {
         if !table.has_fields() {
             return Self::List;
         }
+
         let text = |table: &Table, name: &[u8]| match table.get_text(name) {
             Value::Text(text) => Some(text),
             _ => None,
@@ -276,6 +276,7 @@ impl TableReply {
                 text: text(&fields, b"string")?,
             })
         };
+
         (text(table, b"err").map(Self::Error))
             .or_else(|| text(table, b"ok").map(Self::Status))
             .or_else(double)
@@ -287,9 +288,10 @@ impl TableReply {
     }
 }
 
+/// Writes the result of a script as a reply.
 pub(super) fn reply(value: Option<&Value>, types: Types, out: &mut dyn Output) {
     let value = value.unwrap_or(&Value::Nil);
-    if room_after(value, LARGEST, 0).is_some() {
+    if room_after(value, MAX_REPLY_BYTES, 0).is_some() {
         types.write(value, out, 0);
     } else {
         out.error("ERR the reply of the script is too long");
@@ -298,13 +300,14 @@ pub(super) fn reply(value: Option<&Value>, types: Types, out: &mut dyn Output) {
 
 /// Returns what a value leaves of `room` bytes in a reply, if it fits.
 fn room_after(value: &Value, room: usize, depth: usize) -> Option<usize> {
-    let room = room.checked_sub(VALUE)?;
+    let room = room.checked_sub(VALUE_COST)?;
     let table = match value {
         Value::Text(text) => return room.checked_sub(text.bytes().len()),
-        Value::Table(table) if depth < DEEPEST => table,
+        Value::Table(table) if depth < MAX_DEPTH => table,
         _ => return Some(room),
     };
-    let room = room.checked_sub(TABLE)?;
+
+    let room = room.checked_sub(TABLE_COST)?;
     let after = |room, value: Value| room_after(&value, room, depth + 1);
     match TableReply::of(table) {
         // A byte that is not UTF-8 becomes three.
@@ -312,7 +315,7 @@ fn room_after(value: &Value, room: usize, depth: usize) -> Option<usize> {
             room.checked_sub(3 * text.bytes().len())
         }
         TableReply::Verbatim { text, .. } => room.checked_sub(text.bytes().len()),
-        TableReply::Double(_) => room.checked_sub(DOUBLE),
+        TableReply::Double(_) => room.checked_sub(DOUBLE_COST),
         TableReply::Map(map) => map
             .entries()
             .try_fold(room.checked_sub(8 * map.slots())?, |room, (key, value)| {
@@ -348,7 +351,7 @@ impl Types {
             }
             Value::False if self.is_resp3 => out.integer(0),
             Value::True => out.integer(1),
-            Value::Table(_) if depth >= DEEPEST => out.error("ERR reached lua stack limit"),
+            Value::Table(_) if depth >= MAX_DEPTH => out.error("ERR reached lua stack limit"),
             Value::Table(table) => self.write_table(table, out, depth + 1),
             _ => out.null(),
         }
@@ -375,12 +378,15 @@ impl Types {
             }
             TableReply::Set(set) => {
                 out.set(set.entries().count());
-                set.entries()
-                    .for_each(|(member, _)| self.write(&member, out, depth));
+                for (member, _) in set.entries() {
+                    self.write(&member, out, depth);
+                }
             }
             TableReply::List => {
                 out.array(elements(table).count());
-                elements(table).for_each(|value| self.write(&value, out, depth));
+                for value in elements(table) {
+                    self.write(&value, out, depth);
+                }
             }
         }
     }

@@ -42,8 +42,8 @@ impl Answers {
         }
     }
 
-    /// Notes a result. Returns false for any other change.
-    pub(super) fn note(&mut self, change: &Change<'_>, me: ReplicaId, now: u64) -> bool {
+    /// Records a result. Returns false for any other change.
+    pub(super) fn record(&mut self, change: &Change<'_>, me: ReplicaId, now: u64) -> bool {
         let Change::Result {
             incarnation,
             number,
@@ -53,11 +53,15 @@ impl Answers {
         else {
             return false;
         };
+
         self.answered.retain(|known, answered| {
-            let is_other = known.node == incarnation.node && known != incarnation;
-            !is_other
-                || now.saturating_sub(*answered.superseded.get_or_insert(now)) < KEPT_AFTER_RESTART
+            if known.node != incarnation.node || known == incarnation {
+                return true;
+            }
+            let superseded = *answered.superseded.get_or_insert(now);
+            now.saturating_sub(superseded) < KEPT_AFTER_RESTART
         });
+
         let answered = self.answered.entry(*incarnation).or_default();
         answered.superseded = None;
         answered.add(*number, *before);
@@ -71,11 +75,13 @@ impl Answers {
         for (incarnation, theirs) in other.answered {
             let ours = self.answered.entry(incarnation).or_default();
             ours.before = ours.before.max(theirs.before);
-            let numbers = theirs
+            for number in theirs
                 .ranges
                 .into_iter()
-                .flat_map(|(first, last)| first..=last);
-            numbers.for_each(|number| ours.add(number, 0));
+                .flat_map(|(first, last)| first..=last)
+            {
+                ours.add(number, 0);
+            }
         }
     }
 }
@@ -83,7 +89,7 @@ impl Answers {
 /// The results of one incarnation's requests.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Answered {
-    /// No request before this number is open.
+    /// All requests before this number are finished.
     before: u64,
     /// The ranges of later requests that have a result. One client can wait long while others get theirs.
     ranges: BTreeMap<u64, u64>,
@@ -110,6 +116,7 @@ impl Answered {
             let last = self.ranges.remove(&(number + 1)).unwrap_or(number);
             self.ranges.insert(first, last);
         }
+
         while let Some(range) = self.ranges.first_entry()
             && *range.get() < self.before
         {
@@ -128,22 +135,22 @@ mod tests {
     fn a_request_that_outlasts_its_process_is_recognized_for_a_minute() {
         let [old, new] = [1, 2].map(|number| ReplicaId::new("tokyo".into(), number));
         let mut answers = Answers::default();
-        let mut note = |incarnation, number, now| {
+        let mut record = |incarnation, number, now| {
             let result = Change::Result {
                 incarnation,
                 number,
                 before: 0,
                 reply: Bytes::new(b""),
             };
-            answers.note(&result, ReplicaId::new("paris".into(), 1), now);
+            answers.record(&result, ReplicaId::new("paris".into(), 1), now);
             [old, new].map(|incarnation| answers.is_answered(incarnation, 1))
         };
-        note(old, 1, 0);
-        assert_eq!(note(new, 1, 100_000), [true, true]);
+        record(old, 1, 0);
+        assert_eq!(record(new, 1, 100_000), [true, true]);
         // A late request of the old process does not make the home forget those of the new one.
-        assert_eq!(note(old, 2, 101_000), [true, true]);
-        assert_eq!(note(new, 2, 102_000), [true, true]);
-        assert_eq!(note(new, 3, 102_000 + KEPT_AFTER_RESTART), [false, true]);
+        assert_eq!(record(old, 2, 101_000), [true, true]);
+        assert_eq!(record(new, 2, 102_000), [true, true]);
+        assert_eq!(record(new, 3, 102_000 + KEPT_AFTER_RESTART), [false, true]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The errors that the execution of an outbox's batch shows, such as `WRONGTYPE`.
 //!
-//! Whoever runs the transaction stores them at its end, so they are as durable as the source's position. The last
+//! The site that runs the transaction stores them at its end, so they are as durable as the source's position. The last
 //! command of the transaction has the number of the new position, and each earlier one a number less.
 
 use std::fmt::Write;
@@ -13,7 +13,7 @@ use crate::types::counter::source::OUTBOX_PREFIX;
 pub const OUTBOX_LIFETIME: &[u8] = b"2592000";
 
 /// Maximum length of a stored error, in characters. Errors can quote arguments.
-const MAX_ERROR: usize = 256;
+const MAX_ERROR_CHARS: usize = 256;
 
 /// The errors of a running batch.
 pub struct BatchErrors {
@@ -52,25 +52,26 @@ impl BatchErrors {
         })
     }
 
-    /// Notes the error of a call. `following` is the number of later commands in the transaction.
+    /// Records the error of a call. `following` is the number of later commands in the transaction.
     pub fn note(&mut self, call: &[&[u8]], following: usize, error: &str) {
         // The commands that maintain the source have no numbers.
         let is_numbered = call
             .get(1)
             .is_some_and(|key| !key.starts_with(OUTBOX_PREFIX.as_bytes()));
-        if let Some(number) = self
-            .last
-            .checked_sub(following as u64)
-            .filter(|_| is_numbered)
-        {
-            let error: String = error
-                .chars()
-                .take_while(|it| !matches!(it, '\r' | '\n'))
-                .take(MAX_ERROR)
-                .collect();
-            // Writing to a string cannot fail.
-            let _ = writeln!(self.lines, "{number} {error}");
+        let Some(number) = self.last.checked_sub(following as u64) else {
+            return;
+        };
+        if !is_numbered {
+            return;
         }
+
+        let error: String = error
+            .chars()
+            .take_while(|it| !matches!(it, '\r' | '\n'))
+            .take(MAX_ERROR_CHARS)
+            .collect();
+        // Writing to a string cannot fail.
+        let _ = writeln!(self.lines, "{number} {error}");
     }
 
     /// Returns the call that stores the errors, if there are any.

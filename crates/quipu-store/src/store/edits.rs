@@ -4,7 +4,7 @@ use quipu_crdt::{NodeName, VersionVector};
 use serde_bytes::Bytes;
 
 use super::Store;
-use super::races::{RaceKind, note_inexact};
+use super::races::{RaceKind, record_inexact};
 use super::sums::borrowed;
 use crate::causal::{Dot, History, interval};
 use crate::keyspace::EditConflict;
@@ -31,7 +31,7 @@ impl CommonProgress {
 /// changes that they get before they write.
 ///
 /// Returns the strings that may differ between sites, and whose changes all present sites have. Each comes with a
-/// site that has changed it. One member must [write them anew](rewrite_string).
+/// site that has changed it. One member must [rewrite them](rewrite_string).
 pub fn fold_edits(
     store: &mut Store,
     others: &[NodeName],
@@ -39,22 +39,24 @@ pub fn fold_edits(
     present: &CommonProgress,
     preceding: Option<&VersionVector>,
 ) -> Vec<(Vec<u8>, NodeName)> {
-    let (history, now) = (&store.history, store.now);
-    let (chain, ended) = (store.homes.awaited_chain(now), store.homes.ended_chain(now));
+    let history = &store.history;
+    let now = store.now;
+    let group = store.homes.awaited_raft_group(now);
+    let ended = store.homes.ended_raft_group(now);
     let members: Vec<_> = others
         .iter()
         .copied()
-        .chain(chain.map(|chain| chain.node))
+        .chain(group.map(|group| group.node))
         .chain(ended)
         .collect();
     let others_may_return = history.others_may_return(store.me, &members, now);
     let has_many = store.keys.has_many_edits();
 
-    let is_in_chain = |dot| chain.is_none_or(|chain| history.has_seen(chain, dot));
-    let is_at_present = |dot| present.has(dot, history) && is_in_chain(dot);
+    let is_seen_by_group = |dot| group.is_none_or(|group| history.has_seen(group, dot));
+    let is_at_present = |dot| present.has(dot, history) && is_seen_by_group(dot);
     let is_at_all = |dot| {
         history.settled().has(dot)
-            || !others_may_return && all.has(dot, history) && is_in_chain(dot)
+            || !others_may_return && all.has(dot, history) && is_seen_by_group(dot)
     };
     let precedes_joins = |dot: Dot| {
         preceding.is_none_or(|version| dot.number() <= version.of(history.id(dot.incarnation())))
@@ -62,7 +64,7 @@ pub fn fold_edits(
     let is_stable = |dot| is_at_all(dot) && precedes_joins(dot) || has_many && is_at_present(dot);
     let conflicts = store.keys.fold_edits(&is_stable, history);
 
-    let mut quiet = Vec::new();
+    let mut to_rewrite = Vec::new();
     for EditConflict {
         key,
         changes,
@@ -73,17 +75,18 @@ pub fn fold_edits(
         let me = history.id(store.me).node;
         let site = sites.find(|site| *site != me).unwrap_or(me);
         if is_new {
-            note_inexact(&mut store.races, RaceKind::Edit, &key, site, now);
+            record_inexact(&mut store.races, RaceKind::Edit, &key, site, now);
         }
         // Two sites that wait for this write the same edits, so it does not matter which write wins.
         if changes.iter().all(|dot| is_at_present(*dot)) {
-            quiet.push((key, site));
+            to_rewrite.push((key, site));
         }
     }
-    quiet
+    to_rewrite
 }
 
-/// Notes that a read replica may show another value of an edited string, so that it is written anew.
+/// Marks an edited string as conflicting, because a read replica may show another value. It is then
+/// rewritten.
 pub fn doubt_string(store: &mut Store, key: &[u8]) {
     store.keys.with_edits(key, &Scalar::doubt_edits);
 }
@@ -97,13 +100,12 @@ pub fn rewrite_string(store: &mut Store, key: &[u8]) {
         Ok(Some(value)) => {
             store.refresh(key);
             let increments = store.increments_under(key);
-            let (at, value, seen) = (Target::key(key), Bytes::new(&value), borrowed(&increments));
             store.make(&Change::Write {
-                at,
+                at: Target::key(key),
                 time: 0,
-                value,
+                value: Bytes::new(&value),
                 keeps_expiry: true,
-                seen,
+                seen: borrowed(&increments),
             });
         }
         Ok(None) => store.clear(key),

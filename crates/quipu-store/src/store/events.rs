@@ -38,7 +38,7 @@ const REMOTE_WRITES: char = '*';
 /// The keyspace events that a site publishes to its subscribers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EventFilter {
-    /// The letters of the classes, as in `notify-keyspace-events`.
+    /// The characters of the classes, as in `notify-keyspace-events`.
     pub classes: String,
     /// True if the writes of other sites' clients are included.
     pub has_remote_writes: bool,
@@ -114,7 +114,7 @@ impl KeyEvents {
     /// Sets the events that the host [takes](Self::take).
     pub fn set_filter(&mut self, filter: EventFilter) {
         self.filter = filter;
-        self.update();
+        self.update_is_on();
     }
 
     /// Sets the site whose client has forwarded the next commands, or `None` for this site's own clients.
@@ -161,19 +161,19 @@ impl KeyEvents {
             .iter()
             .map(|(site, filter)| (*site, EventFilter::parse(filter)))
             .collect();
-        self.update();
+        self.update_is_on();
     }
 
     /// Makes a draft write the events that its leader publishes. The draft publishes none itself.
     pub(super) fn follow_leader(&mut self, leader: &Self) {
         if self.leader_classes != leader.filter.classes {
             self.leader_classes.clone_from(&leader.filter.classes);
-            self.update();
+            self.update_is_on();
         }
     }
 
     /// Keeps the filter and the events of a store that this one replaces.
-    pub(super) fn take_place_of(&mut self, old: &mut Self) {
+    pub(super) fn take_over_from(&mut self, old: &mut Self) {
         self.raised = old.take();
         self.expired_until = old.expired_until;
         self.set_filter(std::mem::take(&mut old.filter));
@@ -182,16 +182,20 @@ impl KeyEvents {
     /// Returns the value of this site's field, unless it needs no events from other sites.
     pub(super) fn declaration(&self) -> Option<String> {
         let mut text = self.filter.classes.replace(EXPIRED, "");
-        let is_needed = !text.is_empty();
-        text.extend(self.filter.has_remote_writes.then_some(REMOTE_WRITES));
-        is_needed.then_some(text)
+        if text.is_empty() {
+            return None;
+        }
+        if self.filter.has_remote_writes {
+            text.push(REMOTE_WRITES);
+        }
+        Some(text)
     }
 
     pub(super) const fn client(&self) -> Option<NodeName> {
         self.client
     }
 
-    /// Returns true if an event of this site belongs into its frames.
+    /// Returns true if an event of this site belongs in its frames.
     ///
     /// Read replicas cannot declare a filter. The site's own one stands in for them.
     pub(super) fn is_needed_elsewhere(&self, origin: EventOrigin) -> bool {
@@ -210,7 +214,7 @@ impl KeyEvents {
         self.filter.takes_remote(me, origin)
     }
 
-    const fn update(&mut self) {
+    const fn update_is_on(&mut self) {
         self.is_on = !self.filter.classes.is_empty()
             || !self.others.is_empty()
             || !self.leader_classes.is_empty();

@@ -1,11 +1,11 @@
 //! Removing keys when memory is full.
 //!
 //! An eviction is a `DEL` by this site: it removes, at all sites, what this one had seen. A site cannot drop
-//! a key only for itself, because sites with the same changes have the same content. So one that is full
-//! decides for the others as well, and takes care of what they need: sites exchange which keys are read, a
+//! a key only for itself, because sites with the same changes have the same content. A full site therefore
+//! evicts for the others as well, and respects their use of keys: sites exchange which keys are read, a
 //! key counts as used when a change of another site arrives, and a write that this site had not seen stays.
 //!
-//! The candidates are found as in Redis. A few random keys are looked at for each eviction, and the best ones
+//! The candidates are found as in Redis. A few random keys are sampled for each eviction, and the best ones
 //! so far are remembered. This comes close to the true order, and needs no list of all keys.
 //!
 //! No policy removes the position of a source of events, which would then count again. The ids of increments
@@ -21,13 +21,13 @@ use crate::types::counter::source::is_of_outbox;
 use EvictionOrder::{Expiry, Idle, Random, Rare};
 
 /// Number of candidates that are remembered.
-const POOL: usize = 16;
+const POOL_SIZE: usize = 16;
 
-/// Number of random keys that are looked at until one of them can be removed.
-const LOOKS: usize = 32;
+/// Maximum number of random keys that are tried to find one that may be removed.
+const MAX_TRIES: usize = 32;
 
-/// Number of keys that the sweep looks at in one step.
-const SWEPT: usize = 256;
+/// Number of keys that the sweep examines in one step.
+const SWEEP_STEP: usize = 256;
 
 /// The keys that may be removed when memory is full. The names are those of Redis's `maxmemory-policy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,41 +65,54 @@ const NAMES: [(&str, Policy); 8] = [
     ("volatile-ttl", Policy::Expiring(Expiry)),
 ];
 
-impl FromStr for Policy {
-    type Err = String;
+/// The error for a name that is not a [`Policy`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnknownPolicy {
+    name: String,
+}
 
-    fn from_str(name: &str) -> Result<Self, String> {
-        let found = NAMES
+impl fmt::Display for UnknownPolicy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = NAMES.map(|(name, _)| name).join(", ");
+        write!(f, "`{}` is not one of: {names}", self.name)
+    }
+}
+
+impl std::error::Error for UnknownPolicy {}
+
+impl FromStr for Policy {
+    type Err = UnknownPolicy;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        match NAMES
             .iter()
-            .find(|(known, _)| name.eq_ignore_ascii_case(known));
-        found.map(|(_, policy)| *policy).ok_or_else(|| {
-            let names: Vec<_> = NAMES.iter().map(|(name, _)| *name).collect();
-            format!("`{name}` is not one of: {}", names.join(", "))
-        })
+            .find(|(known, _)| name.eq_ignore_ascii_case(known))
+        {
+            Some((_, policy)) => Ok(*policy),
+            None => Err(UnknownPolicy {
+                name: name.to_owned(),
+            }),
+        }
     }
 }
 
 impl fmt::Display for Policy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            NAMES
-                .iter()
-                .find(|(_, policy)| policy == self)
-                .map_or("", |(name, _)| name),
-        )
+        let entry = NAMES.iter().find(|(_, policy)| policy == self);
+        f.write_str(entry.map_or("", |(name, _)| name))
     }
 }
 
 /// The settings, and the candidates so far.
 pub struct EvictionPool {
     policy: Policy,
-    /// Number of keys that are looked at for each one that is removed.
+    /// Number of keys that are sampled for each one that is removed.
     samples: usize,
     /// The rank and the cell of the next keys to remove, the first of them at the end.
     pool: Vec<(u32, u32)>,
-    /// The expiry and the cell of the key that the sweep has looked at last. The expiry is 0 if all keys can go.
+    /// The expiry and the cell of the key that the sweep has examined last. The expiry is 0 if all keys can go.
     swept: Option<(u64, u32)>,
-    /// The number of keys that the sweep has looked at since the last candidate.
+    /// The number of keys that the sweep has examined since the last candidate.
     misses: usize,
 }
 
@@ -120,12 +133,12 @@ impl EvictionPool {
         }
     }
 
-    /// Returns the policy, and the number of keys that are looked at for each one that is removed.
+    /// Returns the policy, and the number of keys that are sampled for each one that is removed.
     pub const fn policy(&self) -> (Policy, usize) {
         (self.policy, self.samples)
     }
 
-    /// Returns what the keyspace must note about the uses of keys.
+    /// Returns what the keyspace must record about the uses of keys.
     pub(super) const fn measure(&self) -> Measure {
         match self.policy {
             Policy::None => Measure::Nothing,
@@ -148,7 +161,7 @@ impl EvictionPool {
             Policy::All(Random) | Policy::Expiring(Random) => self.sample(keys, rng),
             Policy::Expiring(Expiry) => keys
                 .next_to_expire(0)
-                .take(LOOKS)
+                .take(MAX_TRIES)
                 .find(|cell| self.may_evict(keys, *cell)),
             Policy::All(_) | Policy::Expiring(_) => self.best(keys, rng),
         };
@@ -167,7 +180,7 @@ impl EvictionPool {
             return self.is_searching(keys).then_some(u64::MAX);
         };
         let (name, content) = keys.at(cell)?;
-        if matches!(order, Idle | Rare) && self.pool.len() < POOL {
+        if matches!(order, Idle | Rare) && self.pool.len() < POOL_SIZE {
             self.pool.push((keys.rank(cell), cell));
         }
 
@@ -180,7 +193,7 @@ impl EvictionPool {
         })
     }
 
-    /// Returns the number of places in one round of the sweep.
+    /// Returns the number of positions in one round of the sweep.
     fn sweep_length(&self, keys: &Keyspace) -> usize {
         match self.policy {
             Policy::None => 0,
@@ -189,7 +202,7 @@ impl EvictionPool {
         }
     }
 
-    /// Looks at the next keys in a fixed order, and returns the first that may be removed.
+    /// Examines the next keys in a fixed order, and returns the first that may be removed.
     fn sweep(&mut self, keys: &Keyspace) -> Option<u32> {
         let after = |swept: Option<(u64, u32)>| match self.policy {
             Policy::All(_) => {
@@ -200,18 +213,18 @@ impl EvictionPool {
         };
 
         let mut swept = self.swept;
-        let mut places = (0..SWEPT.min(self.sweep_length(keys))).filter_map(|_| {
+        let mut positions = (0..SWEEP_STEP.min(self.sweep_length(keys))).filter_map(|_| {
             swept = after(swept).or_else(|| after(None));
             swept
         });
-        let found = places.find(|(_, cell)| self.may_evict(keys, *cell));
+        let found = positions.find(|(_, cell)| self.may_evict(keys, *cell));
 
         self.swept = swept;
-        self.misses = self.misses.saturating_add(SWEPT);
+        self.misses = self.misses.saturating_add(SWEEP_STEP);
         found.map(|(_, cell)| cell)
     }
 
-    /// Returns the first candidate after a few further keys were looked at.
+    /// Samples a few more keys, and returns the best candidate in the pool.
     fn best(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
         let mut last = None;
         for _ in 0..self.samples {
@@ -219,6 +232,7 @@ impl EvictionPool {
                 break;
             };
             last = Some(cell);
+
             let rank = keys.rank(cell);
             let pool = &mut self.pool;
             if pool.iter().any(|(_, other)| *other == cell) {
@@ -226,17 +240,18 @@ impl EvictionPool {
             }
             let at = pool.partition_point(|(other, _)| *other > rank);
             pool.insert(at, (rank, cell));
-            if pool.len() > POOL {
+            if pool.len() > POOL_SIZE {
                 pool.remove(0);
             }
         }
+
         while let Some((rank, cell)) = self.pool.pop() {
             // The key may have been used since, or the cell has another one.
             if keys.rank(cell) <= rank && self.may_evict(keys, cell) {
                 return Some(cell);
             }
         }
-        // All candidates were used since, and the keys that were looked at are among them.
+        // All candidates were used since, and the keys that were sampled are among them.
         last
     }
 
@@ -245,22 +260,24 @@ impl EvictionPool {
         let mut rng = rng.fork();
         let table = keys.table();
         let is_dense =
-            matches!(self.policy, Policy::All(_)) || keys.expiring() > table.len() / LOOKS;
-        let looks = if is_dense { LOOKS } else { 0 };
-        let found = (0..looks)
+            matches!(self.policy, Policy::All(_)) || keys.expiring() > table.len() / MAX_TRIES;
+        let tries = if is_dense { MAX_TRIES } else { 0 };
+        let found = (0..tries)
             .filter_map(|_| table.random(&mut rng))
             .find(|cell| self.may_evict(keys, *cell));
+
         found.or_else(|| {
             // Few keys have an expiry. A near one is as likely as a distant one, however late the last is.
             let ahead = 1_u64
                 .checked_shl(rng.u32(..40))
                 .map_or(0, |range| rng.u64(..range));
             let next = keys.next_to_expire(ahead).chain(keys.next_to_expire(0));
-            next.take(LOOKS).find(|cell| self.may_evict(keys, *cell))
+            next.take(MAX_TRIES)
+                .find(|cell| self.may_evict(keys, *cell))
         })
     }
 
-    /// Returns true if clients see the key at a cell, and the policy may remove it. Expired keys go anyway.
+    /// Returns true if clients see the key at a cell, and the policy may remove it. Expired keys are removed anyway.
     fn may_evict(&self, keys: &Keyspace, cell: u32) -> bool {
         keys.at(cell).is_some_and(|(name, content)| {
             let expiry = content.expiry();

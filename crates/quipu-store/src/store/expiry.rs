@@ -11,17 +11,17 @@ use crate::keyspace::{Expiry, Keyspace, Object};
 use crate::types::hash::Place;
 use crate::types::{Fields, Scalar};
 
-/// Keys that a call of [`ExpirySweep::find`] examines in vain at most, for each one that it may remove. A
-/// site that returns after a while does not know the expiries of many keys yet.
-const IN_VAIN: usize = 10;
+/// Maximum number of keys that [`ExpirySweep::find`] examines without result, for each one that it
+/// may remove. A site that returns after a while does not know the expiries of many keys yet.
+const MAX_MISSES: usize = 10;
 
 /// The search for keys with hidden values that can be removed.
 #[derive(Default)]
 pub(super) struct ExpirySweep {
     /// The time since which absent sites have received nothing, or 0 if there are none.
     since: u64,
-    /// The last examined place in each list of the keyspace. It is kept only while sites are absent.
-    places: [(u64, u32); 2],
+    /// The last examined position in each list of the keyspace. It is kept only while sites are absent.
+    positions: [(u64, u32); 2],
 }
 
 impl ExpirySweep {
@@ -35,30 +35,32 @@ impl ExpirySweep {
         is_due: impl Fn(u64, &Object) -> bool,
     ) -> Vec<Vec<u8>> {
         let is_new = since == 0 || self.since != since;
-        let mut places = if is_new {
+        let mut positions = if is_new {
             [(since, u32::MAX); 2]
         } else {
-            self.places
+            self.positions
         };
+
         let mut due = Vec::new();
-        for (list, last) in places.iter_mut().enumerate() {
-            let mut in_vain = 0;
-            for (place, name, object) in keys.hiding(list, *last, until) {
-                if due.len() == max || in_vain == IN_VAIN.saturating_mul(max) {
+        for (list, last) in positions.iter_mut().enumerate() {
+            let mut misses = 0;
+            for (position, name, object) in keys.hiding(list, *last, until) {
+                if due.len() == max || misses == MAX_MISSES.saturating_mul(max) {
                     break;
                 }
-                if is_due(place.0, object) {
+                if is_due(position.0, object) {
                     due.push(name.to_vec());
                 } else if since > 0 {
                     break;
                 } else {
-                    in_vain += 1;
+                    misses += 1;
                 }
-                *last = place;
+                *last = position;
             }
         }
+
         if since > 0 {
-            *self = Self { since, places };
+            *self = Self { since, positions };
         }
         due
     }
@@ -67,7 +69,7 @@ impl ExpirySweep {
 /// A search among the fields with expiries. Each call continues where the previous one has stopped.
 #[derive(Default)]
 pub(super) struct FieldSweep {
-    /// The cell of the next key and the place of its next field, unless the search is at its beginning.
+    /// The cell of the next key and the position of its next field, unless the search is at its beginning.
     next: Option<(u32, Place)>,
 }
 
@@ -89,36 +91,37 @@ impl FieldSweep {
         is_due: &dyn Fn(u64, &Scalar) -> bool,
     ) -> Vec<FoundField> {
         let begin = (*times.start(), 0);
-        let (first_cell, first_place) = self.next.take().unwrap_or((0, begin));
+        let (first_cell, first_position) = self.next.take().unwrap_or((0, begin));
+
         let mut due = Vec::new();
-        let mut budget = IN_VAIN.saturating_mul(max);
+        let mut budget = MAX_MISSES.saturating_mul(max);
         for &cell in cells.range(first_cell..) {
             let Some((key, content)) = keys.at(cell) else {
                 continue;
             };
             let from = if cell == first_cell {
-                first_place
+                first_position
             } else {
                 begin
             };
-            for (place, field, scalar) in content
-                .part()
-                .into_iter()
-                .flat_map(|fields: &Fields| fields.by_expiry(from))
-            {
+            let Some(fields) = content.part::<Fields>() else {
+                continue;
+            };
+
+            for (position, field, scalar) in fields.by_expiry(from) {
                 if due.len() == max || budget == 0 {
-                    self.next = Some((cell, place));
+                    self.next = Some((cell, position));
                     return due;
                 }
                 budget -= 1;
-                if !times.contains(&place.0) {
+                if !times.contains(&position.0) {
                     break;
                 }
-                if is_due(place.0, scalar) {
+                if is_due(position.0, scalar) {
                     due.push(FoundField {
                         key: key.to_vec(),
                         field: field.to_vec(),
-                        expiry: place.0,
+                        expiry: position.0,
                     });
                 }
             }
@@ -152,17 +155,19 @@ pub(super) fn kept_expiries(
     let passed = object.passed(until);
     let is_new = |dot| history.time(dot) >= since;
     let is_hidden = |dot| written.at(dot) < passed;
-    let goes = |expiry: &Expiry| expiry.until <= until && is_new(expiry.dot);
-    let finds =
-        object.expiries.iter().any(goes) || object.has(&|dot| is_hidden(dot) && is_new(dot));
-    if !finds || object.expiries.marks_after(until + 1).next().is_some() {
+    let is_removed = |expiry: &Expiry| expiry.until <= until && is_new(expiry.dot);
+
+    let has_work =
+        object.expiries.iter().any(is_removed) || object.has(&|dot| is_hidden(dot) && is_new(dot));
+    if !has_work || object.expiries.marks_after(until + 1).next().is_some() {
         return None;
     }
+
     let hides_more = since > 0 && object.has(&|dot| is_hidden(dot) && !is_new(dot));
     let kept = object
         .expiries
         .in_force()
-        .filter(|expiry| !goes(expiry))
+        .filter(|expiry| !is_removed(expiry))
         .map(|expiry| expiry.until);
     Some(kept.chain(hides_more.then_some(passed)).collect())
 }

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::causal::History;
 
-/// Maximum number of moves that the order of claims can tell apart.
-pub(super) const EPOCHS: u64 = (1 << 13) - 1;
+/// The highest epoch that fits into a token or the rank of a write.
+pub(super) const MAX_EPOCH: u64 = (1 << 13) - 1;
 
 /// The bits of a token below the epoch. The reply is a signed integer.
 const POSITION_BITS: u32 = 50;
@@ -48,9 +48,9 @@ pub(super) struct Fences {
     /// The series of each incarnation, in order: the number of the first change, and its token.
     series: BTreeMap<ReplicaId, Vec<(u64, u64)>>,
     /// The highest epoch that was written in format 5.
-    old_epoch: u64,
+    legacy_epoch: u64,
     #[serde(skip)]
-    doubt: Doubt,
+    uncertainty: Uncertainty,
     /// True from a restore until the next series.
     #[serde(skip)]
     is_restored: bool,
@@ -58,7 +58,7 @@ pub(super) struct Fences {
 
 /// The reason for which the next token of this store could be too low.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Doubt {
+pub(super) enum Uncertainty {
     None,
     /// A home has moved, and all its tokens are known.
     Moved,
@@ -70,30 +70,32 @@ pub(super) enum Doubt {
 }
 
 impl Fences {
-    pub(super) fn doubt(&mut self, doubt: Doubt) {
-        self.doubt = self.doubt.max(doubt);
+    /// Records a reason for which the next token could be too low. The strongest one counts.
+    pub(super) fn raise_uncertainty(&mut self, uncertainty: Uncertainty) {
+        self.uncertainty = self.uncertainty.max(uncertainty);
     }
 
-    /// Notes a series of an earlier incarnation here. It was above those that this site could not know.
+    /// Records a series of an earlier incarnation here. It was above those that this site could not know.
     pub(super) fn inherit(&mut self) {
-        self.doubt = if self.is_restored {
-            Doubt::LostSeries
+        self.uncertainty = if self.is_restored {
+            Uncertainty::LostSeries
         } else {
-            Doubt::LostTail
+            Uncertainty::LostTail
         };
     }
 
-    /// Prepares the series for a new leader of a chain. It has all entries, so it continues their series.
-    /// `is_forced` is true if the chain may have taken keys from a home whose series it does not know.
-    pub(super) fn continue_chain(&mut self, chain: ReplicaId, is_forced: bool) {
+    /// Prepares the series for a new leader of a Raft group. It has all entries, so it continues their series.
+    /// `is_forced` is true if the Raft group may have taken keys from a home whose series it does not know.
+    pub(super) fn continue_raft_group(&mut self, group: ReplicaId, is_forced: bool) {
         self.is_restored = false;
-        self.doubt = if self.series.contains_key(&chain) && !is_forced {
-            Doubt::Moved
+        self.uncertainty = if self.series.contains_key(&group) && !is_forced {
+            Uncertainty::Moved
         } else {
-            Doubt::LostSeries
+            Uncertainty::LostSeries
         };
     }
 
+    /// Adds a series in which the change numbered `from` has `token`, unless it is known.
     pub(super) fn add(&mut self, incarnation: ReplicaId, from: u64, token: u64) {
         let series = self.series.entry(incarnation).or_default();
         if series.last().is_none_or(|(last, _)| *last < from) {
@@ -102,7 +104,7 @@ impl Fences {
     }
 
     pub(super) fn merge(&mut self, other: Self) {
-        self.old_epoch = self.old_epoch.max(other.old_epoch);
+        self.legacy_epoch = self.legacy_epoch.max(other.legacy_epoch);
         for (incarnation, series) in other.series {
             for (from, token) in series {
                 self.add(incarnation, from, token);
@@ -117,14 +119,15 @@ impl Fences {
         Some(token.saturating_add(number - from))
     }
 
-    pub(super) fn note_old_epoch(&mut self, epoch: u64) {
-        self.old_epoch = self.old_epoch.max(epoch);
+    /// Records an epoch that was written in format 5.
+    pub(super) fn record_legacy_epoch(&mut self, epoch: u64) {
+        self.legacy_epoch = self.legacy_epoch.max(epoch);
     }
 
-    /// Notes that tokens which were given out may be unknown.
-    pub(super) fn note_restored(&mut self) {
+    /// Records that tokens which were given out may be unknown.
+    pub(super) fn mark_restored(&mut self) {
         self.is_restored = true;
-        self.doubt(Doubt::LostSeries);
+        self.raise_uncertainty(Uncertainty::LostSeries);
     }
 
     /// Returns the first token of a new series of `me`, unless the present one is certainly above all others.
@@ -134,46 +137,45 @@ impl Fences {
         me: ReplicaId,
         now: u64,
     ) -> Option<u64> {
-        if self.doubt == Doubt::None {
+        if self.uncertainty == Uncertainty::None {
             return None;
         }
-        let doubt = std::mem::replace(&mut self.doubt, Doubt::None);
+        let uncertainty = std::mem::replace(&mut self.uncertainty, Uncertainty::None);
         self.is_restored = false;
 
         let latest = |incarnation: &ReplicaId| {
             self.token(*incarnation, history.known(history.find(*incarnation)?))
         };
         let highest = self.series.keys().filter_map(latest).max().unwrap_or(0);
-        let epoch = self.old_epoch.clamp(MIN_EPOCH, EPOCHS) << POSITION_BITS;
-        if doubt == Doubt::Moved && latest(&me) == Some(highest) && highest > epoch {
+        let epoch = self.legacy_epoch.clamp(MIN_EPOCH, MAX_EPOCH) << POSITION_BITS;
+        if uncertainty == Uncertainty::Moved && latest(&me) == Some(highest) && highest > epoch {
             return None;
         }
-        let at = |millis: u64| {
+
+        let token_after = |millis: u64| {
             let time = now
                 .saturating_add(millis)
                 .saturating_sub(ORIGIN)
                 .saturating_mul(1000);
             epoch + time.clamp(MIN_TIME, MAX_TIME)
         };
-        let skipped = match doubt {
-            Doubt::None | Doubt::Moved => 1,
-            _ if highest <= at(2 * MAX_SKEW) => SKIPPED,
-            Doubt::LostTail => SKIPPED_WITHOUT_CLOCK,
-            Doubt::LostSeries => UNKNOWN_SERIES * SKIPPED_WITHOUT_CLOCK,
+
+        let skipped = match uncertainty {
+            Uncertainty::None | Uncertainty::Moved => 1,
+            _ if highest <= token_after(2 * MAX_SKEW) => SKIPPED,
+            Uncertainty::LostTail => SKIPPED_WITHOUT_CLOCK,
+            Uncertainty::LostSeries => UNKNOWN_SERIES * SKIPPED_WITHOUT_CLOCK,
         };
-        Some(
-            highest
-                .saturating_add(skipped)
-                .max(at(if doubt == Doubt::LostSeries {
-                    MAX_SKEW
-                } else {
-                    0
-                })),
-        )
+        let skew = if uncertainty == Uncertainty::LostSeries {
+            MAX_SKEW
+        } else {
+            0
+        };
+        Some(highest.saturating_add(skipped).max(token_after(skew)))
     }
 }
 
 /// Returns a token of format 5, from the home's epoch and the position of the change among those of its site.
-pub(super) fn old_token(epoch: u64, position: u64) -> u64 {
-    epoch.min(EPOCHS) << POSITION_BITS | position.min((1 << POSITION_BITS) - 1)
+pub(super) fn legacy_token(epoch: u64, position: u64) -> u64 {
+    epoch.min(MAX_EPOCH) << POSITION_BITS | position.min((1 << POSITION_BITS) - 1)
 }

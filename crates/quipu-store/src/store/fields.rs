@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::expiry::FoundField;
 use super::sums::borrowed;
-use super::writes::TAKEOVER;
+use super::writes::TAKEOVER_DELAY;
 use crate::causal::{Dot, HELD, NEVER, real_expiry};
 use crate::format::TIMED_FIELDS;
 use crate::types::expiries::Expiry;
@@ -34,7 +34,7 @@ pub(crate) fn set(
     lifetime: Lifetime,
 ) -> bool {
     if store.format < TIMED_FIELDS
-        || with_notes(store, key, field).is_some_and(|it| is_untimed(&it))
+        || with_expiry(store, key, field).is_some_and(|it| is_untimed(&it))
     {
         return set_untimed(store, key, field, value, lifetime);
     }
@@ -42,7 +42,7 @@ pub(crate) fn set(
     refresh(store, key, field);
     let passed = passed(store, key, field);
     let keeps_expiries = match lifetime {
-        Lifetime::Kept => store.retains_expiries() || with_notes(store, key, field).is_some(),
+        Lifetime::Kept => store.retains_expiries() || with_expiry(store, key, field).is_some(),
         Lifetime::Until(_) => passed > 0,
     };
     if keeps_expiries {
@@ -83,28 +83,20 @@ fn set_untimed(
     until == NEVER || expire_at(store, key, field, until)
 }
 
-/// Removes a field. An expiry that has passed goes on hiding older values.
+/// Removes a field. An expiry that has passed still hides older values.
 pub(crate) fn remove(store: &mut Store, key: &[u8], field: &[u8]) {
     let keeps = timed(store, key, field).and_then(|scalar| {
         let timed = TimedField::of(&scalar);
-        Some(timed.passed(store.now))
-            .filter(|passed| *passed > 0)
-            .map(|passed| timed.kept(passed))
+        let passed = timed.passed(store.now);
+        (passed > 0).then(|| timed.kept(passed))
     });
     let Some(keeps) = keeps else {
         return store.clear_field(key, field);
     };
 
     let sums = store.sums_in_field(&Target::field(key, field));
-    change(
-        store,
-        key,
-        field,
-        FieldChange::Delete {
-            seen: borrowed(&sums),
-            keeps,
-        },
-    );
+    let seen = borrowed(&sums);
+    change(store, key, field, FieldChange::Delete { seen, keeps });
 }
 
 /// Sets the expiry of a field. If it has passed, the field is removed at once, and the result is false.
@@ -140,6 +132,7 @@ fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: 
     else {
         return;
     };
+
     let timed = TimedField::of(&scalar);
     let passed = timed.passed(store.now);
     let rank = written.or_else(|| timed.expiries.rank_to_inherit(passed, || timed.has_write()));
@@ -162,9 +155,9 @@ fn set_untimed_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, i
     });
 }
 
-/// Prepares a field for a new value. If the field has expired, it begins anew.
+/// Prepares a field for a new value. If the field has expired, it starts empty.
 pub(crate) fn refresh(store: &mut Store, key: &[u8], field: &[u8]) {
-    let Some(scalar) = with_notes(store, key, field) else {
+    let Some(scalar) = with_expiry(store, key, field) else {
         return;
     };
     if !is_timed(&scalar) {
@@ -202,7 +195,7 @@ fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
         }
     } else if retains {
         let open = store.open_changes();
-        if !with_notes(store, key, field)
+        if !with_expiry(store, key, field)
             .is_some_and(|it| expiry_dots(&it).any(|dot| open.contains(&dot)))
         {
             set_untimed_expiry(store, key, field, until, true);
@@ -212,7 +205,7 @@ fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
 
 /// Repeats the expiry of a field after a write, so that a concurrent removal leaves it together with the value.
 pub(crate) fn retain(store: &mut Store, key: &[u8], field: &[u8]) {
-    let Some(scalar) = with_notes(store, key, field) else {
+    let Some(scalar) = with_expiry(store, key, field) else {
         return;
     };
     if store.format < TIMED_FIELDS || !store.retains_expiries() {
@@ -251,7 +244,9 @@ pub(super) fn free(
     known_by_all: &VersionVector,
     max: usize,
 ) -> usize {
-    let (history, me, now) = (&store.history, store.me, store.now);
+    let history = &store.history;
+    let me = store.me;
+    let now = store.now;
     let is_known = |dot: Dot| dot.number() <= known_by_all.of(history.id(dot.incarnation()));
     let is_due = |_, field: &Scalar| {
         let Some(timing) = timing(field) else {
@@ -263,8 +258,8 @@ pub(super) fn free(
             timing.until
         };
 
-        // One site is enough. The others wait whether it does its work.
-        let is_turn = time.saturating_add(TAKEOVER) <= until
+        // One site is enough. The others take over only after a delay.
+        let is_turn = time.saturating_add(TAKEOVER_DELAY) <= until
             || time <= until && expiry_dots(field).any(|dot| dot.incarnation() == me);
         let is_over = || {
             if is_timed(field) {
@@ -343,15 +338,10 @@ fn free_field(store: &mut Store, key: &[u8], field: &[u8], until: u64) {
     change(store, key, field, free);
 }
 
-/// Lets the held expiry of a field count.
+/// Turns the expiry that a replay has held into a real one.
 pub(super) fn release(store: &mut Store, FoundField { key, field, expiry }: &FoundField) {
-    set_expiry(
-        store,
-        key,
-        field,
-        real_expiry(*expiry).max(store.now + 1),
-        None,
-    );
+    let until = real_expiry(*expiry).max(store.now + 1);
+    set_expiry(store, key, field, until, None);
 }
 
 fn change(store: &mut Store, key: &[u8], field: &[u8], change: FieldChange<'_>) {
@@ -367,19 +357,19 @@ fn passed(store: &Store, key: &[u8], field: &[u8]) -> u64 {
     timed(store, key, field).map_or(0, |scalar| TimedField::of(&scalar).passed(store.now))
 }
 
-/// Returns the time from which a field with notes is hidden, even if that has passed.
+/// Returns the time from which a field is hidden, even if that has passed.
 fn stored_expiry(store: &Store, key: &[u8], field: &[u8]) -> Option<u64> {
-    Some(timing(&*with_notes(store, key, field)?)?.until)
+    Some(timing(&*with_expiry(store, key, field)?)?.until)
 }
 
 /// Returns a field if it follows the rules of keys.
 fn timed<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
-    with_notes(store, key, field).filter(|scalar| is_timed(scalar))
+    with_expiry(store, key, field).filter(|scalar| is_timed(scalar))
 }
 
-/// Returns a field with notes, unless its key has expired.
+/// Returns a field that has expiry metadata, unless its key has expired.
 #[inline]
-fn with_notes<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
+fn with_expiry<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
     if store.keys.fields().is_empty() {
         return None;
     }

@@ -1,8 +1,8 @@
 //! `FLUSHALL` as one change.
 //!
-//! The change removes everything that its author had seen. A store that knows more goes on with an empty
+//! The change removes everything that its author had seen. A store that knows more continues with an empty
 //! content, and applies again what the author had not seen. For this it remembers its latest frames: an
-//! author lacks only what is on its way, if [`Recent::allow_flush`] is used as described there.
+//! author lacks only what is in flight, if [`Recent::allow_flush`] is used as described there.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,7 +13,7 @@ use crate::frame::{Frame, Header, Parsed};
 use crate::types::Change;
 
 /// Maximum number of bytes of frames that a store remembers.
-const MAX_KEPT: usize = 1 << 20;
+const MAX_KEPT_BYTES: usize = 1 << 20;
 
 /// The latest frames that no flush has removed, in the order in which they were applied.
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ impl Recent {
         Self {
             frames: frames.into(),
             size,
-            max: MAX_KEPT,
+            max: MAX_KEPT_BYTES,
             removed,
             is_unused: false,
             may_flush: true,
@@ -57,7 +57,7 @@ impl Recent {
     }
 
     /// Takes over the limit of a replaced store. This one may lack frames that the others have forgotten.
-    pub(super) const fn take_place_of(&mut self, old: &Self) {
+    pub(super) const fn take_over_from(&mut self, old: &Self) {
         self.may_flush = false;
         self.max = old.max;
     }
@@ -78,7 +78,9 @@ impl Recent {
         while let Some(oldest) = self.frames.pop_front_if(is_known) {
             self.size -= oldest.bytes.len();
         }
+
         if self.frames.is_empty() {
+            // Frees the capacity.
             self.frames = VecDeque::new();
         }
     }
@@ -100,6 +102,7 @@ impl Recent {
         self.frames.iter()
     }
 
+    /// Returns the keys whose strings the frames patch.
     pub(super) fn patched_keys(&self) -> BTreeSet<Vec<u8>> {
         let frames = self
             .frames
@@ -140,6 +143,7 @@ impl Recent {
         for (removed, seen) in self.removed.iter_mut().zip(seen) {
             *removed = (*removed).max(*seen);
         }
+
         self.frames.retain(|frame| {
             let incarnation = history
                 .find(frame.incarnation)
@@ -159,6 +163,7 @@ impl Recent {
         for (number, removed) in numbers.iter_mut().zip(&self.removed) {
             *number = (*number).max(*removed);
         }
+
         for frame in &self.frames {
             if let Some(incarnation) = history.find(frame.incarnation)
                 && let number = &mut numbers[usize::from(incarnation)]
@@ -167,6 +172,7 @@ impl Recent {
                 *number = (*number).max(frame.last);
             }
         }
+
         numbers
             .iter()
             .zip(history.all_known())

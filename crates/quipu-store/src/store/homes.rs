@@ -11,7 +11,7 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::elections::{self, AwaitedElection};
-use super::fences::{Doubt, EPOCHS, Fences, old_token};
+use super::fences::{Fences, MAX_EPOCH, Uncertainty, legacy_token};
 use super::locks::{locks_to_prolong, prolong};
 use super::modes::{ModeChoices, ModeTable};
 use crate::causal::Dot;
@@ -26,7 +26,7 @@ use crate::types::{Change, Home, ModeChoice};
 /// The name of the site in a change that removes the home of a prefix. No site can have it.
 const REMOVED: &str = "\0";
 
-/// The time for which entries may still follow the one that has ended a chain by consent, in milliseconds.
+/// The time for which entries may still follow the one that has ended a Raft group by consent, in milliseconds.
 const LAST_ENTRIES_WITHIN: u64 = 60_000;
 
 /// The site at which an operator has forced a move.
@@ -59,15 +59,15 @@ pub struct HomeMap {
     has_own: bool,
     /// True if another site is a home.
     has_others: bool,
-    /// The latest chain. It is active while a prefix is elected.
-    chain: Option<Chain>,
+    /// The latest Raft group. It is active while a prefix is elected.
+    group: Option<Chain>,
     has_elected: bool,
-    /// The chain's clock at its latest entry.
-    chain_time: u64,
-    /// The latest chain that has given up its last prefix with an entry of its own.
+    /// The Raft group's clock at its latest entry.
+    group_time: u64,
+    /// The latest Raft group that has given up its last prefix with an entry of its own.
     retired: Option<ReplicaId>,
-    /// True after this site has handed keys to the chain, until the host takes it.
-    has_handed_to_chain: bool,
+    /// True after this site has handed keys to the Raft group, until the host takes it.
+    has_handed_to_group: bool,
     /// The site that an operator wants as the leader, until the host takes it.
     successor: Option<NodeName>,
     /// True while a home decides: the strings that it writes can be locks.
@@ -99,54 +99,55 @@ impl HomeMap {
             .map(|home| home.lag)
     }
 
-    /// Returns the chain of the elected home, if some keys have that home.
+    /// Returns the Raft group of the elected home, if some keys have that home.
     #[inline]
     pub const fn chain(&self) -> Option<&Chain> {
         if self.has_elected {
-            self.chain.as_ref()
+            self.group.as_ref()
         } else {
             None
         }
     }
 
-    pub(super) const fn latest_chain(&self) -> Option<&Chain> {
-        self.chain.as_ref()
+    pub(super) const fn latest_raft_group(&self) -> Option<&Chain> {
+        self.group.as_ref()
     }
 
-    /// Returns the time before which the clock of a chain must not go back.
-    pub(crate) fn chain_time(&self, chain: ReplicaId) -> u64 {
-        let is_latest = self.chain.as_ref().is_some_and(|latest| latest.id == chain);
+    /// Returns the time before which the clock of a Raft group must not go back.
+    pub(crate) fn group_time(&self, group: ReplicaId) -> u64 {
+        let is_latest = self.group.as_ref().is_some_and(|latest| latest.id == group);
         let elected = self.by_prefix.values().filter(|home| home.site == ELECTED);
-        match self.chain_time {
+        match self.group_time {
             time @ 1.. if is_latest => time,
-            // A chain without entries continues the clock of the home that has begun it.
+            // A Raft group without entries continues the clock of the home that has begun it.
             _ => elected.map(|home| home.time).max().unwrap_or(0),
         }
     }
 
-    /// Notes the time of an applied frame.
-    pub(super) fn note_time(&mut self, author: ReplicaId, time: u64) {
-        if self.chain.as_ref().is_some_and(|chain| chain.id == author) {
-            self.chain_time = time;
+    /// Records the time of an applied frame.
+    pub(super) fn record_time(&mut self, author: ReplicaId, time: u64) {
+        if self.group.as_ref().is_some_and(|group| group.id == author) {
+            self.group_time = time;
         }
     }
 
-    /// Returns the chain that counts as a member, because further entries are expected. One that was ended by
-    /// force is like a forgotten site instead: it may have gone on beyond a partition.
-    pub(super) fn awaited_chain(&self, now: u64) -> Option<ReplicaId> {
-        let chain = self.chain.as_ref()?.id;
-        let is_closing = self.retired == Some(chain) && now < self.chain_time + LAST_ENTRIES_WITHIN;
-        (self.has_elected || is_closing).then_some(chain)
+    /// Returns the Raft group that counts as a member, because further entries are expected. One that was ended by
+    /// force is like a forgotten site instead: it may have continued beyond a partition.
+    pub(super) fn awaited_raft_group(&self, now: u64) -> Option<ReplicaId> {
+        let group = self.group.as_ref()?.id;
+        let is_closing = self.retired == Some(group) && now < self.group_time + LAST_ENTRIES_WITHIN;
+        (self.has_elected || is_closing).then_some(group)
     }
 
-    /// Returns the site name of the chain, if that has ended by consent and no further entry is expected.
-    pub(super) fn ended_chain(&self, now: u64) -> Option<NodeName> {
-        let chain = self.chain.as_ref()?.id;
-        (self.retired == Some(chain) && self.awaited_chain(now).is_none()).then_some(chain.node)
+    /// Returns the site name of the Raft group, if that has ended by consent and no further entry is expected.
+    pub(super) fn ended_raft_group(&self, now: u64) -> Option<NodeName> {
+        let group = self.group.as_ref()?.id;
+        (self.retired == Some(group) && self.awaited_raft_group(now).is_none())
+            .then_some(group.node)
     }
 
-    /// Makes these the homes of a draft that writes as `chain`: a copy of those of its source.
-    pub(crate) fn copy_for_chain(&mut self, source: &Self, chain: ReplicaId) {
+    /// Makes these the homes of a draft that writes as `group`: a copy of those of its source.
+    pub(crate) fn copy_for_draft(&mut self, source: &Self, group: ReplicaId) {
         let Self {
             revision,
             successor,
@@ -156,25 +157,25 @@ impl HomeMap {
             revision,
             successor,
             forced: None,
-            has_handed_to_chain: false,
+            has_handed_to_group: false,
             ..source.clone()
         };
-        self.update(chain);
+        self.update(group);
     }
 
-    /// Lets a draft continue the fencing tokens of its chain, once it has all entries.
-    pub(crate) fn continue_series(&mut self, chain: ReplicaId) {
+    /// Lets a draft continue the fencing tokens of its Raft group, once it has all entries.
+    pub(crate) fn continue_series(&mut self, group: ReplicaId) {
         let is_forced = self
             .by_prefix
             .values()
             .any(|home| home.site == ELECTED && home.from.is_empty());
-        self.fences.continue_chain(chain, is_forced);
+        self.fences.continue_raft_group(group, is_forced);
     }
 
-    /// Returns true if this site has handed keys to the chain since the last call. No other site may learn of
-    /// that before it is on disk: after a power cut, this site would go on deciding beside the chain.
+    /// Returns true if this site has handed keys to the Raft group since the last call. No other site may learn of
+    /// that before it is on disk: after a power cut, this site would continue to decide beside the Raft group.
     pub const fn take_handed_to_chain(&mut self) -> bool {
-        std::mem::replace(&mut self.has_handed_to_chain, false)
+        std::mem::replace(&mut self.has_handed_to_group, false)
     }
 
     /// Returns the site to which an operator has asked the leader to hand over, since the last call.
@@ -182,7 +183,7 @@ impl HomeMap {
         self.successor.take()
     }
 
-    pub(crate) const fn note_successor(&mut self, site: NodeName) {
+    pub(crate) const fn set_successor(&mut self, site: NodeName) {
         self.successor = Some(site);
     }
 
@@ -243,9 +244,9 @@ impl HomeMap {
         self.of_key(key_at(name))
     }
 
-    /// Notes that the data directory may lack issued tokens, because it comes from a backup or a repair.
+    /// Records that the data directory may lack issued tokens, because it comes from a backup or a repair.
     pub fn note_restored(&mut self) {
-        self.fences.note_restored();
+        self.fences.mark_restored();
     }
 
     /// Returns true while a home decides: the strings that it writes can be locks.
@@ -259,22 +260,23 @@ impl HomeMap {
         std::mem::replace(&mut self.is_deciding, is_deciding)
     }
 
+    /// Adds the homes, modes and series of another store.
     pub(super) fn merge(&mut self, other: Self, me: ReplicaId) {
         for (prefix, home) in other.by_prefix.iter().chain(&other.removed) {
-            self.note_home(prefix, home, SERIES, me);
+            self.apply_home(prefix, home, SERIES, me);
         }
         for (prefix, choice) in &other.choices {
-            self.note_mode(prefix, *choice, me);
+            self.apply_mode(prefix, *choice, me);
         }
+
         self.fences.merge(other.fences);
-        if let Some(chain) = &other.chain {
-            self.note_chain(chain);
-            self.note_time(chain.id, self.chain_time.max(other.chain_time));
+        if let Some(group) = &other.group {
+            self.apply_raft_group(group);
+            self.record_time(group.id, self.group_time.max(other.group_time));
         }
-        self.retired = other
-            .retired
-            .filter(|_| self.chain == other.chain)
-            .or(self.retired);
+        if self.group == other.group {
+            self.retired = other.retired.or(self.retired);
+        }
     }
 
     /// Returns what format 6 has added to the head of a snapshot.
@@ -283,8 +285,8 @@ impl HomeMap {
             &self.removed,
             &self.fences,
             &self.choices,
-            &self.chain,
-            self.chain_time,
+            &self.group,
+            self.group_time,
             self.retired,
         )
     }
@@ -300,26 +302,28 @@ impl HomeMap {
             by_prefix,
             ..Self::default()
         };
+
         if format < SERIES {
-            homes.fences.note_old_epoch(homes.epoch());
+            homes.fences.record_legacy_epoch(homes.epoch());
         } else {
             let (extension, rest) = postcard::take_from_bytes(rest).ok()?;
             (homes.removed, homes.fences, homes.choices) = extension;
             if !rest.is_empty() {
-                (homes.chain, homes.chain_time, homes.retired) =
+                (homes.group, homes.group_time, homes.retired) =
                     postcard::take_from_bytes(rest).ok()?.0;
             }
         }
+
         homes.update(me);
         Some(homes)
     }
 
-    /// Notes a change of homes, modes, series or the chain, written in `format`. Returns false for others.
-    fn note(&mut self, change: &Change<'_>, format: u8, me: ReplicaId) -> bool {
+    /// Applies a change of homes, modes, series or the Raft group, written in `format`. Returns false for others.
+    fn apply(&mut self, change: &Change<'_>, format: u8, me: ReplicaId) -> bool {
         match change {
-            Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
-            Change::Mode { prefix, choice } => self.note_mode(prefix, *choice, me),
-            Change::Chain(chain) => self.note_chain(chain),
+            Change::Home { prefix, home } => self.apply_home(prefix, home, format, me),
+            Change::Mode { prefix, choice } => self.apply_mode(prefix, *choice, me),
+            Change::Chain(group) => self.apply_raft_group(group),
             Change::Series {
                 incarnation,
                 from,
@@ -333,8 +337,8 @@ impl HomeMap {
                     .values()
                     .any(|home| home.site == incarnation.node.as_str())
                 {
-                    // A site that was replaced by force has gone on deciding.
-                    self.fences.doubt(Doubt::LostTail);
+                    // A site that was replaced by force has continued to decide.
+                    self.fences.raise_uncertainty(Uncertainty::LostTail);
                 }
             }
             _ => return false,
@@ -342,23 +346,25 @@ impl HomeMap {
         true
     }
 
-    fn note_home(&mut self, prefix: &[u8], home: &Home, format: u8, me: ReplicaId) {
+    fn apply_home(&mut self, prefix: &[u8], home: &Home, format: u8, me: ReplicaId) {
         if format < SERIES {
-            self.fences.note_old_epoch(home.epoch);
+            self.fences.record_legacy_epoch(home.epoch);
         }
-        self.fences.doubt(if home.from.is_empty() {
-            Doubt::LostSeries
+        let is_forced = home.from.is_empty();
+        self.fences.raise_uncertainty(if is_forced {
+            Uncertainty::LostSeries
         } else {
-            Doubt::Moved
+            Uncertainty::Moved
         });
-        if self
+
+        let known = self
             .by_prefix
             .get(prefix)
-            .or_else(|| self.removed.get(prefix))
-            >= Some(home)
-        {
+            .or_else(|| self.removed.get(prefix));
+        if known >= Some(home) {
             return;
         }
+
         let (old, new) = match &*home.site {
             REMOVED => (&mut self.by_prefix, &mut self.removed),
             _ => (&mut self.removed, &mut self.by_prefix),
@@ -366,32 +372,33 @@ impl HomeMap {
         old.remove(prefix);
         new.insert(prefix.to_vec(), home.clone());
         self.update(me);
+
         if home.from == ELECTED && !self.has_elected {
-            self.retired = self.chain.as_ref().map(|chain| chain.id);
+            self.retired = self.group.as_ref().map(|group| group.id);
         }
-        if home.from.is_empty() {
-            self.note_forced(prefix, me, Forced::Elsewhere);
+        if is_forced {
+            self.record_forced(prefix, me, Forced::Elsewhere);
         }
     }
 
-    fn note_chain(&mut self, chain: &Chain) {
-        if self.chain.as_ref() < Some(chain) {
-            let previous = self.chain.replace(chain.clone());
-            if previous.is_none_or(|previous| previous.id != chain.id) {
-                self.chain_time = 0;
+    fn apply_raft_group(&mut self, group: &Chain) {
+        if self.group.as_ref() < Some(group) {
+            let previous = self.group.replace(group.clone());
+            if previous.is_none_or(|previous| previous.id != group.id) {
+                self.group_time = 0;
             }
         }
     }
 
-    fn note_mode(&mut self, prefix: &[u8], choice: ModeChoice, me: ReplicaId) {
+    fn apply_mode(&mut self, prefix: &[u8], choice: ModeChoice, me: ReplicaId) {
         if self.choices.get(prefix) < Some(&choice) {
             self.choices.insert(prefix.to_vec(), choice);
             self.update(me);
         }
     }
 
-    /// Notes a move by force, if it has made `me` the home of the prefix.
-    fn note_forced(&mut self, prefix: &[u8], me: ReplicaId, origin: Forced) {
+    /// Records a move by force, if it has made `me` the home of the prefix.
+    fn record_forced(&mut self, prefix: &[u8], me: ReplicaId, origin: Forced) {
         if self
             .of_key(prefix)
             .is_some_and(|(_, home)| home.site == me.node.as_str())
@@ -429,6 +436,7 @@ impl HomeMap {
         if let Some((prefix, home)) = self.by_prefix.iter().find(|(_, home)| is_new(home)) {
             return Some((prefix.clone(), home.time));
         }
+
         // A removal hands keys over to the home of a shorter prefix, which confirms it with a higher epoch.
         self.removed.iter().find_map(|(prefix, removal)| {
             let (shorter, home) = self.of_key(prefix)?;
@@ -474,8 +482,10 @@ impl Store {
 
     /// Returns a key in the mode `strong`, of any database. It may have to look at all names.
     pub fn any_strong_key(&self) -> Option<&[u8]> {
-        let mut names = self.keys.table().iter().map(|(name, _)| name);
-        names
+        self.keys
+            .table()
+            .iter()
+            .map(|(name, _)| name)
             .find(|name| {
                 self.homes.mode_of(name) == Mode::Strong && *name != RESERVED && self.has(name)
             })
@@ -485,15 +495,12 @@ impl Store {
     /// Returns the prefixes that wait for an elected home, in order.
     pub fn awaited_elections(&self) -> Vec<(Vec<u8>, AwaitedElection)> {
         let read = |(field, value): (Vec<u8>, Vec<u8>)| {
-            let is_first = value == AwaitedElection::First.value();
-            (
-                field[elections::FIELD.len()..].to_vec(),
-                if is_first {
-                    AwaitedElection::First
-                } else {
-                    AwaitedElection::Suspended
-                },
-            )
+            let reason = if value == AwaitedElection::First.value() {
+                AwaitedElection::First
+            } else {
+                AwaitedElection::Suspended
+            };
+            (field[elections::FIELD.len()..].to_vec(), reason)
         };
         let mut all: Vec<_> = self
             .reserved_fields(elections::FIELD)
@@ -532,10 +539,11 @@ impl Store {
             prefix: Bytes::new(prefix),
             home,
         });
+
         if is_forced {
-            self.homes.note_forced(prefix, self.id(), Forced::Here);
+            self.homes.record_forced(prefix, self.id(), Forced::Here);
         }
-        self.homes.has_handed_to_chain |= self
+        self.homes.has_handed_to_group |= self
             .homes
             .of_key(prefix)
             .is_some_and(|(_, home)| home.site == ELECTED);
@@ -546,7 +554,8 @@ impl Store {
         self.homes.handed_over(self.id().node)
     }
 
-    /// Lets the clock of a home go behind the host's as before its restart. Returns true if it does.
+    /// Restores the lag that this home's clock had before its restart. Returns true if there is
+    /// one.
     pub fn restore_lag(&mut self) -> bool {
         let me = self.id().node;
         let mine = self
@@ -593,18 +602,19 @@ impl Store {
         });
     }
 
+    /// Appends and applies a change of homes, modes, series or results. These bypass the keyspace.
     pub(super) fn decide(&mut self, change: &Change<'_>) {
         self.append(change);
-        self.note_decision(change, self.format);
+        self.apply_decision(change, self.format);
     }
 
-    /// Notes a change of homes, a series or a result, written in `format`. Returns false for others.
-    pub(super) fn note_decision(&mut self, change: &Change<'_>, format: u8) -> bool {
+    /// Applies a change of homes, a series or a result, written in `format`. Returns false for others.
+    pub(super) fn apply_decision(&mut self, change: &Change<'_>, format: u8) -> bool {
         let me = self.id();
         let is_decision =
-            self.homes.note(change, format, me) || self.answers.note(change, me, self.now);
+            self.homes.apply(change, format, me) || self.answers.record(change, me, self.now);
         if is_decision {
-            self.feed.note_metadata();
+            self.feed.on_metadata_change();
         }
         is_decision
     }
@@ -614,13 +624,13 @@ impl Store {
         if !self.homes.is_deciding() {
             return 0;
         }
-        let home = self
-            .homes
-            .home_of(key)
-            .filter(|_| self.homes.mode_of(key) != Mode::Local);
-        let Some(epoch) = home.map(|(_, home)| home.epoch) else {
+        let Some((_, &Home { epoch, .. })) = self.homes.home_of(key) else {
             return 0;
         };
+        if self.homes.mode_of(key) == Mode::Local {
+            return 0;
+        }
+
         let me = self.id();
         if self.format >= SERIES
             && let Some(token) = self.homes.fences.next_series(&self.history, me, self.now)
@@ -632,7 +642,7 @@ impl Store {
                 token,
             });
         }
-        epoch.min(EPOCHS) << CLOCK_BITS
+        epoch.min(MAX_EPOCH) << CLOCK_BITS
     }
 
     /// Returns the token of a key's string, if a home has decided it. Later decisions have higher tokens.
@@ -642,7 +652,7 @@ impl Store {
             .homes
             .fences
             .token(self.history.id(dot.incarnation()), dot.number());
-        Some(token.unwrap_or_else(|| old_token(epoch, self.history.position(dot, self.me))))
+        Some(token.unwrap_or_else(|| legacy_token(epoch, self.history.position(dot, self.me))))
     }
 
     /// Returns true if the home has decided the string under a key: it may be a lock.

@@ -1,4 +1,4 @@
-//! The prolongation of locks, after which a home's clock can jump ahead without ending one early.
+//! Extending the TTLs of locks, so that a home's clock can jump ahead without ending one early.
 
 use std::collections::BTreeSet;
 
@@ -30,24 +30,33 @@ pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeS
         .saturating_add(home.lag.saturating_mul(SLEW_INTERVAL));
     let site = home.id().node;
 
-    let expiring_until =
-        |until: u64| {
-            let locks =
-                stores.iter().flat_map(|store| {
-                    store.keys.hiding(0, (home.now, u32::MAX), until).filter(
-                        |(at, name, object)| match likelihood(store, site.as_str(), name, object) {
-                            Some(LockLikelihood::Likely) => true,
-                            Some(LockLikelihood::Possible) => at.0 <= slewed,
-                            None => false,
-                        },
-                    )
-                });
-            let names: Vec<&[u8]> = locks
-                .map(|(_, name, _)| name)
-                .take(MAX_PROLONGED + 1)
-                .collect();
-            (names.len() <= MAX_PROLONGED).then(|| names.into_iter().map(<[u8]>::to_vec).collect())
+    let needs_extension =
+        |store: &Store, expiry: u64, name: &[u8], object: &Object| match likelihood(
+            store,
+            site.as_str(),
+            name,
+            object,
+        ) {
+            Some(LockLikelihood::Likely) => true,
+            Some(LockLikelihood::Possible) => expiry <= slewed,
+            None => false,
         };
+    let expiring_until = |until: u64| {
+        let mut names = Vec::new();
+        for store in stores {
+            for ((expiry, _), name, object) in store.keys.hiding(0, (home.now, u32::MAX), until) {
+                if needs_extension(store, expiry, name, object) {
+                    names.push(name);
+                }
+                if names.len() > MAX_PROLONGED {
+                    return None;
+                }
+            }
+        }
+        Some(names.into_iter().map(<[u8]>::to_vec).collect())
+    };
+
+    // If there are too many, only those that the jump would shorten are extended.
     expiring_until(NEVER).or_else(|| expiring_until(slewed))
 }
 
@@ -59,7 +68,7 @@ enum LockLikelihood {
     Possible,
 }
 
-/// Returns `None` for a key that is no lock of the home `site`.
+/// Returns how likely a key is a lock of the home `site`, or `None` if it cannot be one.
 fn likelihood(store: &Store, site: &str, name: &[u8], object: &Object) -> Option<LockLikelihood> {
     let (_, home) = store.homes.home_of(name)?;
     if home.site != site || store.homes.mode_of(name) == Mode::Local {

@@ -16,7 +16,8 @@ pub(crate) type Patched = ((ReplicaId, u64), Vec<u8>);
 pub(crate) struct MissingValues(BTreeSet<Vec<u8>>);
 
 impl MissingValues {
-    pub(crate) fn note(&mut self, keys: &Keyspace, key: &[u8]) {
+    /// Records a key if one of its values is missing.
+    pub(crate) fn record(&mut self, keys: &Keyspace, key: &[u8]) {
         if first_missing(keys, key).is_some() {
             self.0.insert(key.to_vec());
         }
@@ -30,9 +31,11 @@ impl MissingValues {
     pub(crate) fn list(&mut self, keys: &Keyspace, history: &History) -> Vec<(Vec<u8>, NodeName)> {
         let mut found = Vec::new();
         self.0.retain(|key| {
-            let dot = first_missing(keys, key);
-            found.extend(dot.map(|dot| (key.clone(), history.id(dot.incarnation()).node)));
-            dot.is_some()
+            let Some(dot) = first_missing(keys, key) else {
+                return false;
+            };
+            found.push((key.clone(), history.id(dot.incarnation()).node));
+            true
         });
         found
     }
@@ -40,8 +43,8 @@ impl MissingValues {
 
 /// Returns the values of a key that no frame has, each with the change that made it.
 pub(crate) fn patched(keys: &Keyspace, history: &History, key: &[u8]) -> Vec<Patched> {
-    let patched = strings_of(keys, key).flat_map(Scalar::patched);
-    patched
+    strings_of(keys, key)
+        .flat_map(Scalar::patched)
         .map(|(dot, value)| (history.wire_id(dot), value.to_vec()))
         .collect()
 }
@@ -57,7 +60,7 @@ fn first_missing(keys: &Keyspace, key: &[u8]) -> Option<Dot> {
 
 #[cfg(test)]
 mod tests {
-    use crate::store::outbox::BUFFER;
+    use crate::store::outbox::KEPT_BUFFER_BYTES;
     use crate::testing::{apply, call, frames_of, id, old_store, restored, say};
     use crate::{Cursor, OLDEST, Store};
 
@@ -69,6 +72,7 @@ mod tests {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         let mut head = Vec::new();
         let mut frames = Vec::new();
+
         for (format, max) in [(OLDEST, 3 << 20), (PATCHING, 200)] {
             paris.write_format(format);
             call(&mut paris, &[b"SET", b"k", &vec![b'x'; 1 << 20]]);
@@ -87,11 +91,13 @@ mod tests {
             }
             apply(&mut tokyo, &frames);
         }
+
         assert_eq!(paris.dump(), tokyo.dump());
         assert!(
-            paris.outbox.unsent_memory() <= BUFFER,
+            paris.outbox.unsent_memory() <= KEPT_BUFFER_BYTES,
             "the memory of the longest change is not kept"
         );
+
         // The frames after the head repeat changes that the chunk has. The first patch's base is gone.
         let mut oslo = Store::restore(id("oslo", 1), 7, &head).unwrap();
         oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0)
@@ -110,9 +116,11 @@ mod tests {
         call(&mut paris, &[b"APPEND", b"k", b"paris"]);
         call(&mut tokyo, &[b"SET", b"k", b"tokyo"]);
         tokyo.take_frames().for_each(drop);
+
         let mut filled = restored(&tokyo, "paris", 2);
         apply(&mut filled, &frames_of(&mut paris));
         assert_eq!(filled.missing(), [(b"k".to_vec(), "paris".into())]);
+
         filled.take_place_of(&mut paris);
         assert_eq!(
             (
@@ -121,6 +129,7 @@ mod tests {
             ),
             (Vec::new(), 2005)
         );
+
         // Others still lack it.
         filled.write_out(b"k");
         assert_eq!(filled.take_frames().count(), 1);

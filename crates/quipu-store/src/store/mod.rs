@@ -5,7 +5,7 @@
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `fields.rs`: the writes to hash fields with expiries.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
-//! - `chain.rs`: the chain of an elected home.
+//! - `raft_group.rs`: the Raft group of an elected home.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: the end of a home's lag.
 //!
 //! The parts:
@@ -26,7 +26,6 @@
 
 mod answers;
 pub(crate) mod batch_errors;
-pub(crate) mod chain;
 mod edits;
 pub(crate) mod elections;
 mod events;
@@ -42,6 +41,7 @@ mod modes;
 mod outbox;
 mod peers;
 pub(crate) mod races;
+pub(crate) mod raft_group;
 mod replication;
 mod save;
 mod site_names;
@@ -53,6 +53,7 @@ mod watches;
 mod writes;
 
 use std::borrow::Cow;
+use std::fmt;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 
@@ -71,7 +72,7 @@ pub use answers::Answers;
 pub use edits::{CommonProgress, doubt_string, fold_edits, rewrite_string};
 pub(crate) use events::class;
 pub use events::{EventFilter, KeyEvent, KeyEvents, raise_expired};
-pub use eviction::{EvictionOrder, EvictionPool, Policy};
+pub use eviction::{EvictionOrder, EvictionPool, Policy, UnknownPolicy};
 use expiry::{ExpirySweep, FieldSweeps};
 pub use flush::Recent;
 pub use homes::{Forced, HomeMap};
@@ -91,17 +92,35 @@ use updates::Updates;
 pub use watches::Watches;
 pub(crate) use writes::Portable;
 
-/// A clock that is set back by more than this was wrong before, in milliseconds.
-const WRONG: u64 = 60_000;
+/// The largest backward step of the host's clock that is ignored, in milliseconds. A larger one is
+/// a correction.
+const MAX_CLOCK_STEP_BACK: u64 = 60_000;
 
 /// Time for which ids are remembered by default, in milliseconds: a day.
-const ID_TIME: u64 = 24 * 60 * 60 * 1000;
+const DEFAULT_ID_RETENTION: u64 = 24 * 60 * 60 * 1000;
 
 /// Maximum number of starts. The rest of the 65,535 indexes is for sites that start concurrently.
 const MAX_STARTS: usize = 65_000;
 
-/// Number of starts that causes a warning. Their memory grows with its square, and is 100 MB by then.
+/// The number of starts that causes a warning. Memory grows with the square of the starts, and is
+/// 100 MB by then.
 const WARN_STARTS: usize = 5_000;
+
+/// The error of [`Store::check_starts`]: the sites of the cluster were started too often.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TooManyStarts;
+
+impl fmt::Display for TooManyStarts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the sites of this cluster were started more than {MAX_STARTS} times, which is the limit: copy the data from a \
+             running site or a backup to a new cluster"
+        )
+    }
+}
+
+impl std::error::Error for TooManyStarts {}
 
 /// The keyspace of one site.
 ///
@@ -124,7 +143,7 @@ pub struct Store {
     pub tracking: ReadTracker,
     /// The keyspace events for subscribers.
     pub events: KeyEvents,
-    /// The sites that decide for all.
+    /// The home and the consistency mode of each key.
     pub homes: HomeMap,
     /// The results of requests to homes.
     pub answers: Answers,
@@ -163,10 +182,10 @@ pub struct Store {
     is_range: bool,
     stream_node: usize,
     /// The time for which an id counts once, in milliseconds.
-    id_time: u64,
+    id_retention: u64,
 }
 
-/// The time from which a key is hidden.
+/// The expiry of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ttl {
     /// The key has no value, or has expired.
@@ -177,7 +196,7 @@ pub enum Ttl {
     Until(u64),
 }
 
-/// Counts since the start, or since [`Store::forget_lookups`].
+/// Keyspace statistics since the start, or since [`Store::forget_lookups`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lookups {
     /// Keys that reading commands have found.
@@ -232,7 +251,7 @@ impl Store {
             known_by_all: Vec::new(),
             is_range: false,
             stream_node: STREAM_NODE,
-            id_time: ID_TIME,
+            id_retention: DEFAULT_ID_RETENTION,
         }
     }
 
@@ -242,25 +261,29 @@ impl Store {
         self.seal();
         self.now = old.now;
         self.lag = old.lag;
-        self.id_time = old.id_time;
+        self.id_retention = old.id_retention;
         self.is_range = old.is_range;
-        self.peers.take_place_of(&mut old.peers);
-        self.races.take_place_of(&mut old.races);
+        self.peers.take_over_from(&mut old.peers);
+        self.races.take_over_from(&mut old.races);
         self.directories = std::mem::take(&mut old.directories);
+
         self.keys.set_time(old.now);
         self.write_format(old.format);
-        self.note_time();
+        self.record_time();
+
         self.watches = std::mem::take(&mut old.watches);
-        self.watches.note_all();
+        self.watches.on_all_replaced();
         self.tracking = std::mem::take(&mut old.tracking);
         self.tracking.note_all();
-        self.events.take_place_of(&mut old.events);
+        self.events.take_over_from(&mut old.events);
+
         for (key, _) in self.missing() {
             self.supply(&key, patched(&old.keys, &old.history, &key));
         }
-        self.recent.take_place_of(&old.recent);
+        self.recent.take_over_from(&old.recent);
         let (policy, samples) = old.eviction.policy();
         self.set_policy(policy, samples);
+
         old.end_save();
         self.keys.take_place_of(&mut old.keys);
     }
@@ -270,7 +293,7 @@ impl Store {
         self.write_format(source.format);
         self.is_range = source.is_range;
         self.stream_node = source.stream_node;
-        self.id_time = source.id_time;
+        self.id_retention = source.id_retention;
         self.keys.measure_uses(source.eviction.measure());
         if self.peers != source.peers {
             self.peers.clone_from(&source.peers);
@@ -313,14 +336,13 @@ impl Store {
         self.format
     }
 
-    /// Fails unless all sites can read a format. `feature` is what that format has added.
+    /// Fails unless all sites can read `format`. `feature` names what that format has added.
     pub(crate) fn require(&self, format: u8, feature: &str) -> Result {
-        let refusal = || format!("{OLDER_SITES}, which has no {feature}");
         if self.format < format {
-            Err(refusal().into())
-        } else {
-            Ok(())
+            let message = format!("{OLDER_SITES}, which has no {feature}");
+            return Err(message.into());
         }
+        Ok(())
     }
 
     /// Switches to a format that every site reads. It never goes back, because its content may need it.
@@ -328,7 +350,7 @@ impl Store {
         if format > self.format {
             self.seal();
             self.format = format;
-            self.note_time();
+            self.record_time();
         }
     }
 
@@ -349,7 +371,7 @@ impl Store {
 
     /// Sets the time for which an id counts once, in milliseconds. It is a day by default.
     pub const fn remember_ids(&mut self, millis: u64) {
-        self.id_time = millis;
+        self.id_retention = millis;
     }
 }
 
@@ -359,14 +381,15 @@ impl Store {
     /// expired keys stay hidden. If the difference is larger, the clock was wrong and has been corrected.
     pub fn set_time(&mut self, now: u64) {
         let now = now.saturating_sub(self.lag);
-        if now > self.now || self.now - now > WRONG {
+        if now > self.now || self.now - now > MAX_CLOCK_STEP_BACK {
             if self.format >= TIMED && interval(now) != interval(self.now) {
                 // All changes of a frame count as made in the same interval.
                 self.seal();
             }
+
             self.now = now;
             self.keys.set_time(now);
-            self.note_time();
+            self.record_time();
             for (key, count) in self.keys.take_expired_fields() {
                 self.report_expired_fields(&key, count);
             }
@@ -398,10 +421,11 @@ impl Store {
         self.seal();
         self.now = self.now.min(now.saturating_sub(self.lag));
         self.keys.set_time(self.now);
-        self.note_time();
+        self.record_time();
     }
 
-    /// Lets the store's clock trail the host's by `lag` ms from now on. It stands still until then.
+    /// Lets the store's clock trail the host's by `lag` ms from now on. It pauses until it is that
+    /// far behind.
     pub const fn set_lag(&mut self, lag: u64) {
         self.lag = lag;
     }
@@ -411,8 +435,8 @@ impl Store {
         self.lag
     }
 
-    /// Begins the interval of the current time, if changes have times.
-    pub(crate) fn note_time(&mut self) {
+    /// Records that this site's next changes are made at the current time, if the format has times.
+    pub(crate) fn record_time(&mut self) {
         if self.format >= TIMED {
             self.history
                 .times
@@ -464,10 +488,9 @@ impl Store {
 
     /// Returns the time of the latest change of any site, rounded down, or 0 in format 4.
     pub fn latest_write(&self) -> u64 {
-        let known = (0..)
+        (0..)
             .zip(self.history.all_known())
-            .filter(|(_, known)| **known > 0);
-        known
+            .filter(|(_, known)| **known > 0)
             .map(|(incarnation, _)| self.history.clock(incarnation))
             .max()
             .unwrap_or(0)
@@ -479,22 +502,21 @@ impl Store {
         self.flushes
     }
 
-    /// Says whether a site that [`Self::settle`] has not named can get the content. If so, this store writes changes
-    /// that merge with concurrent ones, even if it has no other member.
+    /// Sets whether a site that [`Self::settle`] has not named may receive the content. If so, this
+    /// store writes changes that merge with concurrent ones, even if it has no other member.
     pub const fn expect_others(&mut self, are_expected: bool) {
         self.history.expects_others = are_expected;
     }
 
-    /// Says which other members there are. An elected home counts as one. What all of them had seen needs less memory.
+    /// Sets the other members, and compacts the metadata of the changes that all of them have seen.
+    /// An elected home counts as a member.
     pub fn settle(&mut self, others: &[NodeName]) {
-        let (chain, ended) = (
-            self.homes.awaited_chain(self.now),
-            self.homes.ended_chain(self.now),
-        );
+        let group = self.homes.awaited_raft_group(self.now);
+        let ended = self.homes.ended_raft_group(self.now);
         let others: Vec<NodeName> = others
             .iter()
             .copied()
-            .chain(chain.map(|chain| chain.node))
+            .chain(group.map(|group| group.node))
             .collect();
         self.history.settle(self.me, &others, ended, self.now);
     }
@@ -511,31 +533,30 @@ impl Store {
             .collect();
     }
 
-    /// Forgets some ids whose time is over. All `others`, the members, must have the changes of
-    /// `known_by_all`, and this store everything that they had by then. While a site can return that was
-    /// forgotten, it must have said itself what it has seen.
+    /// Forgets some of the ids whose retention time is over. All `others`, the members, must have
+    /// the changes of `known_by_all`, and this store everything that they had by then. While a
+    /// forgotten site may return, an id stays until that site has reported seeing it.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
         let history = &self.history;
-        let (chain, ended) = (
-            self.homes.awaited_chain(self.now),
-            self.homes.ended_chain(self.now),
-        );
+        let group = self.homes.awaited_raft_group(self.now);
+        let ended = self.homes.ended_raft_group(self.now);
         let members: Vec<_> = others
             .iter()
             .copied()
-            .chain(chain.map(|chain| chain.node))
+            .chain(group.map(|group| group.node))
             .chain(ended)
             .collect();
         let others_may_return = history.others_may_return(self.me, &members, self.now);
+
         let is_known = |dot: Dot| {
             dot.number() <= known_by_all.of(history.id(dot.incarnation()))
-                && chain.is_none_or(|chain| history.has_seen(chain, dot))
+                && group.is_none_or(|group| history.has_seen(group, dot))
         };
         let is_over = |dot: Dot| {
-            history.time(dot).saturating_add(self.id_time) <= self.now
+            history.time(dot).saturating_add(self.id_retention) <= self.now
                 && (!others_may_return && is_known(dot) || history.settled().has(dot))
         };
-        self.keys.forget_ids(self.id_time, &is_over);
+        self.keys.forget_ids(self.id_retention, &is_over);
     }
 
     /// Returns the number of starts of all sites that this store knows.
@@ -543,23 +564,22 @@ impl Store {
         self.history.ids().len()
     }
 
-    /// Returns a warning if the number of starts is high. Fails with a reason if the site must not start.
-    pub fn check_starts(&self) -> Result<Option<String>, String> {
+    /// Returns a warning if the number of starts is high. Fails if the site must not start.
+    pub fn check_starts(&self) -> Result<Option<String>, TooManyStarts> {
         let starts = self.starts();
         if starts > MAX_STARTS {
-            return Err(format!(
-                "the sites of this cluster were started more than {MAX_STARTS} times, which is the limit: copy the data from a \
-                 running site or a backup to a new cluster"
-            ));
+            return Err(TooManyStarts);
         }
-        Ok((starts > WARN_STARTS).then(|| {
-            format!(
-                "the sites of this cluster were started {starts} times; each start takes more memory than the last, and none is \
-                 possible after {MAX_STARTS}: copy the data to a new cluster with SAVE and `quipu import`"
-            )
-        }))
+        if starts <= WARN_STARTS {
+            return Ok(None);
+        }
+        Ok(Some(format!(
+            "the sites of this cluster were started {starts} times; each start takes more memory than the last, and none is \
+             possible after {MAX_STARTS}: copy the data to a new cluster with SAVE and `quipu import`"
+        )))
     }
 
+    /// Returns the reader for the sums of other incarnations.
     pub(crate) fn sums(&self) -> SumReader<'_> {
         SumReader::new(&self.history, self.me, &self.known_by_all)
     }
@@ -567,15 +587,18 @@ impl Store {
 
 /// Reads.
 impl Store {
-    /// Returns the database with a number. Fails with the reason for which the database cannot be used.
+    /// Returns the database with a number. Fails if it is out of range, or if some site knows only
+    /// database 0.
     #[inline]
-    pub fn database(&self, number: usize) -> Result<Database, &'static str> {
+    pub fn database(&self, number: usize) -> Result<Database> {
         let database = self
             .databases
             .get(number)
-            .ok_or("ERR DB index is out of range")?;
+            .ok_or(ErrorReply::new("ERR DB index is out of range"))?;
         if number > 0 && self.format < SEVERAL_DATABASES {
-            return Err("ERR only database 0 can be used until all sites run the newer Quipu");
+            return Err(ErrorReply::new(
+                "ERR only database 0 can be used until all sites run the newer Quipu",
+            ));
         }
         Ok(database)
     }
@@ -592,20 +615,23 @@ impl Store {
         };
         (
             self.len_of(database),
-            self.keys.count_at(database.place()).expiring,
+            self.keys.count_at(database.namespace()).expiring,
         )
     }
 
     /// Returns the number of hashes in a database that have a field with an expiry.
     pub fn hashes_with_expiries_in(&self, number: usize) -> usize {
         self.databases.get(number).map_or(0, |database| {
-            self.keys.count_at(database.place()).with_expiring_fields
+            self.keys
+                .count_at(database.namespace())
+                .with_expiring_fields
         })
     }
 
+    /// Returns the number of keys that clients can see in a database.
     pub(crate) fn len_of(&self, database: Database) -> usize {
-        self.keys.count_at(database.place()).visible()
-            - usize::from(database == Database::STORED && self.has(RESERVED))
+        let has_reserved = database == Database::STORED && self.has(RESERVED);
+        self.keys.count_at(database.namespace()).visible() - usize::from(has_reserved)
     }
 
     /// Returns the content of a key that has a value and has not expired.
@@ -656,13 +682,13 @@ impl Store {
 
     /// Returns the string under a key. Fails if readers see another type.
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
-        let content = self.of_kind(key, Kind::String)?;
-        Ok(
-            content.and_then(|content| match content.visible(&self.history) {
-                Visible::Text(bytes) => Some(Cow::Owned(bytes)),
-                other => other.to_bytes(),
-            }),
-        )
+        let Some(content) = self.of_kind(key, Kind::String)? else {
+            return Ok(None);
+        };
+        Ok(match content.visible(&self.history) {
+            Visible::Text(bytes) => Some(Cow::Owned(bytes)),
+            other => other.to_bytes(),
+        })
     }
 
     /// Returns the length of the string under a stored name, or 0 if there is none.
@@ -735,10 +761,8 @@ impl Store {
 
     /// Returns the fields of the reserved key that begin with a prefix, with their values.
     pub fn reserved_fields(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let pairs = self
-            .reserved_pairs()
-            .filter(|(name, _)| name.starts_with(prefix));
-        pairs
+        self.reserved_pairs()
+            .filter(|(name, _)| name.starts_with(prefix))
             .map(|(name, value)| (name.to_vec(), value.into_owned()))
             .collect()
     }
@@ -773,31 +797,28 @@ impl Store {
         }
     }
 
-    /// Begins to count lookups anew.
+    /// Resets the counts of [`Self::lookups`].
     pub fn forget_lookups(&mut self) {
         self.lookups = Lookups::default();
         self.keys.reset_expired();
     }
 
-    /// Counts that a reading command has looked for a key.
+    /// Counts a lookup of a reading command as a hit or a miss.
     #[inline]
-    pub(crate) fn note_lookup(&mut self, is_found: bool) {
-        *if is_found {
-            &mut self.lookups.found
+    pub(crate) fn count_lookup(&mut self, is_found: bool) {
+        if is_found {
+            self.lookups.found += 1;
         } else {
-            &mut self.lookups.missed
-        } += 1;
+            self.lookups.missed += 1;
+        }
     }
 
     /// Returns the whole content without anything that depends on the site.
     #[cfg(test)]
     pub(crate) fn dump(&self) -> std::collections::BTreeMap<Vec<u8>, String> {
-        let objects = self
-            .keys
+        self.keys
             .iter()
-            .map(|(name, content)| (name.to_vec(), content.to_object()));
-        objects
-            .map(|(name, object)| (name, object.dump(&self.history)))
+            .map(|(name, content)| (name.to_vec(), content.to_object().dump(&self.history)))
             .collect()
     }
 }

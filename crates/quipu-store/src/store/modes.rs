@@ -46,17 +46,18 @@ impl ModeTable {
                 _ => Mode::Strong,
             }
         };
-        let mut names = BTreeSet::new();
-        names.extend(
-            chosen()
-                .map(|(prefix, _)| prefix)
-                .chain(homes.keys())
-                .filter(|prefix| !prefix.is_empty()),
-        );
+
+        let names: BTreeSet<_> = chosen()
+            .map(|(prefix, _)| prefix)
+            .chain(homes.keys())
+            .filter(|prefix| !prefix.is_empty())
+            .collect();
+        // The filter hashes two bytes, so a shorter prefix matches every slot.
         let mut filter = [names.iter().any(|prefix| prefix.len() < 2); 256];
         for prefix in &names {
             filter[hash(prefix)] = true;
         }
+
         Self {
             default: mode_of(b""),
             filter,

@@ -7,10 +7,10 @@ use crate::frame::{Frame, Header, IncrementWriter};
 use crate::types::Change;
 
 /// Bytes of a frame's changes after which the next one begins. Sites receive and apply a frame as a whole.
-pub(super) const MAX_FRAME: usize = 16 << 20;
+pub(super) const MAX_FRAME_BYTES: usize = 16 << 20;
 
 /// Size of the buffer for changes that is kept for the next frame, in bytes.
-pub(super) const BUFFER: usize = 1 << 20;
+pub(super) const KEPT_BUFFER_BYTES: usize = 1 << 20;
 
 /// The open frame, and the sealed ones that the host has not taken yet.
 #[derive(Default)]
@@ -37,22 +37,18 @@ impl Outbox {
     /// Returns the size of the changes that the host has not taken yet.
     #[inline]
     pub fn uncommitted_bytes(&self) -> usize {
-        self.changes.len()
-            + if self.sealed.is_empty() {
-                0
-            } else {
-                self.sealed_bytes()
-            }
+        let sealed = if self.sealed.is_empty() {
+            0
+        } else {
+            self.sealed_bytes()
+        };
+        self.changes.len() + sealed
     }
 
     /// Returns the memory of the changes that the host has not taken yet, without shared values.
     pub fn unsent_memory(&self) -> usize {
-        self.changes.memory()
-            + self
-                .sealed
-                .iter()
-                .map(|frame| frame.bytes.memory())
-                .sum::<usize>()
+        let sealed: usize = self.sealed.iter().map(|frame| frame.bytes.memory()).sum();
+        self.changes.memory() + sealed
     }
 
     pub(super) fn append(&mut self, change: &Change<'_>) {
@@ -67,16 +63,15 @@ impl Outbox {
 
     /// Returns true if the next frame should begin.
     pub(super) fn is_full(&self) -> bool {
-        self.changes.len() > MAX_FRAME
+        self.changes.len() > MAX_FRAME_BYTES
     }
 
-    /// Lets `write` add the increments that end the open frame. Counts all its changes, and the increments.
+    /// Lets `write` add the increments that end the open frame. Returns the number of all its
+    /// changes, and that of the increments.
     pub(super) fn finish(&mut self, write: impl FnOnce(&mut IncrementWriter)) -> (u64, u64) {
         write(&mut self.increments);
-        (
-            self.count + self.increments.count(),
-            self.increments.count(),
-        )
+        let increments = self.increments.count();
+        (self.count + increments, increments)
     }
 
     /// Seals the open frame, and begins the next one.
@@ -84,7 +79,7 @@ impl Outbox {
         self.sealed
             .push_back(Frame::new(header, &self.changes, self.increments.bytes()));
         self.changes.clear();
-        self.changes.shrink_to(BUFFER);
+        self.changes.shrink_to(KEPT_BUFFER_BYTES);
         self.increments.clear();
         self.count = 0;
         &self.sealed[self.sealed.len() - 1]

@@ -18,7 +18,7 @@ pub struct PeerStatus {
 }
 
 impl PeerStatus {
-    /// Notes whether another site is linked. Only linked ones become homes without force.
+    /// Sets whether another site is linked. Only linked ones become homes without force.
     pub fn note_linked(&mut self, site: &str, is_linked: bool) {
         if is_linked {
             self.linked.insert(site.to_owned());
@@ -27,23 +27,23 @@ impl PeerStatus {
         }
     }
 
-    /// Notes the sites that may not become a home because of their clocks.
+    /// Sets the sites that may not become a home because of their clocks.
     pub fn note_wrong_clocks(&mut self, sites: Vec<NodeName>) {
         self.wrong_clocks = sites;
     }
 
-    /// Notes the sites that could be the first voters of an elected home, the best first.
+    /// Sets the sites that could be the first voters of an elected home, the best first.
     pub fn note_candidates(&mut self, candidates: Vec<Voter>) {
         self.candidates = candidates;
     }
 
-    /// Returns the sites that could be the first voters of a chain.
+    /// Returns the sites that could be the first voters of a Raft group.
     pub fn candidates(&self) -> &[Voter] {
         &self.candidates
     }
 
     /// Takes over the links of a store that this one replaces.
-    pub(super) fn take_place_of(&mut self, old: &mut Self) {
+    pub(super) fn take_over_from(&mut self, old: &mut Self) {
         self.linked = std::mem::take(&mut old.linked);
     }
 
@@ -51,7 +51,7 @@ impl PeerStatus {
         &self.linked
     }
 
-    /// Refuses a site as a home if its clock is wrong.
+    /// Fails if a site cannot become a home because its clock is wrong.
     pub(crate) fn check_clock(&self, site: &str) -> Result {
         if self.wrong_clocks.iter().any(|wrong| wrong.as_str() == site) {
             return Err(ErrorReply::from(format!(

@@ -33,7 +33,7 @@ use detect::Budget;
 pub(super) use detect::find_races;
 pub(super) use survivors::report_survivors;
 use tally::Sighting;
-pub use tally::{Race, RaceKind, RaceTally};
+pub use tally::{Race, RaceKind, RaceTally, UnknownRaceKind};
 
 /// Maximum number of claims for the members of one command, so that a large one does not displace all others.
 const MAX_MEMBERS: usize = 64;
@@ -52,7 +52,7 @@ pub struct Races {
     /// False while the store is loaded. The frames of the WAL were checked when they arrived.
     is_recovered: bool,
     /// The number of this site's latest change that has given away units without a generation, or 0.
-    old_gift: u64,
+    legacy_gift: u64,
 }
 
 impl Races {
@@ -63,11 +63,11 @@ impl Races {
             budget: Budget::default(),
             client: 0,
             is_recovered: false,
-            old_gift: 0,
+            legacy_gift: 0,
         }
     }
 
-    /// Notes that the WAL has been replayed, so that further frames are new to this site.
+    /// Records that the WAL has been replayed, so that further frames are new to this site.
     pub const fn note_recovered(&mut self) {
         self.is_recovered = true;
     }
@@ -80,30 +80,34 @@ impl Races {
     }
 
     /// Takes over the races of a store that this one replaces. Its claims have another incarnation's numbers.
-    pub(super) fn take_place_of(&mut self, old: &mut Self) {
+    pub(super) fn take_over_from(&mut self, old: &mut Self) {
         self.found = std::mem::take(&mut old.found);
         self.is_recovered = old.is_recovered;
     }
 }
 
-/// Notes that the latest change has added members or fields which the key did not have.
+/// Records that the latest change has added members or fields which the key did not have.
 #[inline]
-pub(crate) fn note_added<'a>(
+pub(crate) fn record_added<'a>(
     store: &mut Store,
     key: &[u8],
     members: impl IntoIterator<Item = &'a [u8]>,
 ) {
-    note_members(store, key, Direction::Added, members);
+    record_members(store, key, Direction::Added, members);
 }
 
-/// Notes that the latest change has removed members, fields or the elements at some positions.
+/// Records that the latest change has removed members, fields or the elements at some positions.
 #[inline]
-pub(crate) fn note_removed(store: &mut Store, key: &[u8], members: impl IntoIterator<Item: Hash>) {
-    note_members(store, key, Direction::Removed, members);
+pub(crate) fn record_removed(
+    store: &mut Store,
+    key: &[u8],
+    members: impl IntoIterator<Item: Hash>,
+) {
+    record_members(store, key, Direction::Removed, members);
 }
 
 /// Counts a key that could not be merged exactly with the changes of a site.
-pub(super) fn note_inexact(
+pub(super) fn record_inexact(
     races: &mut Races,
     kind: RaceKind,
     key: &[u8],
@@ -119,8 +123,8 @@ pub(super) fn note_inexact(
     });
 }
 
-/// Tells all sites that a transaction at the home has relied on a key, so that they find the plain writes which it
-/// has missed. A strong key has none.
+/// Announces to all sites that a transaction at the home has relied on a key, so that they find the
+/// plain writes which it has missed. A strong key has none.
 pub fn announce_watched(store: &mut Store, name: &[u8]) {
     if store.format >= WATCHED_KEYS && store.homes.mode_of(name) != Mode::Strong {
         store.append(&Change::Watched {
@@ -134,32 +138,32 @@ pub const fn can_race(store: &Store) -> bool {
     !store.history.is_alone()
 }
 
-/// Notes that the latest change has set a bit which was 0.
-pub(crate) fn note_bit_set(store: &mut Store, key: &[u8], at: u32) {
-    note(store, key, Claim::BitSet(at));
+/// Records that the latest change has set a bit which was 0.
+pub(crate) fn record_bit_set(store: &mut Store, key: &[u8], at: u32) {
+    record(store, key, Claim::BitSet(at));
 }
 
-/// Notes that the latest change has written a string because the key did not exist.
-pub(crate) fn note_created(store: &mut Store, key: &[u8]) {
-    note(store, key, Claim::Created);
+/// Records that the latest change has written a string because the key did not exist.
+pub(crate) fn record_created(store: &mut Store, key: &[u8]) {
+    record(store, key, Claim::Created);
 }
 
-/// Notes that the latest change has replaced a string whose old value is the reply.
-pub(crate) fn note_swapped(store: &mut Store, key: &[u8]) {
-    note(store, key, Claim::Swapped);
+/// Records that the latest change has replaced a string whose old value is the reply.
+pub(crate) fn record_swapped(store: &mut Store, key: &[u8]) {
+    record(store, key, Claim::Swapped);
 }
 
-/// Notes that the latest change has replaced a string or a field because it existed.
-pub(super) fn note_updated(store: &mut Store, key: &[u8], field: Option<&[u8]>) {
-    note(store, key, Claim::Updated(None));
+/// Records that the latest change has replaced a string or a field because it existed.
+pub(super) fn record_updated(store: &mut Store, key: &[u8], field: Option<&[u8]>) {
+    record(store, key, Claim::Updated(None));
     if let Some(field) = field {
-        note(store, key, store.races.claims.of_update(field));
+        record(store, key, store.races.claims.of_update(field));
     }
 }
 
-/// Notes that the latest change has given another site units of a stock without a generation.
-pub(crate) fn note_old_gift(store: &mut Store) {
-    store.races.old_gift = store.last_number();
+/// Records that the latest change has given another site units of a stock without a generation.
+pub(crate) fn record_legacy_gift(store: &mut Store) {
+    store.races.legacy_gift = store.last_number();
 }
 
 /// Counts a race that was not found through a claim.
@@ -197,16 +201,16 @@ pub(super) fn report_forgotten_times(store: &mut Store, frame: &Parsed<'_>) {
     }
 }
 
-/// Notes that the latest change has deleted a key which existed.
+/// Records that the latest change has deleted a key which existed.
 #[inline]
-pub(crate) fn note_deleted(store: &mut Store, key: &[u8]) {
-    note(store, key, Claim::Deleted);
+pub(crate) fn record_deleted(store: &mut Store, key: &[u8]) {
+    record(store, key, Claim::Deleted);
 }
 
-/// Notes that the latest change has pushed to a list whose new length is the reply.
+/// Records that the latest change has pushed to a list whose new length is the reply.
 #[inline]
-pub(crate) fn note_pushed(store: &mut Store, key: &[u8]) {
-    let Some((key, number)) = begin(store, key) else {
+pub(crate) fn record_pushed(store: &mut Store, key: &[u8]) {
+    let Some((key, number)) = claim_context(store, key) else {
         return;
     };
     let Races { claims, client, .. } = &mut store.races;
@@ -214,10 +218,10 @@ pub(crate) fn note_pushed(store: &mut Store, key: &[u8]) {
     claims.insert(key, Claim::Resized(Direction::Added, *client), number);
 }
 
-/// Notes that the reply is the number of a key's members. It is a claim if the client has changed that
+/// Records that the reply is the number of a key's members. It is a claim if the client has changed that
 /// number, or adds a member next.
-pub(crate) fn note_counted(store: &mut Store, key: &[u8]) {
-    let Some((key, latest)) = begin(store, key) else {
+pub(crate) fn record_counted(store: &mut Store, key: &[u8]) {
+    let Some((key, latest)) = claim_context(store, key) else {
         return;
     };
     let Races { claims, client, .. } = &mut store.races;
@@ -230,35 +234,34 @@ pub(crate) fn note_counted(store: &mut Store, key: &[u8]) {
 }
 
 #[inline]
-fn note(store: &mut Store, key: &[u8], claim: Claim) {
-    if let Some((key, number)) = begin(store, key) {
+fn record(store: &mut Store, key: &[u8], claim: Claim) {
+    if let Some((key, number)) = claim_context(store, key) {
         store.races.claims.insert(key, claim, number);
     }
 }
 
 #[inline]
-fn note_members(
+fn record_members(
     store: &mut Store,
     key: &[u8],
     direction: Direction,
     members: impl IntoIterator<Item: Hash>,
 ) {
     let mut members = members.into_iter().take(MAX_MEMBERS).peekable();
-    let Some((key, number)) = members.peek().and_then(|_| begin(store, key)) else {
+    let Some((key, number)) = members.peek().and_then(|_| claim_context(store, key)) else {
         return;
     };
+
     let Races { claims, client, .. } = &mut store.races;
     for member in members {
         claims.insert(key, claims.of_member(direction, member), number);
     }
     claims.insert(key, Claim::Resized(direction, *client), number);
+
+    let earliest = number.saturating_sub(MAX_CHANGES_AFTER_COUNT);
     if direction == Direction::Added
         && claims
-            .take(
-                key,
-                Claim::Checked(*client),
-                number.saturating_sub(MAX_CHANGES_AFTER_COUNT),
-            )
+            .take(key, Claim::Checked(*client), earliest)
             .is_some()
     {
         claims.insert(key, Claim::Counted(direction), number);
@@ -267,9 +270,11 @@ fn note_members(
 
 /// Returns the hash of a key and the number of the latest change, or `None` if there is no other site.
 #[inline]
-fn begin(store: &Store, key: &[u8]) -> Option<(KeyHash, u64)> {
-    let has_others = !store.history.is_alone();
-    has_others.then(|| (store.races.claims.hash(key), store.last_number()))
+fn claim_context(store: &Store, key: &[u8]) -> Option<(KeyHash, u64)> {
+    if store.history.is_alone() {
+        return None;
+    }
+    Some((store.races.claims.hash(key), store.last_number()))
 }
 
 #[cfg(test)]

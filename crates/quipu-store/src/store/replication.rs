@@ -1,6 +1,6 @@
 //! Replication: local changes become frames, and the frames of other sites become changes.
 //!
-//! Every change passes these parts in order: a running save, a replay's notes, the keyspace, and watchers.
+//! Every change passes these parts in order: a running save, a replay's records, the keyspace, and watchers.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use super::events::{EventOrigin, FILTER_FIELD, class};
 use super::flush::{add_seen, seen_at};
 use super::missing::{Patched, patched, strings_of};
 use super::races::{find_races, report_forgotten_times, report_survivors};
-use super::writes::TIMES;
+use super::writes::TIME_RETENTION;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
@@ -39,6 +39,7 @@ pub enum Receipt {
 
 /// Local changes.
 impl Store {
+    /// Makes a change of this site, and notifies the clients that watch or track its key.
     pub(crate) fn change(&mut self, change: &Change<'_>) {
         self.make(change);
         self.notify(change.key());
@@ -48,11 +49,13 @@ impl Store {
     pub(crate) fn make(&mut self, change: &Change<'_>) {
         self.before_change(change.key());
         self.replay.track_change(change, &self.keys);
+
         if self.keys.has_pending() {
             for (cell, before) in self.keys.take_pending_at(change.key()) {
                 self.number_increments(cell, &before);
             }
         }
+
         let dot = self.append(change);
         let author = Author {
             dot,
@@ -62,6 +65,7 @@ impl Store {
         if change.key() == RESERVED {
             self.read_reserved();
         }
+
         // A draft commits each task as a whole.
         if self.outbox.is_full() && !self.draft.is_on() {
             self.seal();
@@ -81,7 +85,7 @@ impl Store {
         }
     }
 
-    /// Drops what others have left for this site to remove.
+    /// Removes what a concurrent removal has left under a key, and only this site can remove.
     fn drop_leftovers(&mut self, key: &[u8]) {
         let Some(object) = self.keys.object(key) else {
             return;
@@ -89,6 +93,7 @@ impl Store {
         if !object.has_leftovers(self.me, self.passed(key)) {
             return;
         }
+
         if object.has_value() {
             self.change(&Change::DropOwn {
                 key: Bytes::new(key),
@@ -105,6 +110,7 @@ impl Store {
         if written.is_empty() || !self.retains_expiries() {
             return;
         }
+
         let open = self.open_changes();
         let mut key = Vec::new();
         for cell in written {
@@ -112,9 +118,13 @@ impl Store {
                 continue;
             };
             let retained = object.expiries.to_retain(object.hidden_until(), &open);
-            let Some((since, until)) = retained.filter(|_| object.has_value()) else {
+            let Some((since, until)) = retained else {
                 continue;
             };
+            if !object.has_value() {
+                continue;
+            }
+
             name.clone_into(&mut key);
             // Unlike `make`, this leaves the increments of a counter pending, for their compact encoding.
             let change = Change::Retain {
@@ -165,6 +175,7 @@ impl Store {
         for (cell, before) in self.keys.take_fractions() {
             self.number_increments(cell, &before);
         }
+
         let known = self.last_number();
         let (count, increments) = self
             .outbox
@@ -172,6 +183,7 @@ impl Store {
         if count == 0 {
             return;
         }
+
         self.history.set_known(self.me, known + increments);
         let first = known + increments + 1 - count;
         let seen = self.history.newer_than_seen_by(self.me);
@@ -186,16 +198,17 @@ impl Store {
             time: self.now,
             seen,
         };
+
         let frame = self.outbox.seal(&header);
         self.recent.add_own(frame);
-        self.feed.note_frame(frame, self.me, &self.history);
-        self.draft.note_frame(frame, self.me, &self.history);
+        self.feed.on_frame(frame, self.me, &self.history);
+        self.draft.on_frame(frame, self.me, &self.history);
     }
 
-    /// Must be called before a key changes.
+    /// Lets a draft and a running save react to a change of a key. Call it before the key changes.
     #[inline]
     pub(super) fn before_change(&mut self, key: &[u8]) {
-        self.feed.note_change(key);
+        self.feed.on_change(key);
         if let Some(save) = &mut self.save {
             save.before_change(key, &self.keys, &self.history);
         }
@@ -207,34 +220,37 @@ impl Store {
         !self.watches.is_empty() || self.tracking.is_on()
     }
 
-    /// Notes a change of a key for the clients that watch or track it.
+    /// Reports a change of a key to the clients that watch or track it.
     #[inline]
     pub(crate) fn notify(&mut self, key: &[u8]) {
-        self.watches.note(key);
+        self.watches.on_change(key);
         self.tracking.note(key);
     }
 
-    /// Reads the libraries, the event filters and the places of the databases again from the reserved key.
+    /// Reads the libraries, the event filters and the namespaces of the databases again from the reserved key.
     pub(crate) fn read_reserved(&mut self) {
-        self.feed.note_metadata();
+        self.feed.on_metadata_change();
         self.scripts.forget_libraries();
         self.read_event_filters();
-        let places = self.reserved_field(Databases::FIELD);
-        let new = places
+
+        let new = self
+            .reserved_field(Databases::FIELD)
             .and_then(|value| Databases::parse(&value))
             .unwrap_or_default();
         let old = std::mem::replace(&mut self.databases, new);
         if old == new {
             return;
         }
+
+        // `SWAPDB` has changed each watched key that exists in either database.
         let has = |name: &[u8]| self.keys.get(name, self.now).is_some_and(Content::is_alive);
-        self.watches.note_each(|name| {
+        self.watches.on_changes_where(|name| {
             let moved = new
                 .get(old.number_of(name))
                 .map(|database| database.name_of(key_at(name)));
             moved.is_some_and(|moved| *moved != *name && (has(name) || has(&moved)))
         });
-        self.watches.note_swap();
+        self.watches.on_swap();
         self.tracking.note_all();
     }
 }
@@ -290,10 +306,16 @@ impl Store {
         }
     }
 
-    /// Tells the other sites which events this one needs, unless they know it or cannot send any.
+    /// Publishes this site's event filter to the other sites, unless they have it or cannot send
+    /// events.
     pub fn declare_event_filter(&mut self) {
         let field = [FILTER_FIELD, self.id().node.as_str().as_bytes()].concat();
-        match self.events.declaration().filter(|_| self.format >= EVENTS) {
+        let declaration = if self.format >= EVENTS {
+            self.events.declaration()
+        } else {
+            None
+        };
+        match declaration {
             Some(filter) if self.reserved_field(&field).as_deref() == Some(filter.as_bytes()) => {}
             Some(filter) => self.write_reserved(&field, filter.as_bytes()),
             None => self.remove_reserved(&field),
@@ -304,8 +326,8 @@ impl Store {
         let of_other_member = |(field, filter): (Vec<u8>, Vec<u8>)| {
             let name = &field[FILTER_FIELD.len()..];
             let site = NodeName::new(str::from_utf8(name).ok()?);
-            (site != self.id().node && self.reserved_field(name).is_some())
-                .then_some((site, filter))
+            let is_member = self.reserved_field(name).is_some();
+            (is_member && site != self.id().node).then_some((site, filter))
         };
         let filters: Vec<_> = self
             .reserved_fields(FILTER_FIELD)
@@ -316,7 +338,7 @@ impl Store {
     }
 
     /// Passes another site's event on to the host, if this site needs it. Returns false for other changes.
-    /// The leader needs all events of the chain, as a fixed home raises those of all its tasks.
+    /// The leader needs all events of the Raft group, as a fixed home raises those of all its tasks.
     #[inline]
     fn receive_event(&mut self, change: &Change<'_>, author: Incarnation) -> bool {
         let Change::Event {
@@ -328,12 +350,11 @@ impl Store {
         else {
             return false;
         };
+
         let is_leader = self.feed.is_for(self.history.id(author));
+        let origin = self.origin(class, client.map(NodeName::new), key);
         if is_leader && self.events.includes(class)
-            || self.events.takes_remote(
-                self.id().node,
-                self.origin(class, client.map(NodeName::new), key),
-            )
+            || self.events.takes_remote(self.id().node, origin)
         {
             self.events
                 .push(name.to_owned().into(), self.database_of(key));
@@ -368,6 +389,7 @@ impl Store {
         if !self.history.has_room_for(&[header.incarnation]) {
             return Err(FrameError::Malformed { at: 0 });
         }
+
         let incarnation = self.history.index_of(header.incarnation);
         if header.last() <= self.history.known(incarnation) {
             return Ok(Receipt::Known);
@@ -376,10 +398,11 @@ impl Store {
         if header.first != self.history.known(incarnation) + 1 || !has_arrived {
             return Ok(Receipt::Early);
         }
+
         updates::remove_missed(self, &parsed, incarnation);
         self.seal();
         if header.time > self.now && self.history.are_of_one_site(incarnation, self.me) {
-            // An earlier incarnation of this site has told others that it hides what expired until then.
+            // An earlier incarnation of this site has reported to others that it hides what expired until then.
             self.set_time(header.time.saturating_add(self.lag));
         }
 
@@ -388,6 +411,7 @@ impl Store {
         {
             return Ok(Receipt::Forgotten);
         }
+
         // The author knows that all sites can read this format.
         self.write_format(header.version);
         self.history
@@ -396,8 +420,9 @@ impl Store {
             self.history
                 .times
                 .note(incarnation, header.first, header.time);
+
             // A site that did not count as a member can send an expiry that lies among the forgotten times.
-            let is_late = header.time.saturating_add(TIMES) < self.now;
+            let is_late = header.time.saturating_add(TIME_RETENTION) < self.now;
             let is_of_expiries =
                 |it: &Change<'_>| it.is_of_expiries() || matches!(it, Change::Field { .. });
             if is_late && parsed.changes.iter().any(is_of_expiries) {
@@ -406,14 +431,17 @@ impl Store {
                 self.feed.interrupt();
             }
         }
-        let (frame, time) = (Frame::of(header, frame.into()), header.time);
+
+        let frame = Frame::of(header, frame.into());
+        let time = header.time;
         let seen = self.history.seen_by(incarnation).to_vec();
         find_races(self, &parsed, &seen);
         report_survivors(self, &parsed, incarnation, &seen);
+
         self.apply(parsed, incarnation, &seen, false);
         self.history.set_known(incarnation, frame.last);
-        self.homes.note_time(frame.incarnation, time);
-        self.feed.note_frame(&frame, incarnation, &self.history);
+        self.homes.record_time(frame.incarnation, time);
+        self.feed.on_frame(&frame, incarnation, &self.history);
         self.recent.add(frame);
         Ok(Receipt::Applied)
     }
@@ -422,12 +450,8 @@ impl Store {
     /// as known from now on. Fails if the bytes are not a frame. The content is then unchanged.
     pub fn receive_after_loss(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let Parsed { header, .. } = Parsed::parse(frame)?;
-        for (id, number) in header
-            .seen
-            .iter()
-            .copied()
-            .chain([(header.incarnation, header.first - 1)])
-        {
+        let previous = (header.incarnation, header.first - 1);
+        for (id, number) in header.seen.iter().copied().chain([previous]) {
             let incarnation = self.history.index_of(id);
             self.history.raise_known(incarnation, number);
         }
@@ -442,9 +466,11 @@ impl Store {
             changes,
             mut increments,
         } = frame;
-        let flush = is_again
-            .then(|| changes.iter().rposition(Change::is_flush))
-            .flatten();
+        let flush = if is_again {
+            changes.iter().rposition(Change::is_flush)
+        } else {
+            None
+        };
         let skipped = flush.map_or(0, |at| at + 1);
         let mut numbers = header.first + skipped as u64..;
         let mut names = Vec::with_capacity(PREFETCHED);
@@ -454,6 +480,8 @@ impl Store {
             self.tracking.requests_of(&changes, self.id())
         };
         let mut requests = requests.iter();
+
+        // The keys of a batch are looked up together, so that their cache misses overlap.
         for batch in changes[skipped..].chunks(PREFETCHED) {
             names.clear();
             names.extend(batch.iter().map(|change| [change.key(), change.member()]));
@@ -468,16 +496,13 @@ impl Store {
                 self.apply_change(change, &author, header.version, is_again);
             }
         }
+
         self.tracking.set_result(requests.next());
         let mut number = header.first + (header.count - header.increments);
         let mut batch = Lookahead::default();
         while batch.fill(&mut increments) {
-            self.keys.find_cells(
-                &batch
-                    .iter()
-                    .map(|increment| [increment.key, &[]])
-                    .collect::<Vec<_>>(),
-            );
+            let names: Vec<_> = batch.iter().map(|increment| [increment.key, &[]]).collect();
+            self.keys.find_cells(&names);
             for (index, increment) in batch.iter().enumerate() {
                 self.before_change(increment.key);
                 self.replay
@@ -489,7 +514,7 @@ impl Store {
                 };
                 self.keys
                     .apply_increment(&increment, &author, &self.history);
-                self.note_received(increment.key);
+                self.on_remote_change(increment.key);
                 number += 1;
             }
         }
@@ -506,10 +531,11 @@ impl Store {
     ) {
         let key = change.key();
         let is_reserved = key == RESERVED;
+        // Decisions and events are addressed to the reserved key, but are not part of its content.
         if is_reserved
             && (is_again
                 || matches!(change, Change::Watched { .. })
-                || self.note_decision(change, format)
+                || self.apply_decision(change, format)
                 || self.receive_event(change, author.dot.incarnation()))
         {
             return;
@@ -517,27 +543,31 @@ impl Store {
         if change.is_flush() {
             return self.flush_seen(author.dot.incarnation(), author.dot.number(), author.seen);
         }
+
         self.before_change(key);
         self.replay.track_change(change, &self.keys);
         let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
         let before = removes.then(|| self.keys.len());
         self.keys.apply(change, author, &self.history);
-        self.lookups.removed +=
-            before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
+        if let Some(before) = before {
+            self.lookups.removed += before.saturating_sub(self.keys.len()) as u64;
+        }
+
         if is_reserved {
             self.read_reserved();
         }
         // A write in the same frame has reported the key, and with the request that has caused it.
         if !matches!(change, Change::Retain { .. }) {
-            self.note_received(key);
+            self.on_remote_change(key);
         }
         if matches!(change, Change::Patch { .. }) {
-            self.missing.note(&self.keys, key);
+            self.missing.record(&self.keys, key);
         }
     }
 
-    /// Notes that another site has changed a key, and so uses it.
-    fn note_received(&mut self, key: &[u8]) {
+    /// Reports another site's change of a key to this site's clients, and counts it as a use for
+    /// eviction.
+    fn on_remote_change(&mut self, key: &[u8]) {
         self.notify(key);
         if self.keys.notes_uses() {
             self.keys.note_use(key);
@@ -553,11 +583,13 @@ impl Store {
         if !self.recent.may_flush() || self.draft.is_on() || self.format < Change::Flush.format() {
             return false;
         }
+
         let passed = self.passed_expiries();
         // Pending increments disappear with their counters, and need no number.
         self.append(&Change::Flush);
         self.remove_all();
         self.recent.remove(self.history.all_known(), &self.history);
+
         for (key, since, until) in passed {
             self.change(&Change::Expiry {
                 key: Bytes::new(&key),
@@ -569,7 +601,7 @@ impl Store {
         true
     }
 
-    /// Returns the past expiries with their start times. They go on hiding older values, which can arrive.
+    /// Returns the past expiries with their start times. They still hide older values, which can arrive.
     fn passed_expiries(&self) -> Vec<(Vec<u8>, u64, u64)> {
         let keys = (0..2).flat_map(|list| self.keys.hiding(list, (0, 0), self.now));
         let expiry = |(_, name, object): (_, &[u8], &Object)| {
@@ -588,11 +620,9 @@ impl Store {
         let seen = header(flush)
             .ok()
             .and_then(|(header, _)| seen_at(&self.history, &header));
-        move |frame| {
-            let incarnation = self.history.find(frame.incarnation).map(usize::from);
-            incarnation
-                .zip(seen.as_ref())
-                .is_some_and(|(incarnation, seen)| frame.last > seen[incarnation])
+        move |frame| match (self.history.find(frame.incarnation), &seen) {
+            (Some(incarnation), Some(seen)) => frame.last > seen[usize::from(incarnation)],
+            _ => false,
         }
     }
 
@@ -606,6 +636,7 @@ impl Store {
     ) -> Result<Receipt, FrameError> {
         let known = self.recent.with_frames(unseen);
         let before = std::mem::replace(&mut self.recent, known);
+
         let receipt = self.receive(frame);
         if receipt == Ok(Receipt::Applied) {
             self.recent.limit(before.max());
@@ -622,11 +653,13 @@ impl Store {
         seen.resize(self.history.all_known().len(), 0);
         seen[usize::from(incarnation)] = number;
         self.recent.remove(&seen, &self.history);
+
         // What the remembered patches were made on is removed, so their values are carried over.
         let keys = self.recent.patched_keys().into_iter();
         let values: Vec<_> = keys
             .map(|key| (patched(&self.keys, &self.history, &key), key))
             .collect();
+
         self.remove_all();
         self.apply_again();
         for (values, key) in values {
@@ -639,12 +672,14 @@ impl Store {
         let recent = std::mem::take(&mut self.recent);
         let known = self.history.all_known().to_vec();
         let mut rows = vec![Vec::new(); known.len()];
+
         // The order of arrival in a stream depends on what is known when an entry arrives.
         for frame in recent.frames().rev() {
             if let Some(incarnation) = self.history.find(frame.incarnation) {
                 self.history.set_known(incarnation, frame.first - 1);
             }
         }
+
         for frame in recent.frames() {
             let Ok(parsed) = Parsed::parse(&frame.bytes) else {
                 continue;
@@ -652,6 +687,7 @@ impl Store {
             let Some(incarnation) = self.history.find(frame.incarnation) else {
                 continue;
             };
+
             let row = &mut rows[usize::from(incarnation)];
             add_seen(row, &self.history, &parsed.header);
             if incarnation == self.me {
@@ -663,27 +699,30 @@ impl Store {
             self.apply(parsed, incarnation, row, true);
             self.history.set_known(incarnation, frame.last);
         }
-        (0..)
-            .zip(known)
-            .for_each(|(incarnation, number)| self.history.set_known(incarnation, number));
+
+        for (incarnation, number) in (0..).zip(known) {
+            self.history.set_known(incarnation, number);
+        }
         self.recent = recent;
     }
 
-    /// Goes on with an empty content, except for the reserved key.
+    /// Removes all keys except the reserved one.
     fn remove_all(&mut self) {
         self.watches
-            .note_each(|key| self.keys.content(key).is_some_and(Content::is_alive));
+            .on_changes_where(|key| self.keys.content(key).is_some_and(Content::is_alive));
         self.tracking.note_all();
+
         match (self.keys.replace(), &mut self.save) {
             (Some(old), Some(save)) if save.needs_keys() => save.keep(old),
             (Some(old), _) => self.keys.free_later(old),
             (None, _) => {}
         }
-        self.note_flush();
+        self.on_flush();
     }
 
-    /// Notes that all keys are new: unfinished snapshots and a draft begin again, and a replay's notes are void.
-    pub(super) fn note_flush(&mut self) {
+    /// Records that all keys were replaced: unfinished snapshots and a draft restart, and a
+    /// replay's records are dropped.
+    pub(super) fn on_flush(&mut self) {
         self.flushes += 1;
         self.feed.interrupt();
         self.replay.forget_all();
@@ -726,6 +765,7 @@ impl Store {
         let missing: Vec<Dot> = strings_of(&self.keys, key)
             .flat_map(Scalar::missing)
             .collect();
+
         for dot in missing {
             let of = self.history.wire_id(dot);
             self.make(&Change::Value {
@@ -736,7 +776,7 @@ impl Store {
         }
     }
 
-    /// Sets missing values of a key. An earlier content of this site had them.
+    /// Sets missing values of a key, which an earlier store of this site had.
     pub(crate) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
         self.before_change(key);
         let history = &self.history;
@@ -745,6 +785,7 @@ impl Store {
             .filter_map(|((incarnation, number), value)| {
                 Some((Dot::new(history.find(incarnation)?, number), value))
             });
+
         self.keys.restore(key, |object| {
             for (dot, value) in values {
                 let lacks = |scalar: &&mut Scalar| scalar.missing().any(|missing| missing == dot);

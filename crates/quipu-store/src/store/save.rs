@@ -14,7 +14,7 @@ use crate::keyspace::{Content, Keyspace, NEVER};
 use crate::script::state::Libraries;
 
 /// The cost of skipping a key that is already written, in bytes of a chunk's limit.
-const SKIPPED: usize = 64;
+const SKIP_COST: usize = 64;
 
 /// A save that has begun.
 #[derive(Default)]
@@ -39,9 +39,10 @@ impl Save {
     /// Begins a file with the codes of the libraries.
     pub(super) fn new(keys: &Keyspace, databases: Databases, libraries: &Libraries) -> Self {
         let mut bytes = Vec::new();
-        libraries
-            .codes()
-            .for_each(|code| put_library(&mut bytes, code));
+        for code in libraries.codes() {
+            put_library(&mut bytes, code);
+        }
+
         let version = if keys.fields().has_any() {
             REDIS_7_4
         } else {
@@ -71,12 +72,13 @@ impl Save {
         let mut skipped = 0;
         while self.cell < self.end && self.bytes.len() + skipped < limit {
             match removed.as_ref().unwrap_or(keys).at(self.cell) {
-                Some((name, _)) if self.done.contains(name) => skipped += SKIPPED,
+                Some((name, _)) if self.done.contains(name) => skipped += SKIP_COST,
                 Some((name, content)) => self.put_key(name, content, history, keys.now()),
                 None => skipped += 1,
             }
             self.cell += 1;
         }
+
         self.removed = removed;
         (std::mem::take(&mut self.bytes), self.cell >= self.end)
     }
@@ -87,6 +89,7 @@ impl Save {
         if self.removed.is_some() || self.done.contains(key) {
             return;
         }
+
         // A new key can get any cell.
         if let Some(cell) = keys.table().find(key)
             && let Some((_, content)) = keys.at(cell)
@@ -114,6 +117,7 @@ impl Save {
         if name == RESERVED || !content.is_alive() || expiry <= now {
             return;
         }
+
         let database = self.databases.number_of(name);
         if self.database.replace(database) != Some(database) {
             put_database(&mut self.bytes, database as u64);
@@ -163,17 +167,17 @@ mod tests {
 
     #[test]
     fn a_file_has_the_content_of_its_beginning() {
-        let forms = "SET K V|INCR N|INCR N|INCRBY N 5|HSET H M V|HINCRBY H M 2|HDEL H M|SADD S M|SREM S M|RPUSH L V|LPOP L|ZADD Z 1 M|ZREM Z M|\
+        let templates = "SET K V|INCR N|INCR N|INCRBY N 5|HSET H M V|HINCRBY H M 2|HDEL H M|SADD S M|SREM S M|RPUSH L V|LPOP L|ZADD Z 1 M|ZREM Z M|\
                      PFADD P M|DEL K|DEL N|DEL H|EXPIRE K 100|PERSIST K|SET K V EX 5|XADD X * M V|RENAME K K|FLUSHALL";
-        let forms: Vec<&str> = forms.split('|').collect();
+        let templates: Vec<&str> = templates.split('|').collect();
         let mut rng = fastrand::Rng::with_seed(3);
         for round in 0..40 {
             let mut paris = store_at("paris", 1, 1_000_000);
             let change = |store: &mut Store, rng: &mut fastrand::Rng| {
                 // A flush is rare.
-                let form = forms[..forms.len() - usize::from(rng.u8(..) > 1)]
-                    [rng.usize(..forms.len() - 1)];
-                let args = form.split(' ').map(|arg| match arg {
+                let template = templates[..templates.len() - usize::from(rng.u8(..) > 1)]
+                    [rng.usize(..templates.len() - 1)];
+                let args = template.split(' ').map(|arg| match arg {
                     "M" | "V" => rng.u8(..9).to_string(),
                     "K" | "N" | "H" | "S" | "L" | "Z" | "P" | "X" => {
                         format!("{arg}{}", rng.u8(..40))
@@ -188,6 +192,7 @@ mod tests {
                     &args.iter().map(String::as_bytes).collect::<Vec<_>>(),
                 );
             };
+
             (0..300).for_each(|_| change(&mut paris, &mut rng));
             let before = visible(&mut paris);
             paris.begin_save();
@@ -202,6 +207,7 @@ mod tests {
                     say(&mut paris, "FLUSHALL");
                 }
             }
+
             assert_eq!(
                 visible(&mut restored(&writer.finish().unwrap())),
                 before,
@@ -219,7 +225,7 @@ mod tests {
         write(&mut paris, 1000);
         paris.begin_save();
         write(&mut paris, 5000);
-        let chunks = std::iter::from_fn(|| paris.save_chunk(100 * super::SKIPPED)).count();
+        let chunks = std::iter::from_fn(|| paris.save_chunk(100 * super::SKIP_COST)).count();
         assert!((10..=13).contains(&chunks), "{chunks} chunks");
         assert!(
             !paris.keys.take_lazy_free().is_empty(),

@@ -32,7 +32,8 @@ impl SiteNames {
         })
     }
 
-    /// Tells all sites the name of a store's site, if it is long, and the format has such names.
+    /// Publishes the name of a store's site to all sites, if it is long and the format has such
+    /// names.
     pub fn declare(store: &mut Store, name: &str) {
         if name == store.id().node.as_str() || store.format < LONG_NAMES {
             return;

@@ -23,7 +23,7 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::flush::Recent;
 use super::homes::HomeMap;
-use super::races::{RaceKind, note_inexact};
+use super::races::{RaceKind, record_inexact};
 use super::save::Save;
 use crate::buffer::Rope;
 use crate::causal::{Dot, History};
@@ -33,7 +33,7 @@ use crate::frame::{Frame, FrameError, check_format};
 use crate::keyspace::{Env, Keyspace, Object, ObjectSnapshot, PartsSnapshot};
 use crate::types::{Change, EditLog};
 
-/// The place at which a chunk of a snapshot begins. The default is that of the first chunk.
+/// The position at which a chunk of a snapshot begins. The default is that of the first chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
     /// The cell of a key, and the cell from which its parts are still to be copied.
@@ -78,7 +78,7 @@ type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
 type ChunkEdits<'a> = Vec<(usize, [Option<Cow<'a, EditLog>>; 2])>;
 
 /// The approximate size of a chunk, in bytes.
-const CHUNK: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// The encoded content of a store at one moment.
 pub struct LoadedSnapshot {
@@ -99,6 +99,7 @@ impl Store {
         if self.format < TIMED {
             return bytes.into_vec();
         }
+
         let recent: Vec<&Bytes> = self
             .recent
             .frames()
@@ -120,7 +121,7 @@ impl Store {
         bytes.into_vec()
     }
 
-    /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place
+    /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the position
     /// at which the next chunk begins, or `None` after the last chunk.
     pub fn snapshot_chunk(&self, from: Cursor, limit: usize) -> (Rope, Option<Cursor>) {
         let end = self.keys.end();
@@ -129,6 +130,7 @@ impl Store {
         let mut part = if is_moved { 0 } else { from.part };
         // The previous chunk's last key may have been removed meanwhile.
         let continues = part > 0 && self.keys.at(cell).is_some();
+
         let mut size = 0;
         let mut contents = Vec::new();
         while cell < end && size < limit {
@@ -149,6 +151,7 @@ impl Store {
             cell += 1;
             part = 0;
         }
+
         let keys = contents
             .iter()
             .map(|(name, content, part)| (Bytes::new(name), content.snapshot(part)));
@@ -159,8 +162,11 @@ impl Store {
         };
         let mut bytes = Rope::default();
         bytes.encode(&chunk);
-        let more = contents.iter().enumerate();
-        let more: ChunkExtension<'_> = more
+
+        // What newer formats have added follows the chunk, and only if there is any.
+        let more: ChunkExtension<'_> = contents
+            .iter()
+            .enumerate()
             .filter_map(|(at, (_, content, part))| {
                 Some((at, content.parts_snapshot(part, &self.history)?))
             })
@@ -175,31 +181,30 @@ impl Store {
         if !edits.is_empty() {
             bytes.encode(&edits);
         }
-        (
-            bytes,
-            (cell < end).then_some(Cursor {
-                cell,
-                part,
-                moves: self.keys.moves().count(),
-            }),
-        )
+
+        let next = Cursor {
+            cell,
+            part,
+            moves: self.keys.moves().count(),
+        };
+        (bytes, (cell < end).then_some(next))
     }
 
     /// Creates a store from the head of a snapshot. It writes as `me`, under the same conditions as in
     /// [`Store::new`]. Fails if the bytes are not those of [`Store::snapshot_head`].
     pub fn restore(me: ReplicaId, seed: u64, head: &[u8]) -> Result<Self, FrameError> {
         let format = check_format(head)?;
-        let damaged = FrameError::Malformed { at: 1 };
-        let (head, rest) = postcard::take_from_bytes::<SnapshotHead>(head).map_err(|_| damaged)?;
+        let corrupt = FrameError::Malformed { at: 1 };
+        let (head, rest) = postcard::take_from_bytes::<SnapshotHead>(head).map_err(|_| corrupt)?;
         let (more, rest) = if format < TIMED {
             Default::default()
         } else {
-            postcard::take_from_bytes(rest).map_err(|_| damaged)?
+            postcard::take_from_bytes(rest).map_err(|_| corrupt)?
         };
         let (times, HeadExtension { removed, recent }, homes, answers) = more;
 
         let mut store = Self::new(me, seed);
-        store.history = History::restored(head.history, times).ok_or(damaged)?;
+        store.history = History::restored(head.history, times).ok_or(corrupt)?;
         let frames = recent
             .into_iter()
             .map(|frame| Frame::from_bytes(frame.to_vec()));
@@ -207,7 +212,7 @@ impl Store {
         store.me = store.history.index_of(me);
         store.keys = Keyspace::new(seed, store.me);
         store.format = format;
-        store.homes = HomeMap::restore(homes, rest, format, me).ok_or(damaged)?;
+        store.homes = HomeMap::restore(homes, rest, format, me).ok_or(corrupt)?;
         store.answers = answers;
         store.set_time(head.now);
         Ok(store)
@@ -215,32 +220,29 @@ impl Store {
 
     /// Adds a [chunk](Store::snapshot_chunk) of this store's snapshot. Invalid bytes fail and change nothing.
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
-        let damaged = FrameError::Malformed { at: 0 };
+        let corrupt = FrameError::Malformed { at: 0 };
         let (chunk, more) =
-            postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;
-        let (mut more, rest) = take_optional::<ChunkExtension<'_>>(more).ok_or(damaged)?;
-        let (edits, _) = take_optional::<ChunkEdits<'_>>(rest).ok_or(damaged)?;
+            postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| corrupt)?;
+        let (mut more, rest) = take_optional::<ChunkExtension<'_>>(more).ok_or(corrupt)?;
+        let (edits, _) = take_optional::<ChunkEdits<'_>>(rest).ok_or(corrupt)?;
         for (at, edits) in edits {
-            more.get_mut(at).ok_or(damaged)?.1.edits = edits;
+            more.get_mut(at).ok_or(corrupt)?.1.edits = edits;
         }
+
         if !self.history.has_room_for(&chunk.ids) {
-            return Err(damaged);
+            return Err(corrupt);
         }
         let names: Vec<_> = chunk
             .ids
             .iter()
             .map(|id| self.history.index_of(*id))
             .collect();
-        // An index out of range comes only from damaged bytes. It is read as the first incarnation.
+        // An index out of range comes only from corrupt bytes. It is read as the first incarnation.
         let name = |dot: Dot| {
-            Dot::new(
-                names
-                    .get(usize::from(dot.incarnation()))
-                    .copied()
-                    .unwrap_or(0),
-                dot.number().max(1),
-            )
+            let incarnation = names.get(usize::from(dot.incarnation())).copied();
+            Dot::new(incarnation.unwrap_or(0), dot.number().max(1))
         };
+
         let seed = self.keys.seed();
         let mut more = more.into_iter().peekable();
         for (index, (key, snapshot)) in chunk.keys.into_iter().enumerate() {
@@ -249,17 +251,13 @@ impl Store {
                 if index > 0 || !chunk.continues {
                     *object = Object::default();
                 }
-                object.restore(
-                    snapshot,
-                    more,
-                    &name,
-                    Env {
-                        history: &self.history,
-                        seed,
-                    },
-                );
+                let env = Env {
+                    history: &self.history,
+                    seed,
+                };
+                object.restore(snapshot, more, &name, env);
             });
-            self.missing.note(&self.keys, key);
+            self.missing.record(&self.keys, key);
         }
         self.read_reserved();
         Ok(())
@@ -269,7 +267,7 @@ impl Store {
     pub fn snapshot(&self) -> LoadedSnapshot {
         LoadedSnapshot {
             head: self.snapshot_head(),
-            chunks: self.chunks(CHUNK).collect(),
+            chunks: self.chunks(CHUNK_BYTES).collect(),
         }
     }
 
@@ -291,12 +289,14 @@ impl Store {
         let sides = history
             .merge(&other.history)
             .ok_or(FrameError::Malformed { at: 0 })?;
+
         // The dots of both stores then have the same indexes.
         other.history = history;
         for chunk in snapshot.chunks {
             other.add_chunk(&chunk)?;
         }
         self.history = other.history;
+
         // A site that has written on one side only stands for that side in reports.
         let differs = |(at, _): &(_, _)| sides.ours.of(*at) != sides.theirs.of(*at);
         let me = self.id().node;
@@ -305,9 +305,11 @@ impl Store {
             .filter(differs)
             .map(|(_, id)| id.node);
         let partner = writers.find(|site| *site != me).unwrap_or(me);
+
         self.write_format(other.format);
         self.homes.merge(other.homes, self.history.id(self.me));
         self.answers.merge(other.answers);
+
         let new = other
             .keys
             .iter()
@@ -329,13 +331,15 @@ impl Store {
             };
             self.keys
                 .restore(&name, |ours| ours.merge(theirs, &sides, env));
-            self.missing.note(&self.keys, &name);
+            self.missing.record(&self.keys, &name);
             if sides.has_revived.take() {
-                note_inexact(&mut self.races, RaceKind::Merge, &name, partner, self.now);
+                record_inexact(&mut self.races, RaceKind::Merge, &name, partner, self.now);
             }
         }
+
         self.read_reserved();
-        self.note_flush();
+        self.on_flush();
+        // This change reaches no other site, so they can get the merged content only from a snapshot.
         self.change(&Change::DropOwn {
             key: Bytes::new(RESERVED),
         });
@@ -355,9 +359,9 @@ impl Store {
     /// Returns the libraries of functions, for [`quipu_rdb::Writer::add`].
     pub fn save_libraries(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        self.libraries()
-            .codes()
-            .for_each(|code| quipu_rdb::put_library(&mut bytes, code));
+        for code in self.libraries().codes() {
+            quipu_rdb::put_library(&mut bytes, code);
+        }
         bytes
     }
 
@@ -387,7 +391,7 @@ impl Store {
     }
 }
 
-/// Decodes a part of a chunk that is left out if it is empty, and returns the rest. `None` if it is damaged.
+/// Decodes a part of a chunk that is left out if it is empty, and returns the rest. `None` if it is corrupt.
 fn take_optional<'a, T: Default + Deserialize<'a>>(bytes: &'a [u8]) -> Option<(T, &'a [u8])> {
     if bytes.is_empty() {
         Some((T::default(), bytes))

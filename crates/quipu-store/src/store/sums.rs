@@ -65,17 +65,13 @@ impl<'a> SumReader<'a> {
         }
     }
 
+    /// Returns the sums in one field, including those that an expiry has set aside.
     pub(super) fn in_field(&self, content: Content<'_>, at: &Target<'_>) -> OwnedSums {
         let expired = content
             .object()
             .and_then(|object| object.expired.as_ref()?.content.counter_at(at));
-        self.seen(
-            content
-                .counter_at(at)
-                .into_iter()
-                .chain(expired)
-                .map(|scalar| (None, scalar)),
-        )
+        let scalars = content.counter_at(at).into_iter().chain(expired);
+        self.seen(scalars.map(|scalar| (None, scalar)))
     }
 
     /// Returns the sums in the string and fields of an object whose last increment passes `test`.
@@ -93,6 +89,7 @@ impl<'a> SumReader<'a> {
         self.matching(members.map(|(member, scalar)| (Some(member), scalar)), test)
     }
 
+    /// Returns the sums in the scores of some members.
     pub(crate) fn in_members<'b>(
         &self,
         content: Content<'b>,
@@ -107,6 +104,7 @@ impl<'a> SumReader<'a> {
         )
     }
 
+    /// Returns false if no sums can be folded yet.
     pub(crate) const fn can_fold(&self) -> bool {
         !self.known_by_all.is_empty()
     }
@@ -124,6 +122,10 @@ impl<'a> SumReader<'a> {
             .parts()
             .filter(|(last, _)| is_foldable(*last))
             .collect();
+        if parts.len() < 2 {
+            return None;
+        }
+
         let has_seen = |by: Incarnation, other| other == by || self.history.seen_of(by, other) > 0;
         let is_latest = |dot: &Dot| {
             parts
@@ -131,9 +133,8 @@ impl<'a> SumReader<'a> {
                 .all(|(other, _)| has_seen(dot.incarnation(), other.incarnation()))
         };
         let latest = parts.iter().map(|(last, _)| *last).filter(is_latest);
-        let last = latest
-            .max_by_key(|last| last.number())
-            .filter(|_| parts.len() > 1)?;
+        let last = latest.max_by_key(|last| last.number())?;
+
         let total = parts
             .iter()
             .fold(Number::ZERO, |sum, (_, part)| sum.plus(part))
@@ -185,6 +186,7 @@ impl<'a> SumReader<'a> {
     }
 }
 
+/// Returns the sums as a [`Change`](crate::types::Change) holds them.
 pub(crate) fn borrowed(sums: &OwnedSums) -> SeenSums<'_> {
     sums.iter()
         .map(|(field, sum)| (field.as_deref().map(Bytes::new), sum.clone()))
@@ -197,6 +199,7 @@ pub(super) fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
         .collect()
 }
 
+/// Returns the sorted set of a key, and the one that an expiry has set aside.
 fn sorted_sets(content: Content<'_>) -> impl Iterator<Item = &SortedSet> {
     let expired = content.object().and_then(|object| object.expired.as_ref());
     content

@@ -13,7 +13,7 @@ mod restarts;
 
 use quipu_crdt::NodeName;
 
-use super::outbox::MAX_FRAME;
+use super::outbox::MAX_FRAME_BYTES;
 use super::*;
 use crate::testing::{
     apply, bulk, frames_of, id, ok, old_store, pair, pass, restored, say, say_all, store, store_at,
@@ -154,6 +154,7 @@ impl Cluster {
             26 => return self.settle(site),
             _ => format!("INCRBYFLOAT k{key} 0.{other}"),
         };
+
         let here = &mut self.sites[site];
         here.seen[site] += 1;
         let made = here.seen[site];
@@ -256,20 +257,21 @@ impl Cluster {
             .frames
             .len()
             .min(self.sites[to].read[from] + self.rng.usize(1..4));
-        let mut said = format!("s{to} reads s{from}:");
+
+        let mut line = format!("s{to} reads s{from}:");
         for index in self.sites[to].read[from]..until {
             let (frame, made) = self.sites[from].frames[index].clone();
             // Changes caused by the previous frame go into a frame of their own.
             self.seal(to);
             let receipt = self.sites[to].store.receive(&frame.bytes).unwrap();
-            said.extend([" ", &index.to_string(), " ", &format!("{receipt:?}")]);
+            line.extend([" ", &index.to_string(), " ", &format!("{receipt:?}")]);
             if receipt == Receipt::Early {
                 break;
             }
             self.sites[to].read[from] = index + 1;
             self.sites[to].seen[from] = made;
         }
-        said
+        line
     }
 
     /// Delivers frames until every site has all of them.
@@ -297,7 +299,7 @@ impl Cluster {
     }
 
     /// Checks that every site shows the counters that its history says.
-    fn check(&mut self, seed: u64, story: &[String]) {
+    fn check(&mut self, seed: u64, trace: &[String]) {
         for (at, site) in self.sites.iter_mut().enumerate() {
             for key in 0..2 {
                 let shown = match say(&mut site.store, &format!("GET c{key}")) {
@@ -309,7 +311,7 @@ impl Cluster {
                     shown,
                     bulk(&sum),
                     "seed {seed}: c{key} at s{at}\n{}",
-                    story.join("\n")
+                    trace.join("\n")
                 );
             }
         }
@@ -337,16 +339,16 @@ impl CounterHistory {
 fn counters_show_what_their_history_says_and_sites_converge() {
     for seed in 0..1000 {
         let mut cluster = Cluster::new(seed);
-        let mut story = Vec::new();
+        let mut trace = Vec::new();
         for _ in 0..cluster.rng.usize(5..60) {
-            story.push(cluster.step());
-            cluster.check(seed, &story);
+            trace.push(cluster.step());
+            cluster.check(seed, &trace);
         }
         cluster.heal();
-        cluster.check(seed, &story);
+        cluster.check(seed, &trace);
         let [a, b, c] = [0, 1, 2].map(|site| cluster.sites[site].store.dump());
-        assert_eq!(a, b, "seed {seed}\n{}", story.join("\n"));
-        assert_eq!(b, c, "seed {seed}\n{}", story.join("\n"));
+        assert_eq!(a, b, "seed {seed}\n{}", trace.join("\n"));
+        assert_eq!(b, c, "seed {seed}\n{}", trace.join("\n"));
     }
 }
 
@@ -359,6 +361,7 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
         let version = cluster.sites[0].store.version();
         let mut snapshot =
             Store::restore(id("copy", 1), 3, &cluster.sites[0].store.snapshot_head()).unwrap();
+
         let mut next = Some(Cursor::default());
         while let Some(from) = next {
             let (chunk, after) = cluster.sites[0].store.snapshot_chunk(from, 1);
@@ -375,6 +378,7 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
                 cluster.seal(0);
             }
         }
+
         let mut frames = cluster.frames();
         // Both get all frames repeatedly: known ones are skipped, early ones wait, and some cause more.
         while snapshot.version() != cluster.sites[0].store.version()
@@ -387,6 +391,7 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
                 break;
             }
         }
+
         assert_eq!(
             snapshot.dump(),
             cluster.sites[0].store.dump(),
@@ -456,12 +461,14 @@ fn a_site_that_is_filled_keeps_its_own_clock() {
 #[test]
 fn many_changes_of_one_command_become_several_frames() {
     let [mut store, mut other] = [1, 2].map(|incarnation| Store::new(id("s", incarnation), 7));
-    let name = "x".repeat(MAX_FRAME / 10);
+    let name = "x".repeat(MAX_FRAME_BYTES / 10);
     (0..30).for_each(|key| _ = say(&mut store, &format!("SET {name}{key} v")));
     say(&mut store, "FLUSHALL");
     let frames = frames_of(&mut store);
     assert!(
-        frames.iter().all(|frame| frame.bytes.len() < 2 * MAX_FRAME),
+        frames
+            .iter()
+            .all(|frame| frame.bytes.len() < 2 * MAX_FRAME_BYTES),
         "{}",
         frames.len()
     );

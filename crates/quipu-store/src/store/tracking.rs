@@ -14,9 +14,9 @@ pub struct ReadTracker {
     /// True if there is something to report changes to.
     is_on: bool,
     /// True if changes of all keys are reported.
-    wants_all: bool,
+    reports_all: bool,
     /// True if changes are reported with the requests of this site that have caused them.
-    wants_requests: bool,
+    reports_requests: bool,
     /// The serial number of the request whose changes are being applied.
     result: Option<u64>,
     /// The clients by key, ascending, and the number of the key's first reading.
@@ -61,12 +61,13 @@ impl ReadTracker {
     /// Begins to report the next changes of keys that clients [read](Self::note_reader), or of all keys.
     pub const fn report_changes(&mut self, of_all: bool) {
         self.is_on = true;
-        self.wants_all = of_all;
+        self.reports_all = of_all;
     }
 
-    /// Begins or ends to report the requests that have caused changes, for clients that skip their own.
-    pub const fn report_requests(&mut self, wants_requests: bool) {
-        self.wants_requests = wants_requests;
+    /// Enables or disables reporting the requests that have caused changes, for clients that skip
+    /// their own.
+    pub const fn report_requests(&mut self, reports_requests: bool) {
+        self.reports_requests = reports_requests;
     }
 
     /// Returns for each change of a frame, and then for its increments, the request of `me` that has caused it.
@@ -75,9 +76,10 @@ impl ReadTracker {
     /// A home writes each result after the changes of its request. Increments come at the end of the frame, so
     /// their request is known only if there is one.
     pub(super) fn requests_of(&self, changes: &[Change<'_>], me: ReplicaId) -> Vec<Option<u64>> {
-        if !self.wants_requests {
+        if !self.reports_requests {
             return Vec::new();
         }
+
         let result_of = |change: &Change<'_>| match change {
             Change::Result {
                 incarnation,
@@ -87,10 +89,11 @@ impl ReadTracker {
             _ => None,
         };
         let mut results = changes.iter().filter_map(result_of);
-        let mut request = results
-            .next()
-            .filter(|_| results.next().is_none())
-            .flatten();
+        let mut request = match (results.next(), results.next()) {
+            (Some(only), None) => only,
+            _ => None,
+        };
+
         let mut requests = vec![request; changes.len() + 1];
         for (at, change) in changes.iter().enumerate().rev() {
             request = result_of(change).unwrap_or(request);
@@ -105,14 +108,14 @@ impl ReadTracker {
         self.result = result.copied().flatten();
     }
 
-    /// Notes the host's number of a request whose result has arrived.
+    /// Records the host's number of a request whose result has arrived.
     pub fn note_request(&mut self, serial: u64, number: u64) {
-        if self.wants_requests && !self.stale.keys.is_empty() {
+        if self.reports_requests && !self.stale.keys.is_empty() {
             self.stale.requests.insert(serial, number);
         }
     }
 
-    /// Removes a client from the readers of a key. Returns false if it was none.
+    /// Removes a client from the readers of a key. Returns false if it was not one.
     pub fn remove_reader(&mut self, key: &[u8], client: u64) -> bool {
         let Some((number, clients)) = self.by_key.get_mut(key) else {
             return false;
@@ -120,6 +123,7 @@ impl ReadTracker {
         let Ok(at) = clients.binary_search(&client) else {
             return false;
         };
+
         clients.remove(at);
         self.bytes -= size(key, 1) - size(key, 0);
         if clients.is_empty() {
@@ -135,7 +139,7 @@ impl ReadTracker {
         *self = ReadTracker::default();
     }
 
-    /// Notes that a client has read the key with a stored name. The next change of the key is reported. If
+    /// Records that a client has read the key with a stored name. The next change of the key is reported. If
     /// there are more than `max` keys, or they take more than `max_bytes`, the oldest counts as changed.
     pub fn note_reader(&mut self, key: &[u8], client: u64, max: usize, max_bytes: u64) {
         if let Some((_, clients)) = self.by_key.get_mut(key) {
@@ -150,6 +154,7 @@ impl ReadTracker {
             self.by_age.insert(self.last, Arc::clone(&key));
             self.by_key.insert(key, (self.last, vec![client]));
         }
+
         while (self.by_key.len() > max || self.bytes > max_bytes)
             && let Some((_, oldest)) = self.by_age.pop_first()
         {
@@ -169,7 +174,7 @@ impl ReadTracker {
         (stale.all || !stale.keys.is_empty()).then(|| std::mem::take(stale))
     }
 
-    /// Notes that a key has changed or expired.
+    /// Records that a key has changed or expired.
     #[inline]
     pub fn note(&mut self, key: &[u8]) {
         if self.is_on {
@@ -183,12 +188,8 @@ impl ReadTracker {
             && let Some((name, (_, readers))) = self.by_key.get_key_value(key)
         {
             // A large value can have many changes.
-            if self
-                .stale
-                .keys
-                .last()
-                .is_none_or(|last| last.result != result || last.name != *name)
-            {
+            let last = self.stale.keys.last();
+            if last.is_none_or(|last| last.result != result || last.name != *name) {
                 self.stale.keys.push(StaleKey {
                     name: Arc::clone(name),
                     readers: readers.clone(),
@@ -203,7 +204,7 @@ impl ReadTracker {
                 readers,
                 result,
             });
-        } else if self.wants_all && key != RESERVED {
+        } else if self.reports_all && key != RESERVED {
             self.stale.keys.push(StaleKey {
                 name: key.into(),
                 readers: Vec::new(),
@@ -212,7 +213,7 @@ impl ReadTracker {
         }
     }
 
-    /// Notes that all keys may have changed.
+    /// Records that all keys may have changed.
     pub fn note_all(&mut self) {
         if self.is_on {
             self.by_key.clear();

@@ -20,7 +20,7 @@ use crate::types::{Change, Fields, Target};
 const MAX_BYTES: usize = 16 << 20;
 
 /// Estimated memory of an update apart from its names, in bytes.
-const ENTRY: usize = 128;
+const ENTRY_OVERHEAD: usize = 128;
 
 /// A key, and a field unless the update is of a string.
 type Subject = (Vec<u8>, Option<Vec<u8>>);
@@ -133,10 +133,10 @@ pub(crate) fn update<T>(
     let update = written
         .zip(origin)
         .map(|(write, origin)| Update { write, origin });
-    if store.format < REMOVED_UPDATES
-        || !update.is_some_and(|update| store.updates.insert(subject, update))
-    {
-        races::note_updated(store, at.key, at.field.map(|field| &field[..]));
+    let is_remembered = store.format >= REMOVED_UPDATES
+        && update.is_some_and(|update| store.updates.insert(subject, update));
+    if !is_remembered {
+        races::record_updated(store, at.key, at.field.map(|field| &field[..]));
     }
     result
 }
@@ -157,9 +157,9 @@ pub(super) fn remove_missed(store: &mut Store, frame: &Parsed<'_>, incarnation: 
     for change in &frame.changes {
         for (subject, update) in store.updates.take_missed_by(change, &author) {
             let values = values(store, &subject);
-            let has_begun_anew =
+            let was_recreated =
                 update.origin.incarnation() == store.me && !author.has_seen(update.origin);
-            if has_begun_anew || !values.contains(&update.write) {
+            if was_recreated || !values.contains(&update.write) {
                 continue;
             }
 
@@ -196,7 +196,7 @@ fn values(store: &Store, (key, field): &Subject) -> Vec<Dot> {
 }
 
 fn size_of_entry((key, field): &Subject) -> usize {
-    ENTRY + key.len() + field.as_ref().map_or(0, Vec::len)
+    ENTRY_OVERHEAD + key.len() + field.as_ref().map_or(0, Vec::len)
 }
 
 #[cfg(test)]

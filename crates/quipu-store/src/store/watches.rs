@@ -120,7 +120,8 @@ impl Watches {
         self.is_swapped
     }
 
-    pub(super) fn note(&mut self, key: &[u8]) {
+    /// Counts a change of a key, and marks it as ready if clients wait for it.
+    pub(super) fn on_change(&mut self, key: &[u8]) {
         self.reserved += u64::from(key == RESERVED);
         if let Some((changes, _)) = self.counts.get_mut(key) {
             *changes += 1;
@@ -128,8 +129,8 @@ impl Watches {
         }
     }
 
-    /// Notes a change of the watched keys for which `has_changed` is true.
-    pub(super) fn note_each(&mut self, has_changed: impl Fn(&[u8]) -> bool) {
+    /// Counts a change of the watched keys for which `has_changed` is true.
+    pub(super) fn on_changes_where(&mut self, has_changed: impl Fn(&[u8]) -> bool) {
         let changed: Vec<_> = self
             .counts
             .keys()
@@ -137,21 +138,21 @@ impl Watches {
             .cloned()
             .collect();
         for key in &changed {
-            self.note(key);
+            self.on_change(key);
         }
     }
 
-    pub(super) fn note_swap(&mut self) {
+    pub(super) fn on_swap(&mut self) {
         self.is_swapped |= !self.awaited.is_empty();
     }
 
-    /// Notes that the whole content was replaced, with the reserved key.
-    pub(crate) fn note_all(&mut self) {
+    /// Counts a change of every watched key and of the reserved one, after the whole content was replaced.
+    pub(crate) fn on_all_replaced(&mut self) {
         self.counts
             .values_mut()
             .for_each(|(changes, _)| *changes += 1);
         self.reserved += 1;
         self.ready = self.awaited.keys().cloned().collect();
-        self.note_swap();
+        self.on_swap();
     }
 }

@@ -23,7 +23,7 @@ use crate::types::string::expiry::{expiry_dots, timing};
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Ids, Scalar, Target, Visible};
 
-/// The writing of a data type's whole value under a key without content. Each type in the list implements it.
+/// A data type whose whole value can be written under an empty key. Every type implements it.
 pub(crate) trait Portable {
     /// Writes the content that readers see, for `COPY`, `RENAME` and `MOVE`.
     fn copy_to(&self, store: &mut Store, key: &[u8]);
@@ -40,10 +40,10 @@ pub(crate) trait Portable {
 }
 
 /// Time before the last expiry for which the times of changes are kept, in milliseconds.
-pub(super) const TIMES: u64 = 600_000;
+pub(super) const TIME_RETENTION: u64 = 600_000;
 
-/// Time after which a site removes what has expired by the expiry of another one, in milliseconds.
-pub(super) const TAKEOVER: u64 = 2_000;
+/// The time after which a site cleans up an expiry that another site has set, in milliseconds.
+pub(super) const TAKEOVER_DELAY: u64 = 2_000;
 
 impl Store {
     /// Prepares a key for a command that adds to it or creates it: [refreshes](Self::refresh) the key, and
@@ -65,13 +65,15 @@ impl Store {
         let Some(object) = content.object() else {
             return;
         };
+
         let expiry = object.expiry();
         let passed = self.passed_in(object);
         if passed == 0 && (expiry <= self.now || expiry != NEVER && !content.is_alive()) {
             return self.clear(key);
         }
 
-        let (is_visible, kept) = (|| self.has(key), || object.kept(passed, &self.history));
+        let is_visible = || self.has(key);
+        let kept = || object.kept(passed, &self.history);
         if self.format >= TIMED
             && let Some(mark) = object
                 .expiries
@@ -108,6 +110,7 @@ impl Store {
         }
     }
 
+    /// Removes the content of a key, as far as this site has seen it. Raises no event.
     pub(crate) fn clear(&mut self, key: &[u8]) {
         let passed = self.passed(key);
         if passed == 0 {
@@ -117,8 +120,9 @@ impl Store {
                 seen: borrowed(&increments),
             });
         }
+
         self.free_all_scores(key);
-        // An expiry that has passed goes on hiding older values.
+        // An expiry that has passed still hides older values.
         let Some(object) = self.keys.object(key) else {
             return;
         };
@@ -198,6 +202,7 @@ impl Store {
         }
     }
 
+    /// Writes an expiry. `is_of_write` is true if the same command has written the value.
     fn write_expiry(&mut self, key: &[u8], until: u64, is_of_write: bool) {
         if self.format < TIMED {
             return self.change(&Change::Expire {
@@ -206,46 +211,49 @@ impl Store {
             });
         }
 
-        let new = self.keys.object(key).map(|object| {
-            let passed = self.passed_in(object);
-            let rank = match is_of_write {
-                _ if self.format < RANKED_EXPIRIES => None,
-                true => object
-                    .scalar
-                    .write_by(|dot| dot.incarnation() == self.me)
-                    .map(|(time, _)| time),
-                false => {
-                    let has_write = || {
-                        object
-                            .strings()
-                            .any(|string| string.write_by(|_| true).is_some())
-                    };
-                    object.expiries.rank_to_inherit(passed, has_write)
-                }
-            };
-            object.expiries.new_expiry(
-                self.now,
-                passed,
-                until,
-                rank,
-                object.kept(passed, &self.history),
-            )
-        });
         let NewExpiry {
             since,
             until,
             keeps,
-        } = new.unwrap_or(NewExpiry {
-            since: self.now,
-            until: until.max(1),
-            keeps: Vec::new(),
-        });
+        } = match self.keys.object(key) {
+            Some(object) => {
+                let passed = self.passed_in(object);
+                let rank = self.expiry_rank(object, passed, is_of_write);
+                let kept = object.kept(passed, &self.history);
+                object
+                    .expiries
+                    .new_expiry(self.now, passed, until, rank, kept)
+            }
+            None => NewExpiry {
+                since: self.now,
+                until: until.max(1),
+                keeps: Vec::new(),
+            },
+        };
         self.change(&Change::Expiry {
             key: Bytes::new(key),
             since,
             until,
             keeps,
         });
+    }
+
+    /// Returns the time of the write to which a new expiry belongs, so that both win or lose together.
+    fn expiry_rank(&self, object: &Object, passed: u64, is_of_write: bool) -> Option<u64> {
+        if self.format < RANKED_EXPIRIES {
+            return None;
+        }
+        if is_of_write {
+            let (time, _) = object.scalar.write_by(|dot| dot.incarnation() == self.me)?;
+            return Some(time);
+        }
+
+        let has_write = || {
+            object
+                .strings()
+                .any(|string| string.write_by(|_| true).is_some())
+        };
+        object.expiries.rank_to_inherit(passed, has_write)
     }
 
     /// Removes the expiry of a key. Returns false if there is none.
@@ -280,9 +288,9 @@ impl Store {
             .find(&self.keys, since, until, max, |time, object| {
                 let is_own =
                     |expiry: &Expiry| expiry.dot.incarnation() == self.me && !expiry.is_retained();
-                // One site is enough. The others wait whether it does its work.
+                // One site is enough. The others take over only after a delay.
                 let is_due = self.format < TIMED
-                    || time + TAKEOVER <= until
+                    || time + TAKEOVER_DELAY <= until
                     || object.expiries.iter().any(is_own);
                 let mut passed = object
                     .expiries
@@ -290,9 +298,10 @@ impl Store {
                     .filter(|expiry| expiry.until <= until);
                 is_due && passed.all(|expiry| is_known(expiry.dot))
             });
+
         for keys in due.chunks(PREFETCHED) {
-            self.keys
-                .find_cells(&keys.iter().map(|key| [&key[..], &[]]).collect::<Vec<_>>());
+            let names: Vec<_> = keys.iter().map(|key| [&key[..], &[]]).collect();
+            self.keys.find_cells(&names);
             for (index, key) in keys.iter().enumerate() {
                 self.keys.expect_cell(index);
                 if self.format < TIMED {
@@ -302,14 +311,18 @@ impl Store {
                 }
             }
         }
+
         let fields = fields::free(self, since, until, known_by_all, max);
         if since == 0 {
             self.updates.forget(known_by_all.of(self.id()));
         }
+
         // No expiry needs the times of older changes any more.
         let away = if since == 0 { until } else { since };
         let needed = until.min(away).min(self.keys.first_expiry());
-        self.history.times.forget(needed.saturating_sub(TIMES));
+        self.history
+            .times
+            .forget(needed.saturating_sub(TIME_RETENTION));
         due.len().max(fields)
     }
 
@@ -320,17 +333,16 @@ impl Store {
         };
         if since == 0 && plain::has_expired(object, until, &self.history) {
             // Nothing stays, so there are no bounds to compute.
-            let (marks, increments, keeps) = Default::default();
-            let key = Bytes::new(key);
             return self.change(&Change::Free {
-                key,
+                key: Bytes::new(key),
                 from: 0,
                 until: NEVER,
-                marks,
-                increments,
-                keeps,
+                marks: Vec::new(),
+                increments: Vec::new(),
+                keeps: Vec::new(),
             });
         }
+
         // An absent site could bring the older units back, without the newer sales.
         if since > 0 && object.with_expired().filter_map(Object::part).any(is_stock) {
             return;
@@ -338,20 +350,21 @@ impl Store {
         let Some(keeps) = kept_expiries(object, &self.history, since, until) else {
             return;
         };
+
         let until = object.passed(until);
         let (increments, scores) = {
             let written = object.expiries.written(&self.history);
             let is_old = |dot| self.history.time(dot) >= since && written.at(dot) < until;
-            (
-                self.sums().in_object(object, is_old),
-                self.sums().in_scores(Content::Object(object), is_old),
-            )
+            let increments = self.sums().in_object(object, is_old);
+            let scores = self.sums().in_scores(Content::Object(object), is_old);
+            (increments, scores)
         };
         let (until, marks) = object.bounds_of_hidden(until, &self.history);
         let marks = marks
             .into_iter()
             .map(|(incarnation, last)| (self.history.id(incarnation), last))
             .collect();
+
         self.free_scores(key, &scores);
         let increments = freed(&increments);
         self.change(&Change::Free {
@@ -364,7 +377,7 @@ impl Store {
         });
     }
 
-    /// Sets the eviction policy, and the number of keys that are looked at for each one that is removed.
+    /// Sets the eviction policy, and the number of keys that are sampled for each eviction.
     pub fn set_policy(&mut self, policy: Policy, samples: usize) {
         self.eviction = EvictionPool::new(policy, samples);
         self.keys.measure_uses(self.eviction.measure());
@@ -384,7 +397,7 @@ impl Store {
         Some(name)
     }
 
-    /// Adds to a counter; the caller has checked that the sum fits.
+    /// Adds to a counter. The caller must have checked that the sum fits.
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number) {
         self.fold(Target::key(key));
         self.replay.track_increment(key, || by.clone());
@@ -423,6 +436,7 @@ impl Store {
             }
             Some(content) => content.counter_at(&at),
         };
+
         let is_whole = |scalar: &Scalar| {
             timing(scalar).is_none_or(|it| it.cleanup == 0 && it.until > self.now)
         };
@@ -474,13 +488,16 @@ impl Store {
         }
     }
 
-    pub(crate) fn swap(&mut self, one: usize, other: usize) -> Result<(), &'static str> {
-        self.database(one).and(self.database(other))?;
+    /// Exchanges two databases, for `SWAPDB`.
+    pub(crate) fn swap(&mut self, one: usize, other: usize) -> Result {
+        self.database(one)?;
+        self.database(other)?;
         self.write_reserved(Databases::FIELD, &self.databases.swapped(one, other));
         Ok(())
     }
 
-    /// Prepares a key's removal, and returns the sums that it must name. Those in scores go at once.
+    /// Prepares the removal of a key, and returns the sums that the change must name. Sums in
+    /// scores are removed at once.
     pub(crate) fn increments_under(&mut self, key: &[u8]) -> OwnedSums {
         self.free_all_scores(key);
         self.keys
@@ -493,6 +510,7 @@ impl Store {
         if increments.is_empty() {
             return;
         }
+
         let increments = freed(increments).into_iter();
         let increments = increments
             .map(|(member, last, total)| (member.unwrap_or(Bytes::new(&[])), last, total));
@@ -516,8 +534,9 @@ impl Store {
             .map_or_else(Vec::new, |content| self.sums().in_field(content, at))
     }
 
-    /// Ends a replay, and releases the expiries that this site or a former member has held. Examines at most
-    /// `max` keys. True if the last replay's expiries may remain. The host repeats this between replays.
+    /// Ends a replay, and releases the expiries that this site or a former member has held.
+    /// Examines at most `max` keys, and returns true if expiries of the last replay may remain. The
+    /// host repeats this between replays.
     pub fn release_expiries(&mut self, max: usize) -> bool {
         let members = self
             .keys
@@ -530,6 +549,7 @@ impl Store {
                 members.map(|members| members.visible(site.as_str().as_bytes(), &self.history));
             site == me || matches!(entry, None | Some(Visible::Nothing))
         };
+
         let due = self.replay.release(&self.keys, max, may_release);
         let is_due = |_, field: &Scalar| expiry_dots(field).all(may_release);
         let holding = self.keys.fields().holding();
@@ -537,6 +557,7 @@ impl Store {
             self.field_sweeps
                 .held
                 .find(&self.keys, holding, &(HELD..=NEVER - 1), max, &is_due);
+
         for field in &fields {
             fields::release(self, field);
         }

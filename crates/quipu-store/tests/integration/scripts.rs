@@ -143,6 +143,7 @@ fn known_scripts_run_by_their_hash() {
     assert!(
         Script::load(&mut store, b"return (")
             .unwrap_err()
+            .as_str()
             .starts_with("ERR Error compiling script")
     );
 }

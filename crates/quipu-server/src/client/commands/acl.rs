@@ -168,7 +168,7 @@ pub(super) fn dryrun(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Re
     }
     let command = find(call).ok_or_else(|| format!("ERR Command '{}' not found", text(call[0])))?;
     if !command.takes(call.len()) {
-        return Err(command.misuse(&call[1..]).into());
+        return Err(command.misuse(&call[1..]));
     }
 
     let action = match server.acl.users().denial(&user, command, call) {

@@ -7,7 +7,7 @@ use crate::collections::Table;
 use crate::frame::Frame;
 
 /// Maximum size of the queued frames, in bytes. Beyond it, the draft copies its keys again.
-const MAX_QUEUED: usize = 64 << 20;
+const MAX_QUEUED_BYTES: usize = 64 << 20;
 
 /// The number of changes from which a frame is not examined at each tick.
 const BULK_CHANGES: u64 = 20_000;
@@ -19,7 +19,7 @@ pub(super) struct CausalFrame {
 }
 
 impl CausalFrame {
-    /// Describes the latest frame of `author` that a history has noted.
+    /// Describes the latest frame of `author` that a history has recorded.
     pub(super) fn new(frame: &Frame, author: Incarnation, history: &History) -> Self {
         Self {
             frame: frame.clone(),
@@ -33,7 +33,7 @@ impl CausalFrame {
     }
 }
 
-/// The use of a key that the draft holds. Times are those of the host's steady clock, in milliseconds.
+/// The use of a key that the draft holds. Times are those of the host's monotonic clock, in milliseconds.
 #[derive(Clone, Copy)]
 pub(super) struct Hold {
     /// True if a task or an open frame has needed the key since the last trim.
@@ -48,7 +48,7 @@ pub(super) struct Hold {
 /// cost the draft nothing.
 pub(crate) struct Feed {
     /// The incarnation as which the draft writes, if the store has a draft.
-    chain: Option<ReplicaId>,
+    group: Option<ReplicaId>,
     /// True if the draft can catch up by applying the queued frames.
     is_intact: bool,
     /// The keys that the draft holds, whether or not they exist. It always holds the reserved key, too.
@@ -64,7 +64,7 @@ pub(crate) struct Feed {
 impl Feed {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            chain: None,
+            group: None,
             is_intact: false,
             held: Table::new(seed),
             filter: None,
@@ -74,9 +74,9 @@ impl Feed {
         }
     }
 
-    /// Notes that the current frame changes a key.
+    /// Records that the current frame changes a key.
     #[inline]
-    pub(crate) fn note_change(&mut self, key: &[u8]) {
+    pub(crate) fn on_change(&mut self, key: &[u8]) {
         if self
             .filter
             .as_ref()
@@ -86,24 +86,24 @@ impl Feed {
         }
     }
 
-    /// Notes that the current frame changes the reserved key, a home, or the results of requests.
-    pub(crate) const fn note_metadata(&mut self) {
+    /// Records that the current frame changes the reserved key, a home, or the results of requests.
+    pub(crate) const fn on_metadata_change(&mut self) {
         self.is_touched = true;
     }
 
-    /// Ends the current frame, and queues it if the draft needs it. The draft has the chain's frames already.
-    pub(crate) fn note_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
+    /// Ends the current frame, and queues it if the draft needs it. The draft has the Raft group's frames already.
+    pub(crate) fn on_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
         if std::mem::take(&mut self.is_touched) && self.is_intact && !self.is_for(frame.incarnation)
         {
             self.queued_bytes += frame.bytes.len();
             self.queue.push(CausalFrame::new(frame, author, history));
-            if self.queued_bytes > MAX_QUEUED {
+            if self.queued_bytes > MAX_QUEUED_BYTES {
                 self.interrupt();
             }
         }
     }
 
-    /// Notes a change that the draft cannot follow key by key, such as a flush. It then begins anew.
+    /// Records a change that the draft cannot follow key by key, such as a flush. The draft is then rebuilt.
     pub(crate) fn interrupt(&mut self) {
         self.is_intact = false;
         self.held.clear();
@@ -113,14 +113,14 @@ impl Feed {
 
     /// Returns true if the store has a draft that writes as this incarnation.
     pub(crate) fn is_for(&self, incarnation: ReplicaId) -> bool {
-        self.chain == Some(incarnation)
+        self.group == Some(incarnation)
     }
 
-    /// Begins to feed an empty draft of a chain, or no draft.
-    pub(super) fn restart(&mut self, chain: Option<ReplicaId>) {
+    /// Begins to feed an empty draft of a Raft group, or no draft.
+    pub(super) fn restart(&mut self, group: Option<ReplicaId>) {
         self.interrupt();
-        self.chain = chain;
-        self.is_intact = chain.is_some();
+        self.group = group;
+        self.is_intact = group.is_some();
     }
 
     /// Takes the queued frames. The store must have sealed its open one.
@@ -130,27 +130,29 @@ impl Feed {
         std::mem::take(&mut self.queue)
     }
 
-    /// Notes a use of a key. Returns true if the draft did not hold it yet.
+    /// Marks a key as held and used. Returns true if the draft did not hold it yet.
     pub(super) fn hold(&mut self, key: &[u8], now: u64) -> bool {
-        let is_new = !self.note_use(key);
-        if is_new {
-            self.held.insert(
-                key,
-                Hold {
-                    is_used: true,
-                    used: now,
-                    copied: now,
-                },
-            );
-            self.filter.get_or_insert_default().add(key);
+        if self.mark_used(key) {
+            return false;
         }
-        is_new
+
+        let hold = Hold {
+            is_used: true,
+            used: now,
+            copied: now,
+        };
+        self.held.insert(key, hold);
+        self.filter.get_or_insert_default().add(key);
+        true
     }
 
-    /// Notes a use of a key. Returns false if the draft does not hold it.
-    pub(super) fn note_use(&mut self, key: &[u8]) -> bool {
-        let hold = self.held.find(key).and_then(|cell| self.held.at_mut(cell));
-        hold.map(|hold| hold.is_used = true).is_some()
+    /// Marks a key as used. Returns false if the draft does not hold it.
+    pub(super) fn mark_used(&mut self, key: &[u8]) -> bool {
+        let Some(hold) = self.held.find(key).and_then(|cell| self.held.at_mut(cell)) else {
+            return false;
+        };
+        hold.is_used = true;
+        true
     }
 
     /// Releases the keys for which `keep` returns false.
@@ -164,10 +166,12 @@ impl Feed {
                 self.held.remove(cell);
             }
         }
+
+        // A Bloom filter cannot forget names, so it is built again.
         self.filter = None;
-        self.held
-            .iter()
-            .for_each(|(key, _)| self.filter.get_or_insert_default().add(key));
+        for (key, _) in self.held.iter() {
+            self.filter.get_or_insert_default().add(key);
+        }
     }
 
     pub(super) fn holds(&self, key: &[u8]) -> bool {
@@ -188,7 +192,7 @@ impl Feed {
     }
 
     /// Returns true if something that the draft holds has changed since it last caught up.
-    pub(super) const fn has_news(&self) -> bool {
+    pub(super) const fn has_changes(&self) -> bool {
         !self.is_intact || self.is_touched || !self.queue.is_empty()
     }
 

@@ -5,7 +5,7 @@
 //! open frames stay pinned. Both stores give each incarnation the same index, so a copy is a plain clone.
 //! It shares the blocks of a large collection with the source, until either store changes them.
 //!
-//! `feed.rs` has the source's side. `trim.rs` is for dropping keys, and cleaning up for the chain.
+//! `feed.rs` has the source's side. `trim.rs` is for dropping keys, and cleaning up for the Raft group.
 
 mod feed;
 mod trim;
@@ -30,13 +30,13 @@ pub use trim::{memory, trim};
 /// The state that only a draft has.
 #[derive(Default)]
 pub(crate) struct Draft {
-    /// The site of the source. `None` in a store that is no draft.
+    /// The site of the source. `None` in a store that is not a draft.
     leader: Option<NodeName>,
     /// The frames that the source has not applied yet, in order.
     open: VecDeque<CausalFrame>,
     /// True from [`enter`] to [`leave`], while the draft has the source's scripts.
     is_entered: bool,
-    /// The host's steady clock at the last [`trim()`].
+    /// The host's monotonic clock at the last [`trim()`].
     trimmed: u64,
     sweep: LeftoverSweep,
     /// The host's count of allocated bytes, and the sum by which copies have raised it since [`release`].
@@ -55,8 +55,8 @@ impl Draft {
         self.leader
     }
 
-    /// Notes a frame that the store has sealed.
-    pub(crate) fn note_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
+    /// Records a frame that the store has sealed.
+    pub(crate) fn on_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
         if self.is_on() {
             self.open
                 .push_back(CausalFrame::new(frame, author, history));
@@ -64,46 +64,51 @@ impl Draft {
     }
 }
 
-/// Creates the draft of a new leader, which writes as `chain`. It replaces any earlier draft of `source`.
+/// Creates the draft of a new leader, which writes as `group`. It replaces any earlier draft of `source`.
 ///
 /// The draft inherits the `open` frames, except those that the source has applied. Its clock starts at the
-/// chain's last time. Fails if a frame is damaged, or does not follow the source and the frames before it.
+/// Raft group's last time. Fails if a frame is corrupt, or does not follow the source and the frames before it.
 pub fn new(
     source: &mut Store,
-    chain: ReplicaId,
+    group: ReplicaId,
     open: &[Frame],
     seed: u64,
 ) -> Result<Store, FrameError> {
-    let refused = FrameError::Malformed { at: 0 };
-    if !source.history.has_room_for(&[chain]) {
-        return Err(refused);
+    let malformed = FrameError::Malformed { at: 0 };
+    if !source.history.has_room_for(&[group]) {
+        return Err(malformed);
     }
+
     source.seal();
-    let mut draft = Store::new(chain, seed);
+    let mut draft = Store::new(group, seed);
     draft.draft.leader = Some(source.id().node);
-    // A draft begins anew after a flush, so it remembers no frames for that.
+    // A draft is rebuilt after a flush, so it remembers no frames for that.
     draft.recent.forget(|_, _| true, true);
-    let mut time = source.homes.chain_time(chain);
-    let committed = source.history.known_of(chain);
+
+    let mut time = source.homes.group_time(group);
+    let committed = source.history.known_of(group);
     let mut known = committed;
     for frame in open.iter().filter(|frame| frame.last > committed) {
         let Parsed {
             header, changes, ..
         } = Parsed::parse(&frame.bytes)?;
-        let follows = header.incarnation == chain && header.first == known + 1;
+        let follows = header.incarnation == group && header.first == known + 1;
         let has_past = header
             .seen
             .iter()
             .all(|change| source.history.knows(*change));
         if !follows || !has_past || changes.iter().any(Change::is_flush) {
-            return Err(refused);
+            return Err(malformed);
         }
-        (known, time) = (header.last(), time.max(header.time));
+
+        known = header.last();
+        time = time.max(header.time);
         draft.draft.open.push_back(CausalFrame {
             frame: frame.clone(),
             seen: Vec::new(),
         });
     }
+
     draft.start_clock_at(time);
     rebuild(&mut draft, source);
     Ok(draft)
@@ -117,7 +122,7 @@ pub fn enter(draft: &mut Store, source: &mut Store) {
     source.seal();
     draft.seal();
 
-    // After a bulk frame, a new beginning is faster than dropping its keys one by one.
+    // After a bulk frame, a rebuild is faster than dropping its keys one by one.
     let committed = source.history.known_of(draft.id());
     let ends_bulk = draft
         .draft
@@ -130,6 +135,7 @@ pub fn enter(draft: &mut Store, source: &mut Store) {
     } else {
         rebuild(draft, source);
     }
+
     if !std::mem::replace(&mut draft.draft.is_entered, true) {
         draft.scripts.swap_shared(&mut source.scripts);
     }
@@ -156,7 +162,7 @@ pub fn end(mut draft: Store, source: &mut Store) {
 /// Frees all copies at once, between two batches. The next [`enter`] copies the needed keys again.
 ///
 /// No count can tell which memory belongs to the draft, because it shares some with its source. A host therefore
-/// calls this before it takes its memory for full.
+/// calls this before it treats its memory as full.
 pub fn release(draft: &mut Store, source: &mut Store) {
     source.feed.interrupt();
     draft.keys = Keyspace::new(source.keys.seed(), draft.me());
@@ -167,7 +173,7 @@ pub fn release(draft: &mut Store, source: &mut Store) {
 /// Returns true if the source has changed something that the draft holds, such as an awaited key.
 #[inline]
 pub const fn has_news(_draft: &Store, source: &Store) -> bool {
-    source.feed.has_news()
+    source.feed.has_changes()
 }
 
 /// Returns the sealed frames that the source had not applied at the last [`enter`], in order.
@@ -190,7 +196,7 @@ pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
     }
 }
 
-/// Adds the lag of the chain's clock to the TTL of each key of the elected home that may be a lock. Returns false,
+/// Adds the lag of the Raft group's clock to the TTL of each key of the elected home that may be a lock. Returns false,
 /// and changes nothing, if there are too many. Call it in a batch. It looks at all keys with a TTL.
 pub fn prolong_locks(draft: &mut Store, source: &mut Store) -> bool {
     let Some(names) = locks_to_prolong(draft, &[source, draft]) else {
@@ -208,7 +214,7 @@ pub fn measure_copies(draft: &mut Store, allocated: Option<fn() -> u64>) {
     draft.draft.allocated = allocated;
 }
 
-/// Returns the measured size of all copies since [`release`], in bytes, or 0 for a store that is no draft. Copies
+/// Returns the measured size of all copies since [`release`], in bytes, or 0 for a store that is not a draft. Copies
 /// must not count against the memory budget of a task, or a script on a large key would be stopped halfway.
 pub const fn copied_bytes(draft: &Store) -> u64 {
     draft.draft.copied
@@ -229,6 +235,7 @@ pub(crate) fn load_swapped(draft: &mut Store, source: &mut Store) {
     if !draft.watches.is_swapped() {
         return;
     }
+
     let databases: Vec<Database> = (0..)
         .map_while(|number| draft.databases.get(number))
         .collect();
@@ -239,6 +246,7 @@ pub(crate) fn load_swapped(draft: &mut Store, source: &mut Store) {
     }
 }
 
+/// Copies a key from the source. Large collections share their blocks.
 fn copy(draft: &mut Store, source: &mut Store, name: &[u8]) {
     source.keys.share(name);
     if let Some(content) = source.keys.content(name) {
@@ -246,7 +254,7 @@ fn copy(draft: &mut Store, source: &mut Store, name: &[u8]) {
             .keys
             .restore(name, |object| *object = content.to_object().into_owned());
         if source.missing.contains(name) {
-            draft.missing.note(&draft.keys, name);
+            draft.missing.record(&draft.keys, name);
         }
     }
 }
@@ -261,6 +269,7 @@ fn close_committed(draft: &mut Store, source: &Store) -> bool {
         .pop_front_if(|open| open.frame.last <= committed)
         .is_some()
     {}
+
     let continues = open.front().map_or(next, |open| open.frame.first) == committed + 1;
     if !continues {
         open.clear();
@@ -268,15 +277,17 @@ fn close_committed(draft: &mut Store, source: &Store) -> bool {
     continues
 }
 
-/// Applies the source's new changes of held keys, and takes over what it knows of all others.
+/// Applies the source's new changes of held keys, and copies its version for all other keys.
 fn catch_up(draft: &mut Store, source: &mut Store) {
     draft.history.follow_times(&source.history, draft.me());
     draft.copy_settings(source);
+
     let frames = source.feed.take_frames();
     for frame in &frames {
         apply(draft, frame, &|name| holds(source, name));
     }
     draft.history.follow(&source.history, draft.me());
+
     if !frames.is_empty() {
         // An open frame has replaced the base of a patch here, but not yet in the source.
         for (name, _) in draft.missing() {
@@ -286,33 +297,37 @@ fn catch_up(draft: &mut Store, source: &mut Store) {
     }
 }
 
-/// Begins anew from the source's content, and applies the open frames to it, as their commits will.
+/// Resets the draft to the source's content, and applies the open frames to it, as their commits
+/// will.
 fn rebuild(draft: &mut Store, source: &mut Store) {
-    let chain = draft.id();
+    let group = draft.id();
     draft.copy_history(source);
     let empty = Keyspace::new(source.keys.seed(), draft.me());
     let old = std::mem::replace(&mut draft.keys, empty);
     source.keys.free_later(old);
-    source.feed.restart(Some(chain));
+
+    source.feed.restart(Some(group));
     draft.keys.set_time(draft.now());
     draft.missing = MissingValues::default();
     draft.draft.sweep = LeftoverSweep::default();
-    draft.homes.copy_for_chain(&source.homes, chain);
+    draft.homes.copy_for_draft(&source.homes, group);
     draft.answers = source.answers.without_new();
     copy(draft, source, RESERVED);
     draft.read_reserved();
+
     let mut open = std::mem::take(&mut draft.draft.open);
     for open in &mut open {
         inherit(draft, source, open);
     }
     draft.draft.open = open;
-    draft.homes.continue_series(chain);
-    draft.note_time();
+
+    draft.homes.continue_series(group);
+    draft.record_time();
     draft.copy_settings(source);
     for name in draft.watches.names() {
         load(draft, source, &name);
     }
-    draft.watches.note_all();
+    draft.watches.on_all_replaced();
     load_swapped(draft, source);
 }
 
@@ -324,6 +339,7 @@ fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
     for name in keys_of(&open.frame.bytes).0 {
         load(draft, source, &name);
     }
+
     draft.inherit_format(header.version);
     draft
         .history
@@ -337,26 +353,27 @@ fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
 }
 
 /// Applies a frame's changes of the keys for which `is_wanted` is true.
-fn apply(
-    draft: &mut Store,
-    CausalFrame { frame, seen }: &CausalFrame,
-    is_wanted: &dyn Fn(&[u8]) -> bool,
-) {
-    let (Ok(parsed), Some(incarnation)) = (
-        Parsed::parse(&frame.bytes),
-        draft.history.find(frame.incarnation),
-    ) else {
-        return;
-    };
-    let Parsed {
+fn apply(draft: &mut Store, frame: &CausalFrame, is_wanted: &dyn Fn(&[u8]) -> bool) {
+    let CausalFrame { frame, seen } = frame;
+    let Ok(Parsed {
         header,
         changes,
         mut increments,
-    } = parsed;
+    }) = Parsed::parse(&frame.bytes)
+    else {
+        return;
+    };
+    let Some(incarnation) = draft.history.find(frame.incarnation) else {
+        return;
+    };
+
     let past = (0..)
         .zip(seen.iter().copied())
         .chain([(incarnation, header.first - 1)]);
-    past.for_each(|(incarnation, number)| draft.history.raise_known(incarnation, number));
+    for (incarnation, number) in past {
+        draft.history.raise_known(incarnation, number);
+    }
+
     let mut authors = (header.first..).map(|number| Author {
         dot: Dot::new(incarnation, number),
         seen,

@@ -1,4 +1,4 @@
-//! The periodic work of a draft: dropping the keys that it no longer needs, and cleaning up for the chain.
+//! The periodic work of a draft: dropping the keys that it no longer needs, and cleaning up for the Raft group.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::store::Store;
 use crate::types::ENTRY;
 
 /// Estimated size from which a key is worth keeping between uses, in bytes.
-const LARGE: usize = 4 << 10;
+const LARGE_KEY_BYTES: usize = 4 << 10;
 
 /// The time for which a large key stays after its last use, in milliseconds.
 const MAX_IDLE: u64 = 10_000;
@@ -24,10 +24,10 @@ const MAX_AGE: u64 = 60_000;
 /// The number of held keys after which a draft that is nearly empty again frees its tables.
 const MANY_KEYS: usize = 1 << 16;
 
-/// Maximum number of the source's keys that one trim examines in vain, and that it cleans up.
-const SWEPT: u32 = 2000;
+/// Maximum number of the source's keys that one trim examines without result, and that it cleans up.
+const SWEEP_STEP: u32 = 2000;
 
-/// The search for leftovers that only the chain can remove, in the keys that the draft does not hold.
+/// The search for leftovers that only the Raft group can remove, in the keys that the draft does not hold.
 ///
 /// The change that left them may have arrived under another leader, so no list of such keys would be complete.
 #[derive(Default)]
@@ -39,7 +39,7 @@ pub(super) struct LeftoverSweep {
 }
 
 /// Drops the keys that are neither pinned nor watched: small ones that were not used since the last call, and
-/// large ones after ten idle seconds. Call it at each tick. `now` is the host's steady clock, in milliseconds.
+/// large ones after ten idle seconds. Call it at each tick. `now` is the host's monotonic clock, in milliseconds.
 ///
 /// It seals both stores as [`enter`] does, and can leave changes for [`Store::take_frames`].
 pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
@@ -51,11 +51,13 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
     draft.seal();
     draft.draft.trimmed = now;
     draft.history.times.forget_as(&source.history.times);
+
     // Each of these steps takes time by the number of held keys, and a bulk frame pins nearly all of them.
     if !draft.draft.open.iter().any(CausalFrame::is_bulk) {
         pin(draft, source);
         drop_idle(draft, source, now);
     }
+
     let (held, peak) = source.feed.count_held();
     if peak >= MANY_KEYS
         && held < peak / 64
@@ -64,6 +66,7 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
     {
         rebuild(draft, source);
     }
+
     if !was_entered {
         leave(draft, source);
     }
@@ -91,8 +94,9 @@ fn pin(draft: &Store, source: &mut Store) {
         else {
             continue;
         };
+
         let mut pin = |name: &[u8]| {
-            let is_held = name == RESERVED || source.feed.note_use(name);
+            let is_held = name == RESERVED || source.feed.mark_used(name);
             debug_assert!(
                 is_held,
                 "a task has changed {} without loading it",
@@ -112,7 +116,7 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
     let mut outdated = BTreeSet::new();
     source.feed.retain(&mut |name, hold: &mut Hold| {
         let content = draft.keys.content(name);
-        let is_large = |content: Content<'_>| content.memory(&draft.history, 1) >= LARGE;
+        let is_large = |content: Content<'_>| content.memory(&draft.history, 1) >= LARGE_KEY_BYTES;
         let is_used = std::mem::take(&mut hold.is_used)
             || draft.watches.has(name)
             || draft.watches.is_swapped();
@@ -122,6 +126,7 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
             draft.keys.discard(name);
             return false;
         }
+
         let has_ids = || {
             content
                 .and_then(Content::object)
@@ -144,6 +149,8 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
     if outdated.is_empty() {
         return;
     }
+
+    // A new copy lacks the changes of the open frames, so these are applied again.
     for name in &outdated {
         draft.keys.discard(name);
         copy(draft, source, name);
@@ -155,7 +162,7 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
     draft.draft.open = open;
 }
 
-/// Loads some keys with leftovers of the chain. The draft removes these when it seals its frame.
+/// Loads some keys with leftovers of the Raft group. The draft removes these when it seals its frame.
 fn sweep(draft: &mut Store, source: &mut Store) {
     let me = draft.me();
     let now = draft.now();
@@ -164,10 +171,12 @@ fn sweep(draft: &mut Store, source: &mut Store) {
     if *next == 0 && std::mem::replace(changes, known) == known {
         return;
     }
-    let (mut found, mut in_vain) = (Vec::new(), 0);
+
+    let mut found = Vec::new();
+    let mut misses = 0;
     let mut cells = source.keys.table().cells().from(*next);
-    while in_vain < SWEPT
-        && found.len() < SWEPT as usize
+    while misses < SWEEP_STEP
+        && found.len() < SWEEP_STEP as usize
         && let Some(cell) = cells.next()
     {
         let has_leftovers = |object: &Object| {
@@ -177,11 +186,12 @@ fn sweep(draft: &mut Store, source: &mut Store) {
             Some((name, Content::Object(object))) if has_leftovers(object) => {
                 found.push(name.to_vec());
             }
-            _ => in_vain += 1,
+            _ => misses += 1,
         }
     }
     *next = cells.next().unwrap_or(0);
     drop(cells);
+
     for name in found {
         load(draft, source, &name);
         draft.keys.leftovers().push(name);

@@ -3,7 +3,7 @@
 use quipu_crdt::text::Offset;
 use quipu_crdt::{NodeName, ReplicaId, Text, wire};
 
-use crate::store::chain::continue_chain;
+use crate::store::raft_group::continue_chain;
 use crate::testing::{frames_of, id, ok, restored, say, store_at};
 use crate::types::chain::Term;
 use crate::{CommandSpec, Frame, Receipt, Replies, Reply, Store, Voter, draft};
@@ -20,7 +20,7 @@ pub(super) struct Cluster {
     pub(super) leader: usize,
     pub(super) draft: Store,
     term: u64,
-    /// The steady clock.
+    /// The monotonic clock.
     pub(super) elapsed: u64,
     /// The time by which the clock of each site is ahead.
     pub(super) skews: [u64; 3],
@@ -48,6 +48,7 @@ impl Cluster {
             elapsed: 0,
             skews: [0; 3],
         };
+
         let paris = &mut cluster.sites[0];
         for name in NAMES {
             paris.write_reserved(name.as_bytes(), b"there");
@@ -63,6 +64,7 @@ impl Cluster {
                 .into(),
         );
         assert_eq!(say(paris, "QUIPU.HOME * AUTO"), ok());
+
         cluster.sync();
         cluster.elect(0, 0, 0);
         cluster.commit_all();
@@ -73,18 +75,20 @@ impl Cluster {
         self.sites[self.leader]
             .homes
             .chain()
-            .map_or_else(|| self.draft.id(), |chain| chain.id)
+            .map_or_else(|| self.draft.id(), |group| group.id)
     }
 
     /// Makes a site the leader. It has the first `kept` open frames, and its clock trails by `lag`.
     pub(super) fn elect(&mut self, site: usize, kept: usize, lag: u64) {
         let open: Vec<Frame> = self.open().into_iter().take(kept).collect();
         self.deliver(self.leader, site, usize::MAX);
-        let chain = self.chain();
+        let group = self.chain();
         let old = std::mem::replace(&mut self.draft, store_at("nobody", 1, 0));
         draft::end(old, &mut self.sites[self.leader]);
-        (self.leader, self.term) = (site, self.term + 1);
-        self.draft = draft::new(&mut self.sites[site], chain, &open, self.term).unwrap();
+
+        self.leader = site;
+        self.term += 1;
+        self.draft = draft::new(&mut self.sites[site], group, &open, self.term).unwrap();
         self.draft.set_lag(lag);
         self.draft.set_time(self.wall(site));
         let term = self.term;
@@ -227,23 +231,23 @@ impl Cluster {
 
 /// Splits a command at its spaces. An underscore in a script stands for a space, and `text:NAME` for the delta
 /// with which a client of that name writes it into a text.
-pub(super) fn words(line: &str) -> Vec<Vec<u8>> {
-    let word = |word: &str| match word.strip_prefix("text:") {
+pub(super) fn split_args(line: &str) -> Vec<Vec<u8>> {
+    let arg = |arg: &str| match arg.strip_prefix("text:") {
         Some(name) => wire::encode(
             &Text::default()
                 .insert(id(name, 1), Offset::Chars(0), name)
                 .unwrap(),
         ),
-        None if word.contains('(') => word.replace('_', " ").into(),
-        None => word.into(),
+        None if arg.contains('(') => arg.replace('_', " ").into(),
+        None => arg.into(),
     };
-    line.split(' ').map(word).collect()
+    line.split(' ').map(arg).collect()
 }
 
 /// Runs a command in a draft that was entered.
 pub(super) fn run(draft: &mut Store, source: &mut Store, database: usize, line: &str) -> Reply {
-    let words = words(line);
-    let call: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+    let args = split_args(line);
+    let call: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
     let command = CommandSpec::find(&call).unwrap_or_else(|| panic!("{line} is unknown"));
     let mut replies = Replies::default();
     draft::run(

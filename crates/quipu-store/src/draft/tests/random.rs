@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 
-use super::cluster::{Cluster, run, words};
+use super::cluster::{Cluster, run, split_args};
 use crate::draft::state::holds;
 use crate::testing::{apply, call_in, frames_of, restored};
 use crate::{COMMANDS, CommandSpec, ELECTED, Reply, Store, digest, draft};
@@ -62,6 +62,7 @@ impl Workload {
             1 => "FLUSHDB",
             _ => self.templates[rng.usize(..self.templates.len())],
         };
+
         let mut parts = template.split('$');
         let mut line = parts.next().unwrap().to_owned();
         for part in parts {
@@ -86,11 +87,11 @@ impl Workload {
 }
 
 fn call(store: &mut Store, database: usize, line: &str) -> Reply {
-    let words = words(line.trim_start_matches("? "));
+    let args = split_args(line.trim_start_matches("? "));
     call_in(
         store,
         store.database(database).unwrap(),
-        &words.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+        &args.iter().map(Vec::as_slice).collect::<Vec<_>>(),
     )
 }
 
@@ -103,7 +104,7 @@ fn sorted(reply: Reply) -> Reply {
     Reply::Array(parts)
 }
 
-/// Returns a store that writes as the chain, and has all changes that a draft stands for.
+/// Returns a store that writes as the Raft group, and has all changes that a draft stands for.
 fn full_copy(draft: &Store, source: &Store) -> Store {
     let mut full = restored(source, ELECTED, draft.id().incarnation);
     full.set_time(draft.now());
@@ -120,7 +121,9 @@ fn compare(draft: &mut Store, source: &mut Store, task: &[(usize, String)]) {
     frames_of(draft);
     let mut full = full_copy(draft, source);
     assert_eq!(draft.version(), full.version());
-    let (mut copies, expected) = (draft.dump(), full.dump());
+
+    let mut copies = draft.dump();
+    let expected = full.dump();
     for (name, content) in expected.into_iter().filter(|(name, _)| holds(source, name)) {
         assert_eq!(
             copies.remove(&name),
@@ -130,6 +133,7 @@ fn compare(draft: &mut Store, source: &mut Store, task: &[(usize, String)]) {
         );
     }
     assert!(copies.is_empty(), "{copies:?} before {task:?}");
+
     for (database, line) in task {
         let replies = [
             run(draft, source, *database, line.trim_start_matches("? ")),
@@ -142,6 +146,7 @@ fn compare(draft: &mut Store, source: &mut Store, task: &[(usize, String)]) {
         };
         assert_eq!(reply, expected, "{line} in {task:?}");
     }
+
     assert!(frames_of(draft).len() <= 1);
     for name in full
         .names()
@@ -159,7 +164,8 @@ fn compare(draft: &mut Store, source: &mut Store, task: &[(usize, String)]) {
 }
 
 fn step(cluster: &mut Cluster, workload: &mut Workload, rng: &mut Rng) {
-    let (site, now) = (rng.usize(..3), cluster.draft.now());
+    let site = rng.usize(..3);
+    let now = cluster.draft.now();
     match rng.u8(..100) {
         0..30 => {
             let task: Vec<_> = (0..rng.u8(1..=3)).map(|_| workload.next(now)).collect();
@@ -197,6 +203,7 @@ fn converge(cluster: &mut Cluster) {
         cluster.sync();
         cluster.sites[0].give_up(&name);
     }
+
     cluster.rest();
     cluster.tick(11_000);
     cluster.rest();
@@ -205,6 +212,7 @@ fn converge(cluster: &mut Cluster) {
         (Vec::new(), 0),
         "the draft comes to rest"
     );
+
     let latest = cluster.sites.iter().map(Store::now).max().unwrap();
     let [paris, tokyo, oslo] = cluster.sites.each_mut().map(|site| {
         site.set_time(latest);
@@ -239,7 +247,8 @@ fn a_draft_replies_as_a_store_with_all_keys_does() {
         .take(number("QUIPU_SEEDS", 16).try_into().unwrap())
         .map(Seed)
     {
-        let (mut workload, mut rng) = (Workload::new(seed.0), Rng::with_seed(!seed.0));
+        let mut workload = Workload::new(seed.0);
+        let mut rng = Rng::with_seed(!seed.0);
         let mut cluster = Cluster::new();
         cluster.skews = [(); 3].map(|()| rng.u64(..2) * rng.u64(..1000));
         (0..STEPS).for_each(|_| step(&mut cluster, &mut workload, &mut rng));
@@ -251,7 +260,7 @@ fn a_draft_replies_as_a_store_with_all_keys_does() {
 #[test]
 fn the_random_executions_have_every_command() {
     let name = |line: &str| {
-        CommandSpec::find(&words(line.trim_start_matches("? ")))
+        CommandSpec::find(&split_args(line.trim_start_matches("? ")))
             .unwrap()
             .name
     };

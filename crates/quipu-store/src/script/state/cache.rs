@@ -7,7 +7,7 @@ use super::Hash;
 use crate::protocol::ErrorReply;
 
 /// Maximum number of scripts that stay known without `SCRIPT LOAD`, as in Redis.
-const EVALUATED: usize = 500;
+const MAX_EVALUATED: usize = 500;
 
 /// Maximum number of bytes of the scripts without `SCRIPT LOAD`. The latest one stays even if it is larger.
 const MAX_EVALUATED_BYTES: usize = 16 << 20;
@@ -16,19 +16,19 @@ const MAX_EVALUATED_BYTES: usize = 16 << 20;
 const MAX_LOADED_BYTES: usize = 64 << 20;
 
 /// Approximate size of an entry, beside its text.
-const ENTRY: usize = 128;
+const ENTRY_OVERHEAD: usize = 128;
 
 const FULL: &str =
     "OOM the script cache is full (64 MB): pass values as arguments, and call SCRIPT FLUSH";
 
 #[derive(Default)]
 pub(crate) struct Cache {
-    /// The texts, and whether `SCRIPT LOAD` has brought them.
+    /// The texts, and whether `SCRIPT LOAD` has added them.
     texts: BTreeMap<Hash, (Arc<[u8]>, bool)>,
     /// The hashes by text. Clients send the same text with each `EVAL`, and finding it is faster than hashing
     /// it.
     hashes: BTreeMap<Arc<[u8]>, Hash>,
-    /// The scripts that only `EVAL` has brought, oldest first.
+    /// The scripts that only `EVAL` has added, oldest first.
     evaluated: VecDeque<Hash>,
     evaluated_bytes: usize,
     loaded_bytes: usize,
@@ -44,10 +44,12 @@ impl Cache {
         {
             return Ok(());
         }
-        let size = ENTRY + text.len();
+
+        let size = ENTRY_OVERHEAD + text.len();
         if self.loaded_bytes + size > MAX_LOADED_BYTES {
             return Err(ErrorReply::new(FULL));
         }
+
         self.loaded_bytes += size;
         if self.insert(hash, text, true) {
             self.evaluated.retain(|other| *other != hash);
@@ -61,15 +63,17 @@ impl Cache {
         if self.texts.contains_key(&hash) {
             return;
         }
-        self.evaluated_bytes += ENTRY + text.len();
-        while (self.evaluated.len() >= EVALUATED || self.evaluated_bytes > MAX_EVALUATED_BYTES)
+
+        self.evaluated_bytes += ENTRY_OVERHEAD + text.len();
+        while (self.evaluated.len() >= MAX_EVALUATED || self.evaluated_bytes > MAX_EVALUATED_BYTES)
             && let Some(oldest) = self.evaluated.pop_front()
         {
             if let Some((text, _)) = self.texts.remove(&oldest) {
-                self.evaluated_bytes -= ENTRY + text.len();
+                self.evaluated_bytes -= ENTRY_OVERHEAD + text.len();
                 self.hashes.remove(&text);
             }
         }
+
         self.insert(hash, text, false);
         self.evaluated.push_back(hash);
     }
@@ -117,6 +121,7 @@ mod tests {
                 .filter(|number| cache.find(&hash(*number)).is_some())
                 .eq([2, 3, 4])
         );
+
         let loaded = (4..20)
             .take_while(|number| cache.load(hash(*number), &text).is_ok())
             .count();
@@ -125,6 +130,7 @@ mod tests {
             cache.load(hash(4), &text).is_ok(),
             "a script that is loaded needs no room"
         );
+
         (20..25).for_each(|number| cache.add(hash(number), &text));
         assert!(cache.find(&hash(4)).is_some() && cache.find(&hash(3)).is_none());
         assert_eq!(cache.texts.len(), 12 + 3);
@@ -133,7 +139,7 @@ mod tests {
     #[test]
     fn a_script_is_found_by_its_text_until_it_is_evicted() {
         let mut cache = Cache::default();
-        let texts: Vec<_> = (0..=EVALUATED)
+        let texts: Vec<_> = (0..=MAX_EVALUATED)
             .map(|number| format!("return {number}").into_bytes())
             .collect();
         for text in &texts {
@@ -141,6 +147,6 @@ mod tests {
         }
         assert_eq!(cache.hash_of(&texts[0]), None);
         assert_eq!(cache.hash_of(&texts[1]), Some(hash(&texts[1])));
-        assert_eq!(cache.hashes.len(), EVALUATED);
+        assert_eq!(cache.hashes.len(), MAX_EVALUATED);
     }
 }

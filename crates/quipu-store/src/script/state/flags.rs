@@ -24,15 +24,17 @@ impl ScriptFlags {
         let end = line.iter().position(|byte| *byte == b'\n');
         let end = end.ok_or(ErrorReply::new("ERR Invalid script shebang"))?;
         let line = String::from_utf8_lossy(&line[..end]);
-        let mut words = line.split_whitespace();
-        let engine = words.next().unwrap_or_default();
+
+        let mut tokens = line.split_whitespace();
+        let engine = tokens.next().unwrap_or_default();
         if engine != "lua" {
             return Err(format!("ERR Unexpected engine in script shebang: #!{engine}").into());
         }
+
         let mut bits = 0;
-        for word in words {
-            let unknown = || format!("ERR Unknown lua shebang option: {word}");
-            let flags = word.strip_prefix("flags=").ok_or_else(unknown)?;
+        for token in tokens {
+            let unknown = || format!("ERR Unknown lua shebang option: {token}");
+            let flags = token.strip_prefix("flags=").ok_or_else(unknown)?;
             for flag in flags.split(',').filter(|flag| !flag.is_empty()) {
                 let unknown = || format!("ERR Unexpected flag in script shebang: {flag}");
                 bits |= bit_of(flag.as_bytes()).ok_or_else(unknown)?;
@@ -55,11 +57,13 @@ impl ScriptFlags {
         self.has("allow-oom")
     }
 
+    /// Returns true if the script declares flags, and may write.
     pub(crate) fn is_writer(self) -> bool {
         self.0.is_some() && !self.is_reader()
     }
 }
 
+/// Returns the bit of the flag with a name.
 pub(crate) fn bit_of(name: &[u8]) -> Option<u8> {
     FLAGS
         .iter()

@@ -55,13 +55,8 @@ impl Libraries {
 
     /// Returns the numbers of libraries and of functions.
     pub fn counts(&self) -> (usize, usize) {
-        (
-            self.all.len(),
-            self.all
-                .values()
-                .map(|library| library.functions.len())
-                .sum(),
-        )
+        let functions = self.all.values().map(|library| library.functions.len());
+        (self.all.len(), functions.sum())
     }
 
     /// Returns the code of the library that has a function.

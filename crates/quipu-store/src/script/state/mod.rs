@@ -60,7 +60,7 @@ pub struct Scripts {
     max_memory: Option<usize>,
     /// The libraries of functions, once they were needed after a change of the reserved key.
     libraries: OnceLock<Libraries>,
-    /// Its address tells the variables of this site's libraries from those of other stores.
+    /// Its address distinguishes the variables of this site's libraries from those of other stores.
     identity: Arc<()>,
 }
 
@@ -70,7 +70,7 @@ impl Scripts {
         self.cache.find(hash).map(|(_, text)| text)
     }
 
-    /// Adds a script that another site has sent. It is evicted like one that `EVAL` has brought.
+    /// Adds a script that another site has sent. It is evicted like one that `EVAL` has added.
     pub fn add(&mut self, text: &[u8]) {
         self.cache.add(hash(text), text);
     }

@@ -96,8 +96,10 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     if seen >= store.last_number() {
         return;
     }
-    let (keys, history, now, me) = (&store.keys, &store.history, store.now, store.me);
-    let (recent, id) = (&store.recent, store.id());
+
+    let now = store.now;
+    let id = store.id();
+    let recent = &store.recent;
     let super::Races {
         found,
         claims,
@@ -106,63 +108,63 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     } = &mut store.races;
     let site = frame.header.incarnation.node;
     let mut unseen = Unseen {
-        keys,
-        history,
+        keys: &store.keys,
+        history: &store.history,
         claims,
         now,
-        me,
+        me: store.me,
         site,
         seen,
         checks: 0,
     };
+
     let mut checked = 0;
-    let mut settle = |budget: &mut Budget, lane, checks, key: &[u8], race: Option<Found<'_>>| {
-        checked += 1;
-        budget.spend(lane, checks);
-        if let Some((kind, member)) = race {
-            budget.spend(lane, COST_OF_RACE);
-            found.add(&Sighting {
-                kind,
-                key: key_at(key),
-                member,
-                site,
-                time: now,
-            });
-        }
-    };
+    let mut record_check =
+        |budget: &mut Budget, lane, checks, key: &[u8], race: Option<Found<'_>>| {
+            checked += 1;
+            budget.spend(lane, checks);
+            if let Some((kind, member)) = race {
+                budget.spend(lane, COST_OF_RACE);
+                found.add(&Sighting {
+                    kind,
+                    key: key_at(key),
+                    member,
+                    site,
+                    time: now,
+                });
+            }
+        };
+
     budget.refill(now);
     let mut wanted = frame.header.increments;
-    for (change, lane) in frame
-        .changes
-        .iter()
-        .filter_map(|change| Some((change, lane_of(change)?)))
-    {
+    for change in &frame.changes {
+        let Some(lane) = lane_of(change) else {
+            continue;
+        };
         wanted += 1;
-        if budget.has_room(lane) {
-            let (key, race) = if let Change::Watched { key } = change {
-                let own = recent
-                    .frames()
-                    .rev()
-                    .filter(|frame| frame.incarnation == id);
-                (&key[..], unseen.watched(key, own))
-            } else {
-                (change.key(), unseen.race_with(change))
-            };
-            settle(
-                budget,
-                lane,
-                1 + std::mem::take(&mut unseen.checks),
-                key,
-                race,
-            );
+        if !budget.has_room(lane) {
+            continue;
         }
+
+        let (key, race) = if let Change::Watched { key } = change {
+            let own = recent
+                .frames()
+                .rev()
+                .filter(|frame| frame.incarnation == id);
+            (&key[..], unseen.watched(key, own))
+        } else {
+            (change.key(), unseen.race_with(change))
+        };
+        let checks = 1 + std::mem::take(&mut unseen.checks);
+        record_check(budget, lane, checks, key, race);
     }
+
     let mut increments = frame.increments.clone();
     while budget.has_room(Lane::Increments)
         && let Some(increment) = increments.next()
     {
         let race = unseen.increment(&Target::key(increment.key), &increment.by());
-        settle(budget, Lane::Increments, 1, increment.key, race);
+        record_check(budget, Lane::Increments, 1, increment.key, race);
     }
     found.skip(wanted - checked);
 }
@@ -234,6 +236,7 @@ impl<'a> Unseen<'a> {
         if name == RESERVED {
             return None;
         }
+
         let key = self.claims.hash(name);
         match change {
             Change::Write {
@@ -371,7 +374,8 @@ impl<'a> Unseen<'a> {
                 Some(RaceKind::Increment)
             }
             _ => {
-                let (own, other) = (own.range(0), edit.range(0));
+                let own = own.range(0);
+                let other = edit.range(0);
                 (own.start < other.end && other.start < own.end).then_some(RaceKind::Overwrite)
             }
         })
@@ -450,7 +454,9 @@ impl<'a> Unseen<'a> {
         } else {
             RaceKind::Delete
         };
-        let (key, field) = (self.claims.hash(at.key), at.field.map(|field| &field[..]));
+
+        let key = self.claims.hash(at.key);
+        let field = at.field.map(|field| &field[..]);
         let removal = field.map(|field| self.claims.of_member(Direction::Removed, field));
         let mut claims = removal.into_iter().chain([Claim::Deleted]);
         claims
@@ -460,11 +466,10 @@ impl<'a> Unseen<'a> {
 
     fn concurrent_increment<'c>(&self, at: &Target<'c>) -> Option<Found<'c>> {
         let content = self.content(at.key)?;
-        let edits = content
-            .object()
-            .and_then(|object| object.scalar.edits())
-            .filter(|_| at.field.is_none());
-        if edits.is_some_and(|log| log.is_alive() && log.latest().iter().any(|dot| self.has(*dot)))
+        let edits = content.object().and_then(|object| object.scalar.edits());
+        if at.field.is_none()
+            && edits
+                .is_some_and(|log| log.is_alive() && log.latest().iter().any(|dot| self.has(*dot)))
         {
             return Some((RaceKind::Edit, None));
         }
@@ -475,7 +480,7 @@ impl<'a> Unseen<'a> {
         is_race.then_some((RaceKind::Increment, at.field.map(|field| &field[..])))
     }
 
-    /// Checks the addition of a member or field. `is_new` tells whether this site lacks it.
+    /// Checks the addition of a member or field. `is_new` returns true if this site lacks it.
     fn addition<'c>(
         &mut self,
         key: KeyHash,
@@ -483,11 +488,8 @@ impl<'a> Unseen<'a> {
         is_new: impl Fn() -> bool,
     ) -> Option<Found<'c>> {
         self.checks += 1;
-        if let Some(added) = self.claims.take(
-            key,
-            self.claims.of_member(Direction::Added, member),
-            self.seen,
-        ) {
+        let claim = self.claims.of_member(Direction::Added, member);
+        if let Some(added) = self.claims.take(key, claim, self.seen) {
             // If this site had just removed the member, it was still there for the author.
             let removals = [
                 self.claims.of_member(Direction::Removed, member),
@@ -498,24 +500,30 @@ impl<'a> Unseen<'a> {
                     .find(key, claim, self.seen)
                     .is_some_and(|at| at < added)
             };
-            return (!removals.into_iter().any(is_earlier))
-                .then_some((RaceKind::Add, Some(member)));
+            if removals.into_iter().any(is_earlier) {
+                return None;
+            }
+            return Some((RaceKind::Add, Some(member)));
         }
+
         let counted = Claim::Counted(Direction::Added);
-        self.claims
-            .find(key, counted, self.seen)
-            .filter(|_| is_new())?;
+        if self.claims.find(key, counted, self.seen).is_none() || !is_new() {
+            return None;
+        }
         self.claimed(key, counted, RaceKind::Count)
     }
 
     fn expiry<'c>(&self, change: &'c Change<'_>) -> Option<Found<'c>> {
         let (since, until) = change.expiry()?;
-        let expiry = Some(Expiry {
+        let expiry = Expiry {
             dot: Dot::MIN,
             since,
             until,
-        })
-        .filter(|expiry| !expiry.is_mark())?;
+        };
+        if expiry.is_mark() {
+            return None;
+        }
+
         let late = LateExpiry {
             expiry,
             history: self.history,

@@ -52,7 +52,7 @@ impl LateExpiry<'_> {
         self.expiry.until <= self.now
     }
 
-    /// Returns true if this site began anew after an expiry that the author had prolonged in time.
+    /// Returns true if this site recreated the key after an expiry that the author had prolonged in time.
     fn undoes_expiry(&self, known: &Expiries) -> bool {
         let is_prolonged = |until| self.expiry.start() < until && until < self.expiry.until;
         let mut marks = known

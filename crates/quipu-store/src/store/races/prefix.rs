@@ -3,7 +3,7 @@
 //! A *word* is a run of letters and digits, and a *segment* is the text between two colons.
 
 /// The maximum length of a prefix, in bytes.
-const LONGEST: usize = 64;
+const MAX_PREFIX_LEN: usize = 64;
 
 /// The lengths from which a word counts as an id without having a digit: if it is hexadecimal, and otherwise.
 const HEX_ID: usize = 8;
@@ -14,11 +14,12 @@ const LONG_ID: usize = 20;
 /// The prefix ends before the first id. A key without one is taken for `prefix:name` or
 /// `prefix:name:attribute`.
 pub(super) fn guess_prefix(key: &[u8]) -> &str {
-    let text = key[..key.len().min(LONGEST)]
+    let text = key[..key.len().min(MAX_PREFIX_LEN)]
         .utf8_chunks()
         .next()
         .map_or("", |chunk| chunk.valid());
     let text = &text[..text.find(char::is_control).unwrap_or(text.len())];
+
     let id = first_id(text).or((text.len() < key.len()).then_some(text.len()));
     let Some(id) = id else {
         let colons = text.rmatch_indices(':').take(2).filter(|(at, _)| *at > 0);
@@ -27,14 +28,14 @@ pub(super) fn guess_prefix(key: &[u8]) -> &str {
     let Some(colon) = text[..id].rfind(':') else {
         return &text[..id];
     };
-    // An id can contain separators, as base64 and e-mail addresses do. Only plain words are not a part of it.
+    // An id can contain separators, as base64 and e-mail addresses do. Only plain words before it belong to the prefix.
     let is_plain = |word: &str| word.len() > 2 && word.chars().all(char::is_lowercase);
     let is_fixed = id < text.len() && words(&text[colon..id]).all(|(_, word)| is_plain(word));
-    &text[..if is_fixed && !text[colon..].contains('@') {
-        id
+    if is_fixed && !text[colon..].contains('@') {
+        &text[..id]
     } else {
-        colon + 1
-    }]
+        &text[..=colon]
+    }
 }
 
 /// Returns the position at which the first id begins.
@@ -43,6 +44,7 @@ fn first_id(text: &str) -> Option<usize> {
         let digits = word.bytes().filter(u8::is_ascii_digit).count();
         let is_hex = word.len() >= HEX_ID && word.bytes().all(|byte| byte.is_ascii_hexdigit());
         let is_random = is_hex || word.len() >= LONG_ID && word.is_ascii();
+
         // The digit of `v2`, and that of a first word such as `oauth2:` or Django's `:1:`, is part of a name.
         let is_version = word.len() == 2 && word.starts_with(['v', 'V']);
         let is_name =
@@ -50,6 +52,7 @@ fn first_id(text: &str) -> Option<usize> {
         if !is_random && (digits == 0 || is_name) {
             return None;
         }
+
         // A first word such as `user42` has its prefix without a separator.
         let stem = word.trim_end_matches(|char: char| char.is_ascii_digit());
         let has_stem = index == 0 && !is_random && stem.chars().all(char::is_alphabetic);
@@ -129,7 +132,7 @@ mod tests {
                 .collect();
             let prefix = guess_prefix(&key);
             assert!(
-                key.starts_with(prefix.as_bytes()) && prefix.len() <= LONGEST,
+                key.starts_with(prefix.as_bytes()) && prefix.len() <= MAX_PREFIX_LEN,
                 "{key:?}"
             );
             assert!(!prefix.contains(char::is_control), "{key:?}");

@@ -61,7 +61,7 @@ pub(in crate::store) fn report_survivors(
 /// without a generation is among them.
 fn may_survive(store: &Store, author: &Author<'_>, dot: Dot) -> bool {
     let is_suspect =
-        dot.incarnation() != store.me || store.races.old_gift > author.seen_of(store.me);
+        dot.incarnation() != store.me || store.races.legacy_gift > author.seen_of(store.me);
     is_suspect
         && !author.has_seen(dot)
         && store.history.are_of_one_site(dot.incarnation(), store.me)
@@ -86,9 +86,13 @@ fn key_with_survivor(store: &Store, author: &Author<'_>, removal: &Change<'_>) -
 }
 
 fn has_survivor(store: &Store, author: &Author<'_>, key: &[u8], field: Option<&[u8]>) -> bool {
-    let Some(content) = store.keys.get(key, store.now).filter(|_| key != RESERVED) else {
+    if key == RESERVED {
+        return false;
+    }
+    let Some(content) = store.keys.get(key, store.now) else {
         return false;
     };
+
     let survives = |dot| may_survive(store, author, dot);
     let is_written = |scalar: &Scalar| {
         scalar

@@ -8,13 +8,13 @@ use quipu_crdt::NodeName;
 use super::prefix::guess_prefix;
 
 /// The number of prefixes of each kind that stay listed until a reset. Metrics use them as labels.
-const PERMANENT: usize = 16;
+const MAX_PERMANENT: usize = 16;
 
 /// The maximum number of prefixes of each kind. A new one replaces the least recent that is not permanent.
-const PREFIXES: usize = 48;
+const MAX_PREFIXES: usize = 48;
 
 /// The maximum length of an example's key and of its member, in bytes.
-const EXAMPLE: usize = 128;
+const MAX_EXAMPLE_LEN: usize = 128;
 
 /// The way in which the replies of two concurrent writes contradict each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,14 +99,26 @@ impl fmt::Display for RaceKind {
     }
 }
 
+/// The error for a name that is not a [`RaceKind`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnknownRaceKind;
+
+impl fmt::Display for UnknownRaceKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("unknown kind of race")
+    }
+}
+
+impl std::error::Error for UnknownRaceKind {}
+
 impl FromStr for RaceKind {
-    type Err = &'static str;
+    type Err = UnknownRaceKind;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
         Self::ALL
             .into_iter()
             .find(|kind| kind.name() == name)
-            .ok_or("unknown kind of race")
+            .ok_or(UnknownRaceKind)
     }
 }
 
@@ -155,51 +167,45 @@ impl RaceTally {
         *self = Self::default();
     }
 
-    pub(super) fn add(
-        &mut self,
-        &Sighting {
+    /// Counts a race, and makes it the example of its kind and prefix.
+    pub(super) fn add(&mut self, sighting: &Sighting<'_>) {
+        let Sighting {
             kind,
             key,
             member,
             site,
             time,
-        }: &Sighting<'_>,
-    ) {
+        } = *sighting;
         self.totals[kind as usize] += 1;
+
         let list = &mut self.lists[kind as usize];
         let prefix = guess_prefix(key);
-        let at = list
-            .iter()
-            .position(|race| race.prefix == prefix)
-            .unwrap_or_else(|| {
-                if list.len() == PREFIXES {
-                    list.remove(
-                        (PERMANENT..PREFIXES)
-                            .min_by_key(|at| list[*at].time)
-                            .unwrap_or(PERMANENT),
-                    );
-                }
-                let (prefix, is_permanent) = (prefix.to_owned(), list.len() < PERMANENT);
-                list.push(Race {
-                    kind,
-                    prefix,
-                    count: 0,
-                    is_permanent,
-                    key: vec![],
-                    member: vec![],
-                    site,
-                    time,
-                });
-                list.len() - 1
+        let known = list.iter().position(|race| race.prefix == prefix);
+        let at = known.unwrap_or_else(|| {
+            if list.len() == MAX_PREFIXES {
+                let oldest = (MAX_PERMANENT..MAX_PREFIXES).min_by_key(|at| list[*at].time);
+                list.remove(oldest.unwrap_or(MAX_PERMANENT));
+            }
+            list.push(Race {
+                kind,
+                prefix: prefix.to_owned(),
+                count: 0,
+                is_permanent: list.len() < MAX_PERMANENT,
+                key: vec![],
+                member: vec![],
+                site,
+                time,
             });
+            list.len() - 1
+        });
+
         let race = &mut list[at];
-        (race.count, race.site, race.time) = (race.count + 1, site, time);
-        for (example, bytes) in [
-            (&mut race.key, key),
-            (&mut race.member, member.unwrap_or_default()),
-        ] {
-            bytes[..bytes.len().min(EXAMPLE)].clone_into(example);
-        }
+        race.count += 1;
+        race.site = site;
+        race.time = time;
+        let member = member.unwrap_or_default();
+        key[..key.len().min(MAX_EXAMPLE_LEN)].clone_into(&mut race.key);
+        member[..member.len().min(MAX_EXAMPLE_LEN)].clone_into(&mut race.member);
     }
 
     /// Counts received changes that were not checked.

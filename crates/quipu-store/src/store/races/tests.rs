@@ -89,7 +89,7 @@ const NO_RACES: &[(&str, &str, &str)] = &[
     ("RPUSH k a b", "LREM k 1 a", "LREM k 1 b"),
 ];
 
-/// Runs commands at two sites before each hears from the other.
+/// Runs commands at two sites before each receives the other's frames.
 fn race(before: &str, one: &str, other: &str) -> [Store; 2] {
     let [mut paris, mut tokyo] = pair();
     say_all(&mut paris, before);
@@ -327,7 +327,7 @@ fn a_ttl_among_forgotten_times_is_a_race_and_sites_agree_once_it_is_collected() 
 }
 
 #[test]
-fn concurrent_commands_with_consistent_replies_are_no_race() {
+fn concurrent_commands_with_consistent_replies_are_not_a_race() {
     for &(before, one, other) in NO_RACES {
         for site in race(before, one, other) {
             assert_eq!(found(&site), [], "{one} and {other}");
@@ -354,7 +354,7 @@ fn a_race_has_its_latest_example() {
 }
 
 #[test]
-fn a_count_by_another_client_is_no_claim() {
+fn a_count_by_another_client_is_not_a_claim() {
     let [mut paris, mut tokyo] = pair();
     for site in [&mut paris, &mut tokyo] {
         site.races.set_client(1);
@@ -367,7 +367,7 @@ fn a_count_by_another_client_is_no_claim() {
 }
 
 #[test]
-fn a_plain_write_beside_a_decision_of_the_home_is_no_second_lock() {
+fn a_plain_write_beside_a_decision_of_the_home_is_not_a_second_lock() {
     let [mut paris, mut tokyo] = pair();
     paris.set_home(b"", "paris", false);
     pass(&mut paris, &mut tokyo);
@@ -479,6 +479,7 @@ fn the_first_and_the_latest_prefixes_stay_listed() {
         }
         exchange(&mut paris, &mut tokyo);
     }
+
     let listed = paris
         .races
         .found

@@ -18,6 +18,7 @@ fn a_bit_needs_no_dot_once_all_sites_have_written_after_it() {
         size_of_bits(&paris) > 50 * 16,
         "tokyo could still remove the string without some bits"
     );
+
     for store in [&mut paris, &mut tokyo] {
         store.set_time(3_000);
         say(store, "INCR n");

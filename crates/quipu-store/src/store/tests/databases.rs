@@ -13,12 +13,13 @@ fn call(store: &mut Store, number: usize, line: &str) -> Reply {
 }
 
 #[test]
-fn databases_are_apart_and_other_sites_have_the_same() {
+fn databases_are_separate_and_replicated() {
     let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
     assert!(
         paris.database(1).is_err(),
         "earlier releases would show the keys under other names"
     );
+
     paris.write_format(FORMAT);
     let array = Reply::Array;
     for (database, line, reply) in [
@@ -65,6 +66,7 @@ fn databases_are_apart_and_other_sites_have_the_same() {
     ] {
         assert_eq!(call(&mut paris, database, line), reply, "{line}");
     }
+
     apply(&mut tokyo, &frames_of(&mut paris));
     assert_eq!(
         (call(&mut tokyo, 0, "GET k"), tokyo.keys_in(2)),

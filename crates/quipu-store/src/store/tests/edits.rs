@@ -64,7 +64,9 @@ impl Editors {
     fn run(&mut self, site: usize, line: String) {
         let store = &mut self.stores[site];
         store.set_time(store.now() + self.rng.u64(..3) * 150);
-        let (seen, now, before) = (store.version(), store.now(), store.last_number());
+        let seen = store.version();
+        let now = store.now();
+        let before = store.last_number();
         say(store, &line);
         self.frames.extend(store.take_frames());
         let number = store.last_number();
@@ -78,14 +80,14 @@ impl Editors {
             .alive(&command.seen)
             .into_iter()
             .filter(|other| other.is_edit());
-        if let Some((time, by, _)) = edits
-            .map(|other| other.rank)
-            .max()
-            .filter(|_| command.is_edit())
+        if command.is_edit()
+            && let Some((time, by, _)) = edits.map(|other| other.rank).max()
         {
             command.rank.0 = now.max(time + u64::from(by != site));
         }
-        self.commands.extend((number > before).then_some(command));
+        if number > before {
+            self.commands.push(command);
+        }
     }
 
     fn deliver(&mut self, site: usize) {
@@ -106,7 +108,7 @@ impl Editors {
             .for_each(|store| receive_all(store, &self.frames));
     }
 
-    /// Lets a site hear the heartbeats of all, with the frames before them, and fold what is stable.
+    /// Lets a site receive the heartbeats of all, with the frames before them, and fold what is stable.
     fn fold_stable(&mut self, site: usize) {
         let versions = self.stores.each_ref().map(Store::version);
         let mut all = CommonProgress {
@@ -161,7 +163,7 @@ impl Editors {
     }
 }
 
-/// Folds edits, and returns the keys that must be written anew.
+/// Folds edits, and returns the keys that must be rewritten.
 fn fold(store: &mut Store, progress: &CommonProgress) -> Vec<Vec<u8>> {
     let others = NAMES.map(NodeName::new);
     fold_edits(store, &others, progress, progress, None)
@@ -230,7 +232,8 @@ fn a_snapshot_with_folded_edits_is_right_after_the_frames_since_its_head() {
         let mut sites = Editors::new(seed);
         let mut copy = Store::restore(id("copy", 1), 7, &sites.stores[0].snapshot_head()).unwrap();
         for step in 0..20 {
-            let (site, line) = (sites.rng.usize(..3), sites.random_line());
+            let site = sites.rng.usize(..3);
+            let line = sites.random_line();
             sites.run(site, line);
             sites.deliver(step % 3);
             sites.fold_stable(0);

@@ -1,4 +1,4 @@
-//! An expiry that arrives after the times of older changes are forgotten, because its site was no member.
+//! An expiry that arrives after the times of older changes are forgotten, because its site was not a member.
 
 use super::*;
 

@@ -12,11 +12,13 @@ fn a_flush_is_one_small_change_and_leaves_what_its_author_had_not_seen() {
         &format!("HSET {} tokyo there", String::from_utf8_lossy(RESERVED)),
     );
     pass(&mut paris, &mut tokyo);
+
     say_all(&mut tokyo, "INCR n1; SADD s c");
     let unseen = frames_of(&mut tokyo);
     say_all(&mut paris, "INCR n2; FLUSHALL; INCR n3");
     let frames = frames_of(&mut paris);
     assert!(frames.iter().map(|frame| frame.bytes.len()).sum::<usize>() < 100);
+
     apply(&mut tokyo, &frames);
     apply(&mut paris, &unseen);
     for store in [&mut paris, &mut tokyo] {
@@ -52,6 +54,7 @@ fn a_reader_of_a_stream_finds_all_entries_after_a_flush() {
         say(&mut other, &format!("XADD q {id} v 1"));
         pass(&mut other, &mut tokyo);
     }
+
     say(&mut paris, "FLUSHALL");
     assert_eq!(pass(&mut paris, &mut tokyo), [Receipt::Applied]);
     let Reply::Array(streams) = say(&mut tokyo, "XREAD STREAMS q 0") else {

@@ -35,6 +35,7 @@ fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
     paris.set_home(b"", "paris", true);
     let mut numbers = vec![next(&mut paris), next(&mut paris)];
     let mut frames = frames_of(&mut paris);
+
     // A power cut loses the changes of the last holders.
     numbers.extend((0..9).map(|_| next(&mut paris)));
     let mut paris = start("paris", 2, &frames, 0);
@@ -44,6 +45,7 @@ fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
     tokyo.set_home(b"", "tokyo", true);
     numbers.push(next(&mut tokyo));
     frames.extend(tokyo.take_frames());
+
     // The number of a holder is the same at the next home.
     let mut paris = start("paris", 4, &frames, 0);
     paris.set_home(b"", "paris", true);
@@ -69,7 +71,7 @@ fn from_snapshot(store: &mut Store) -> Store {
     )
 }
 
-fn founded() -> (Store, Vec<Frame>) {
+fn bootstrapped() -> (Store, Vec<Frame>) {
     let mut paris = start("paris", 1, &[], NOW);
     paris.set_home(b"", "paris", false);
     let frames = frames_of(&mut paris);
@@ -79,13 +81,13 @@ fn founded() -> (Store, Vec<Frame>) {
 #[test]
 fn tokens_grow_after_two_sites_have_taken_over_by_force() {
     for later in [0, 1] {
-        let frames = founded().1;
+        let frames = bootstrapped().1;
         let [mut tokyo, mut oslo] =
             ["tokyo", "oslo"].map(|name| start(name, 1, &frames, NOW + 1000));
         tokyo.set_home(b"", "tokyo", true);
         oslo.set_home(b"", "oslo", true);
         next(&mut tokyo);
-        // The winner hears of the other move before the loser grants a lock.
+        // The winner receives the other move before the loser grants a lock.
         pass(&mut oslo, &mut tokyo);
         next(&mut tokyo);
         oslo.set_time(oslo.now() + 1000 * later);
@@ -97,7 +99,7 @@ fn tokens_grow_after_two_sites_have_taken_over_by_force() {
 
 #[test]
 fn a_home_by_force_is_above_an_unknown_one_whose_clock_is_ahead() {
-    let (mut paris, frames) = founded();
+    let (mut paris, frames) = bootstrapped();
     paris.set_time(NOW + 9000);
     next(&mut paris);
     let mut tokyo = start("tokyo", 1, &frames, NOW);
@@ -110,7 +112,7 @@ fn a_home_by_force_is_above_an_unknown_one_whose_clock_is_ahead() {
 
 #[test]
 fn tokens_grow_after_a_restore_and_are_exact_as_floats() {
-    let (mut paris, backup) = founded();
+    let (mut paris, backup) = bootstrapped();
     let moved = |_| {
         paris.set_home(b"", "paris", true);
         next(&mut paris)
@@ -123,12 +125,13 @@ fn tokens_grow_after_a_restore_and_are_exact_as_floats() {
 
 #[test]
 fn tokens_grow_after_any_number_of_moves_and_after_a_wrong_clock() {
-    let (mut paris, frames) = founded();
+    let (mut paris, frames) = bootstrapped();
     let mut tokyo = start("tokyo", 1, &frames, NOW);
     (0..8200).for_each(|_| paris.set_home(b"topic:", "paris", false));
     paris.set_home(b"", "paris", false);
     paris.set_time(1000 * NOW);
     let mut tokens: Vec<i64> = (0..30).map(|_| next(&mut paris)).collect();
+
     paris.set_time(NOW);
     say(&mut paris, "FLUSHALL");
     paris.set_home(b"", "tokyo", false);
@@ -164,7 +167,7 @@ fn tokens_after_an_upgrade_exceed_those_of_format_5() {
 
 #[test]
 fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
-    let (mut paris, frames) = founded();
+    let (mut paris, frames) = bootstrapped();
     let [mut tokyo, mut oslo] = ["tokyo", "oslo"].map(|name| start(name, 1, &frames, NOW));
     oslo.set_home(b"ids:", "oslo", true);
     tokyo.set_home(b"ids:", "tokyo", true);
@@ -182,6 +185,7 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
         say(&mut tokyo, "QUIPU.HOME * REMOVE"),
         "cannot be removed"
     ));
+
     tokyo.peers.note_linked("paris", true);
     assert_eq!(say(&mut tokyo, "QUIPU.HOME ids: REMOVE"), ok());
     pass(&mut tokyo, &mut paris);
@@ -189,6 +193,7 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
     assert_eq!(paris.handed_over(), Some((Vec::new(), NOW)));
     paris.set_home(b"", "paris", false);
     assert_eq!(paris.handed_over(), None);
+
     // An older move arrives late.
     let mut paris = from_snapshot(&mut paris);
     pass(&mut oslo, &mut paris);

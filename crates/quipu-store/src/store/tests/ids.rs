@@ -47,6 +47,7 @@ fn ids_are_forgotten_once_their_time_is_over_and_the_sum_stays() {
         count(site, 100);
     }
     say_all(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1; DEL gone");
+
     forget(&mut sites, 2 * HOUR - 1000);
     assert_eq!(sites[0].keys.remembered(), 2);
     assert_eq!(
@@ -57,11 +58,13 @@ fn ids_are_forgotten_once_their_time_is_over_and_the_sum_stays() {
         say(&mut sites[0], "QUIPU.INCRBY k 1 ID 1"),
         Reply::Integer(100)
     );
+
     forget(&mut sites, 3 * HOUR);
     for site in &mut sites {
         assert_eq!(site.keys.remembered(), 1);
         assert_eq!(say(site, "GET k"), bulk("100"));
     }
+
     // The id is new again, and the other site accepts that.
     assert_eq!(
         say(&mut sites[0], "QUIPU.INCRBY k 1 ID 1"),
@@ -79,6 +82,7 @@ fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
     say(&mut other, "INCR n");
     apply(&mut site, &frames_of(&mut other));
     say(&mut site, "QUIPU.INCRBY k 1 ID x");
+
     let mut forgets = |now: u64, others: &[NodeName], known_by_all: &VersionVector| {
         site.set_time(now);
         site.forget_ids(others, known_by_all);

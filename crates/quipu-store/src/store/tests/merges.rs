@@ -2,19 +2,20 @@
 
 use super::*;
 
-/// Returns true if the story can have removed a sum under a key. A merge then may not know how much.
-fn may_remove_a_sum(story: &[String], key: &str) -> bool {
+/// Returns true if the trace can have removed a sum under a key. A merge then may not know how much.
+fn may_remove_a_sum(trace: &[String], key: &str) -> bool {
     let concerns = |line: &&String| {
         [key, "FLUSHALL", "expired"]
             .iter()
             .any(|word| line.contains(word))
     };
-    story
+    trace
         .iter()
         .filter(concerns)
         .any(|line| !line.contains("INCR"))
 }
 
+/// Returns a dump without the sums of counters.
 fn without_sums(dump: Option<&String>) -> Option<String> {
     Some(
         dump?
@@ -30,11 +31,12 @@ fn a_merge_gives_the_same_content_as_the_frames() {
     let mut inexact = 0;
     for seed in 0..200 {
         let mut cluster = Cluster::new(seed);
-        let mut story: Vec<String> = (0..cluster.rng.usize(5..60))
+        let mut trace: Vec<String> = (0..cluster.rng.usize(5..60))
             .map(|_| cluster.step())
             .collect();
-        (0..30).for_each(|turn| story.push(cluster.operate(turn % 2)));
+        (0..30).for_each(|turn| trace.push(cluster.operate(turn % 2)));
         (0..SITES).for_each(|site| cluster.seal(site));
+
         let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
         let [mut merged, mut replayed] = [one; 2].map(|one| restored(one, "copy", 1));
         merged.merge(other.snapshot()).unwrap();
@@ -46,9 +48,11 @@ fn a_merge_gives_the_same_content_as_the_frames() {
             ),
             (1, 0)
         );
+
         let mut frames = cluster.frames();
         frames.retain(|frame| other.version().of(frame.incarnation) >= frame.last);
         while apply_possible(&mut replayed, &frames) > 0 {}
+
         let [merged, replayed] = [merged.dump(), replayed.dump()];
         for name in merged.keys().chain(replayed.keys()) {
             let key = String::from_utf8_lossy(name);
@@ -58,12 +62,12 @@ fn a_merge_gives_the_same_content_as_the_frames() {
             // A merge is also inexact for an HLL that a flush has removed.
             let is_close = without_sums(ours) == without_sums(theirs)
                 || ours.is_some_and(|dump| dump.contains("Hll"))
-                    && story.iter().any(|line| line.contains("FLUSHALL"));
-            let is_right = ours == theirs || is_close && may_remove_a_sum(&story, &key);
+                    && trace.iter().any(|line| line.contains("FLUSHALL"));
+            let is_right = ours == theirs || is_close && may_remove_a_sum(&trace, &key);
             assert!(
                 is_right,
                 "seed {seed}: {key}\n{ours:?}\n{theirs:?}\n{}",
-                story.join("\n")
+                trace.join("\n")
             );
         }
     }

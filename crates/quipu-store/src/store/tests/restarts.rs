@@ -17,6 +17,7 @@ fn increments_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
             }
             say(&mut store, "GET n")
         };
+
         run(&format!("SET n {}", i64::MIN));
         run(&format!("INCRBY n {max}"));
         assert_eq!(
@@ -28,6 +29,7 @@ fn increments_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
         run("INCR other");
         assert_eq!(run(&format!("DECRBY n {max}")), bulk("-2"));
         run(&format!("INCRBY n {max}"));
+
         wal.extend(store.take_frames());
         let mut again = restart("s", 2, &wal);
         assert_eq!(

@@ -48,7 +48,7 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
 }
 
 /// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits.
-/// An increment that leads back is then accepted.
+/// An increment that returns to the range is then accepted.
 pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, error: ErrorReply) -> Result<i64> {
     let before = match visible {
         None | Some(Visible::Nothing) => Some(Number::ZERO),
@@ -61,6 +61,7 @@ pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, error: ErrorRepl
     let Some(before) = before else {
         return Err(error);
     };
+
     let too_large = if before.as_integer().is_some() {
         ErrorReply::OVERFLOW
     } else {
@@ -87,11 +88,11 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
 
 /// Parses a decimal. Fails with `infinite` if the text stands for infinity.
 pub(crate) fn decimal(text: &[u8], infinite: ErrorReply) -> Result<Number> {
-    let size = text
+    let magnitude = text
         .strip_prefix(b"-")
         .or_else(|| text.strip_prefix(b"+"))
         .unwrap_or(text);
-    let is_infinite = is(size, "inf") || is(size, "infinity");
+    let is_infinite = is(magnitude, "inf") || is(magnitude, "infinity");
     Number::parse(text).ok_or(if is_infinite {
         infinite
     } else {

@@ -25,7 +25,7 @@ use crate::types::string::expiry::shown;
 use crate::types::{Change, Few, Target, distinct_names};
 
 /// Maximum size of the fields and values of one change, in bytes. A frame can end between larger ones.
-const MAX_BATCH: usize = 1 << 16;
+const MAX_BATCH_BYTES: usize = 1 << 16;
 
 pub(crate) fn hset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, write_all(store, args, "hset")?)
@@ -42,6 +42,7 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
     let (pairs, []) = args[1..].as_chunks::<2>() else {
         return Err(ErrorReply::wrong_number(command));
     };
+
     if let Some(new) = new_plain_fields(store, key, pairs)? {
         let fields = pairs
             .iter()
@@ -53,7 +54,7 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
             time: store.now(),
             fields,
         });
-        races::note_added(store, key, new.iter().copied());
+        races::record_added(store, key, new.iter().copied());
         store.raise(HASH, "hset", key);
         return Ok(new.len());
     }
@@ -63,7 +64,7 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
     for [field, value] in pairs {
         let is_new = store.field(key, field)?.is_none();
         fields::set(store, key, field, value, Lifetime::Until(NEVER));
-        races::note_added(store, key, is_new.then_some(*field));
+        races::record_added(store, key, is_new.then_some(*field));
         new += usize::from(is_new);
     }
     store.raise(HASH, "hset", key);
@@ -83,9 +84,10 @@ fn new_plain_fields<'a>(
         content => fields.is_some() || content.is_none(),
     };
     let size: usize = pairs.as_flattened().iter().map(|text| text.len()).sum();
-    if store.format() < FIELD_BATCHES || !is_whole || size > MAX_BATCH {
+    if store.format() < FIELD_BATCHES || !is_whole || size > MAX_BATCH_BYTES {
         return Ok(None);
     }
+
     let mut are_plain = true;
     let new = distinct_names(pairs.iter().map(|[field, _]| *field).filter(|field| {
         let is_there = fields.map_or(Some(false), |fields| fields.has_plain(field));
@@ -96,14 +98,14 @@ fn new_plain_fields<'a>(
 }
 
 pub(crate) fn hsetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let free = store.field(args[0], args[1])?.is_none();
-    if free {
+    let is_new = store.field(args[0], args[1])?.is_none();
+    if is_new {
         store.open_for_write(args[0]);
         fields::set(store, args[0], args[1], args[2], Lifetime::Until(NEVER));
-        races::note_added(store, args[0], [args[1]]);
+        races::record_added(store, args[0], [args[1]]);
         store.raise(HASH, "hset", args[0]);
     }
-    reply(out, free)
+    reply(out, is_new)
 }
 
 pub(crate) fn hdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -113,7 +115,7 @@ pub(crate) fn hdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         // Removing the last field can reveal another type under the key, and then reading a field fails.
         if store.field(args[0], field).unwrap_or_default().is_some() {
             fields::remove(store, args[0], field);
-            races::note_removed(store, args[0], [field]);
+            races::record_removed(store, args[0], [field]);
             removed += 1;
         }
     }
@@ -125,12 +127,8 @@ pub(crate) fn hdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 pub(crate) fn hget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(
-        out,
-        store
-            .field(args[0], args[1])?
-            .and_then(|visible| visible.to_bytes()),
-    )
+    let visible = store.field(args[0], args[1])?;
+    reply(out, visible.and_then(|visible| visible.to_bytes()))
 }
 
 pub(crate) fn hmget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -153,17 +151,12 @@ pub(crate) fn hexists(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 pub(crate) fn hstrlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let visible = store.field(args[0], args[1])?;
-    reply(
-        out,
-        visible
-            .as_ref()
-            .and_then(Visible::to_bytes)
-            .map_or(0, |value| value.len()),
-    )
+    let value = visible.as_ref().and_then(Visible::to_bytes);
+    reply(out, value.map_or(0, |value| value.len()))
 }
 
 pub(crate) fn hlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    races::note_counted(store, args[0]);
+    races::record_counted(store, args[0]);
     reply(out, store.part::<Fields>(args[0])?.map_or(0, Fields::len))
 }
 
@@ -199,16 +192,13 @@ pub(crate) fn hkeys(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 pub(crate) fn hvals(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(
-        out,
-        pairs(store, args[0])?
-            .map(|(_, value)| value)
-            .collect::<Vec<_>>(),
-    )
+    let values: Vec<_> = pairs(store, args[0])?.map(|(_, value)| value).collect();
+    reply(out, values)
 }
 
 pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, field] = [args[0], args[1]];
+    let key = args[0];
+    let field = args[1];
     let by = integer(args[2])?;
     let visible = store.field(key, field)?;
     let sum = whole_sum(visible.as_ref(), by, ErrorReply::FIELD_NOT_INTEGER)?;
@@ -220,7 +210,8 @@ pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 }
 
 pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, field] = [args[0], args[1]];
+    let key = args[0];
+    let field = args[1];
     let by = decimal(args[2], ErrorReply::new("ERR value is NaN or Infinity"))?;
     let visible = store.field(key, field)?;
     let sum = sum(store, visible.as_ref(), &by, ErrorReply::FIELD_NOT_FLOAT)?;
@@ -242,27 +233,18 @@ pub(crate) fn hscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         ),
         Some((_, Some((table, alive)))) => {
             let (next, found) = scan.page(table, alive, |_, _| true);
-            let found = found
-                .into_iter()
-                .map(|(field, scalar)| (field, shown(scalar, &store.history)));
-            (
-                next,
-                found
-                    .map(|(field, visible)| (field, visible.to_bytes().unwrap_or_default()))
-                    .collect(),
-            )
+            let pairs = found.into_iter().map(|(field, scalar)| {
+                let value = shown(scalar, &store.history).to_bytes();
+                (field, value.unwrap_or_default())
+            });
+            (next, pairs.collect())
         }
     };
-    let found = found.iter().flat_map(|(field, value)| [*field, value]);
-    reply(
-        out,
-        (
-            next.to_string(),
-            found
-                .step_by(if scan.names_only { 2 } else { 1 })
-                .collect::<Vec<_>>(),
-        ),
-    )
+
+    let step = if scan.names_only { 2 } else { 1 };
+    let parts = found.iter().flat_map(|(field, value)| [*field, value]);
+    let parts: Vec<_> = parts.step_by(step).collect();
+    reply(out, (next.to_string(), parts))
 }
 
 pub(crate) fn hrandfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -310,11 +292,13 @@ impl Portable for Fields {
         let Value::Hash(texts, expiries) = value else {
             return None;
         };
-        let (mut texts, mut expiries) = (texts.iter(), expiries.iter());
+
+        let mut texts = texts.iter();
+        let mut expiries = expiries.iter();
         while let (Some(field), Some(value)) = (texts.next(), texts.next()) {
             store.write_field(key, field, value);
             if let Some(until) = expiries.next().filter(|until| **until > 0) {
-                fields::expire_at(store, key, field, expiry::LATEST.min(*until));
+                fields::expire_at(store, key, field, expiry::MAX_EXPIRY.min(*until));
             }
         }
         renew_stock(store, key, key);

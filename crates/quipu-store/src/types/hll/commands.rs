@@ -31,8 +31,8 @@ fn hll_in_string(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
     ranks.map(|ranks| Some(hll_of(&ranks))).ok_or(WRONG_TYPE)
 }
 
-/// Prepares a key for registers. An HLL that was copied as a string begins anew, with registers and expiry.
-fn open_hll(store: &mut Store, key: &[u8]) -> Result {
+/// Converts an HLL that was copied as a string into registers. Its expiry stays.
+fn convert_string(store: &mut Store, key: &[u8]) -> Result {
     if let Some(hll) = hll_in_string(store, key)? {
         let expiry = store.get(key).map_or(NEVER, Content::expiry);
         store.empty(key);
@@ -48,16 +48,17 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let known = if let Ok(known) = store.part::<HllShares>(args[0]) {
         known
     } else {
-        open_hll(store, args[0])?;
+        convert_string(store, args[0])?;
         store.part(args[0])?
     };
+
     // With the hash of Redis, an HLL can move there and back while elements are added.
-    let is_earlier =
+    let is_legacy =
         store.format() < TIMED || known.is_some_and(|hll| hll.has_earlier_hash(&store.history));
     let mut registers = Hll::default();
     for element in &args[1..] {
         let mut one = Hll::default();
-        if is_earlier {
+        if is_legacy {
             one.add(element);
         } else {
             one.add_hash(hash_for_hll(element));
@@ -66,6 +67,7 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
             registers.join(&one);
         }
     }
+
     let changes = known.is_none() || !registers.is_bottom();
     if changes {
         store.open_for_write(args[0]);
@@ -97,7 +99,7 @@ pub(crate) fn pfcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 pub(crate) fn pfmerge(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let union = union(store, args)?;
-    open_hll(store, args[0])?;
+    convert_string(store, args[0])?;
     store.open_for_write(args[0]);
     add_registers(store, args[0], &union);
     store.raise(STRING, "pfadd", args[0]);

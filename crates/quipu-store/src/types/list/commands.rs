@@ -103,6 +103,7 @@ fn take_elements(
     let Some(list) = store.part::<List>(key).ok().flatten() else {
         return Vec::new();
     };
+
     let len = list.len();
     let count = count.min(len);
     let range = if is_head { 0..count } else { len - count..len };
@@ -115,6 +116,7 @@ fn take_elements(
     if !is_head {
         taken.reverse();
     }
+
     if count > 0 {
         let removed = between(list, range).into_iter().collect();
         claim_elements(store, key, removed);
@@ -179,12 +181,12 @@ pub(crate) fn push(
     store: &mut Store,
     args: Args<'_>,
     is_head: bool,
-    only_known: bool,
+    only_existing: bool,
     out: &mut dyn Output,
 ) -> Result {
     let key = args[0];
     let len = store.part::<List>(key)?.map_or(0, List::len);
-    if len == 0 && only_known {
+    if len == 0 && only_existing {
         return reply(out, len);
     }
     require_format(store)?;
@@ -197,7 +199,7 @@ pub(crate) fn push(
     } else {
         push_elements(store, key, is_head, values);
     }
-    races::note_pushed(store, key);
+    races::record_pushed(store, key);
     store.raise(LIST, push_event(is_head), key);
     reply(out, len + values.len())
 }
@@ -210,12 +212,10 @@ pub(crate) fn pop(
     out: &mut dyn Output,
 ) -> Result {
     if args.len() > 2 {
-        return Err(ErrorReply::wrong_number(if is_head {
-            "lpop"
-        } else {
-            "rpop"
-        }));
+        let command = if is_head { "lpop" } else { "rpop" };
+        return Err(ErrorReply::wrong_number(command));
     }
+
     let key = args[0];
     match optional_count(&args[1..])? {
         None if keeps_positions(store, out) => {
@@ -236,15 +236,17 @@ pub(crate) fn pop(
 }
 
 pub(crate) fn llen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    races::note_counted(store, args[0]);
+    races::record_counted(store, args[0]);
     reply(out, store.part::<List>(args[0])?.map_or(0, List::len))
 }
 
 pub(crate) fn lrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (start, stop) = (integer(args[1])?, integer(args[2])?);
+    let start = integer(args[1])?;
+    let stop = integer(args[2])?;
     let Some(list) = store.part::<List>(args[0])? else {
         return reply(out, Vec::<Null>::new());
     };
+
     let range = index_range(list.len(), start, stop);
     out.array(range.len());
     list.elements(range.start)
@@ -291,17 +293,14 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let Some(found) = list.range(0..usize::MAX).position(|other| other == pivot) else {
         return reply(out, -1_i64);
     };
+
     let index = found + usize::from(is_after);
     if let Some(left) = index.checked_sub(1).and_then(|left| list.position(left))
         && let Some(right) = list.position(index)
     {
         let (author, number) = next_step(store);
-        put_element(
-            store,
-            key,
-            ListPosition::between(&left, &right, author, number),
-            value,
-        );
+        let position = ListPosition::between(&left, &right, author, number);
+        put_element(store, key, position, value);
     } else {
         push_elements(store, key, !is_after, &[value]);
     }
@@ -316,26 +315,28 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     };
     let count = integer(count)?;
     let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
+
     let list = store.part::<List>(key)?;
     let mut found = list.map_or_else(Few::new, |list| {
         list.search(value, count < 0, usize::MAX)
             .take(max)
             .collect()
     });
+
     found.len().write_to(out);
     if !found.is_empty() {
         if count < 0 {
             // The search ran from the tail.
             found.reverse();
         }
-        claim_elements(store, key, joined(found));
+        claim_elements(store, key, merge_adjacent(found));
         store.raise_removal(LIST, "lrem", key);
     }
     Ok(())
 }
 
 /// Returns the position ranges that cover some elements, given with their indexes. Neighbours share a range.
-fn joined(elements: Few<(usize, ListPosition)>) -> Spans {
+fn merge_adjacent(elements: Few<(usize, ListPosition)>) -> Spans {
     let mut ranges = Spans::new();
     let mut next = 0;
     for (index, position) in elements {
@@ -349,7 +350,8 @@ fn joined(elements: Few<(usize, ListPosition)>) -> Spans {
 }
 
 pub(crate) fn ltrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (start, stop) = (integer(args[1])?, integer(args[2])?);
+    let start = integer(args[1])?;
+    let stop = integer(args[2])?;
     if let Some(list) = store.part::<List>(args[0])? {
         let len = list.len();
         let kept = index_range(len, start, stop);
@@ -363,15 +365,15 @@ pub(crate) fn ltrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 
 /// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub(crate) fn lmove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    shift(store, args, (is_head(args[2])?, is_head(args[3])?), out)
+    move_element(store, args, (is_head(args[2])?, is_head(args[3])?), out)
 }
 
 pub(crate) fn rpoplpush(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    shift(store, args, (false, true), out)
+    move_element(store, args, (false, true), out)
 }
 
 /// Moves an element from an end of a list to an end of another one.
-fn shift(
+fn move_element(
     store: &mut Store,
     args: Args<'_>,
     (from_head, to_head): (bool, bool),
@@ -430,6 +432,7 @@ pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             max = at_least(0, number, "ERR MAXLEN can't be negative")?;
         }
     }
+
     let skipped = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let found: Vec<usize> = store.part::<List>(args[0])?.map_or_else(Vec::new, |list| {
         let found = list
@@ -440,6 +443,7 @@ pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             .take(count.map_or(1, unlimited))
             .collect()
     });
+
     if count.is_some() {
         reply(out, found)
     } else {
@@ -467,13 +471,13 @@ pub(crate) fn blocking_pop(
 pub(crate) fn blmove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let ends = (is_head(args[2])?, is_head(args[3])?);
     seconds(args[4])?;
-    shift(store, args, ends, out)
+    move_element(store, args, ends, out)
 }
 
 /// `BRPOPLPUSH source destination timeout`.
 pub(crate) fn brpoplpush(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     seconds(args[2])?;
-    shift(store, args, (false, true), out)
+    move_element(store, args, (false, true), out)
 }
 
 /// `BLMPOP timeout numkeys key ... LEFT|RIGHT [COUNT count]`.
@@ -491,24 +495,23 @@ pub(crate) fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values
         .and_then(|list| list.end_step(is_head));
     let (author, number) = next_step(store);
     let Step { time, .. } = Step::beyond(end, is_head, store.now().cast_signed(), author, number);
+    let values = as_bytes(values);
     store.change(&part(
         key,
         ListChange::Push {
             is_head,
             time,
-            values: as_bytes(values),
+            values,
         },
     ));
 }
 
 fn put_element(store: &mut Store, key: &[u8], at: ListPosition, value: &[u8]) {
-    store.change(&part(
-        key,
-        ListChange::Put {
-            time: store.now(),
-            values: vec![(at, Bytes::new(value))],
-        },
-    ));
+    let put = ListChange::Put {
+        time: store.now(),
+        values: vec![(at, Bytes::new(value))],
+    };
+    store.change(&part(key, put));
 }
 
 /// Removes the elements between positions, both ends included. Without any, the key only counts as changed.
@@ -524,10 +527,10 @@ fn cut_elements(store: &mut Store, key: &[u8], ranges: Spans) {
 fn claim_elements(store: &mut Store, key: &[u8], ranges: Spans) {
     let first = ranges.first().map(|(first, _)| first.clone());
     cut_elements(store, key, ranges);
-    races::note_removed(store, key, first);
+    races::record_removed(store, key, first);
 }
 
-/// Returns the mark of this incarnation, and the least number of its next change.
+/// Returns the mark of this incarnation, and the lowest number of its next change.
 fn next_step(store: &Store) -> (u32, i64) {
     (mark_of(store.id()), (store.last_number() + 1).cast_signed())
 }
@@ -541,12 +544,8 @@ fn part<'a>(key: &'a [u8], change: ListChange<'a>) -> Change<'a> {
 
 impl Portable for List {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        push_elements(
-            store,
-            key,
-            false,
-            &self.range(0..usize::MAX).collect::<Vec<_>>(),
-        );
+        let values: Vec<_> = self.range(0..usize::MAX).collect();
+        push_elements(store, key, false, &values);
     }
 
     fn check_dump(store: &Store, value: &Value) -> Result {

@@ -18,6 +18,7 @@ use crate::types::{Change, as_bytes, distinct, distinct_names};
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching.
 pub(crate) const SMALLER: usize = 8;
 
+/// Returns the members of a set, in no particular order.
 fn names(set: Option<&Members>) -> Vec<&[u8]> {
     set.map_or_else(Vec::new, |set| set.names().collect())
 }
@@ -35,7 +36,7 @@ pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
     store.open_for_write(key);
     write_members(store, key, members, new.is_empty());
-    races::note_added(store, key, new.iter().copied());
+    races::record_added(store, key, new.iter().copied());
     if !new.is_empty() {
         store.raise(SET, "sadd", key);
     }
@@ -47,26 +48,29 @@ pub(crate) fn srem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return Err(ErrorReply::SYNTAX);
     };
     let set = store.part::<Members>(key)?;
-    let there = members
+    let present = members
         .iter()
         .copied()
         .filter(|member| set.is_some_and(|set| set.contains(member)));
-    let there = distinct_names(there);
-    if !there.is_empty() {
-        remove_members(store, key, &there);
+    let present = distinct_names(present);
+    if !present.is_empty() {
+        remove_members(store, key, &present);
         store.raise_removal(SET, "srem", key);
     }
-    reply(out, there.len())
+    reply(out, present.len())
 }
 
 pub(crate) fn smove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [from, to, member] = [args[0], args[1], args[2]];
+    let [from, to, member] = *args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let Some(set) = store.part::<Members>(from)? else {
         return reply(out, 0_i64);
     };
-    let is_there = set.contains(member);
+    let is_member = set.contains(member);
     store.part::<Members>(to)?;
-    if is_there && from != to {
+
+    if is_member && from != to {
         remove_members(store, from, &[member]);
         store.raise_removal(SET, "srem", from);
         store.open_for_write(to);
@@ -74,29 +78,25 @@ pub(crate) fn smove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
             store.raise(SET, "sadd", to);
         }
     }
-    reply(out, is_there)
+    reply(out, is_member)
 }
 
 pub(crate) fn scard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    races::note_counted(store, args[0]);
+    races::record_counted(store, args[0]);
     reply(out, store.part::<Members>(args[0])?.map_or(0, Members::len))
 }
 
 pub(crate) fn sismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(
-        out,
-        store
-            .part::<Members>(args[0])?
-            .is_some_and(|set| set.contains(args[1])),
-    )
+    let set = store.part::<Members>(args[0])?;
+    reply(out, set.is_some_and(|set| set.contains(args[1])))
 }
 
 pub(crate) fn smismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<Members>(args[0])?;
     out.array(args.len() - 1);
-    args[1..]
-        .iter()
-        .for_each(|member| set.is_some_and(|set| set.contains(member)).write_to(out));
+    for member in &args[1..] {
+        set.is_some_and(|set| set.contains(member)).write_to(out);
+    }
     Ok(())
 }
 
@@ -180,11 +180,11 @@ pub(crate) fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]
 }
 
 pub(crate) fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
-    Ok(distinct(common(store, keys)?.collect()))
+    Ok(distinct(common_members(store, keys)?.collect()))
 }
 
 /// Returns the members that all sets have. Each is searched when the iterator reaches it.
-fn common<'a>(
+fn common_members<'a>(
     store: &'a Store,
     keys: &[&[u8]],
 ) -> Result<impl Iterator<Item = &'a [u8]> + use<'a>> {
@@ -224,7 +224,7 @@ pub(crate) fn reply_with_set(members: &[impl ToReply], out: &mut dyn Output) -> 
     Ok(())
 }
 
-/// Replaces the content of the first key with a combination of the others.
+/// Replaces the content of the first key with a combination of the others, and raises `event`.
 pub(crate) fn store_result(
     store: &mut Store,
     args: Args<'_>,
@@ -257,7 +257,10 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         [arg, limit] if is(arg, "limit") => at_least(0, limit, "ERR LIMIT can't be negative")?,
         _ => return Err(ErrorReply::SYNTAX),
     };
-    reply(out, common(store, keys)?.take(unlimited(limit)).count())
+    reply(
+        out,
+        common_members(store, keys)?.take(unlimited(limit)).count(),
+    )
 }
 
 /// Adds members, and returns true if one is new. Adding a known one protects it from concurrent removals,
@@ -285,7 +288,7 @@ fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
         key: Bytes::new(key),
         members: as_bytes(members),
     });
-    races::note_removed(store, key, members);
+    races::record_removed(store, key, members);
 }
 
 impl Portable for Members {

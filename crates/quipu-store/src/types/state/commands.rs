@@ -4,7 +4,7 @@ use quipu_crdt::ReplicaId;
 use quipu_crdt::dynamic::AnyState;
 
 use super::recent::RecentDeltas;
-use super::writes::{join_state, refusal};
+use super::writes::{decode_error, join_state};
 use super::{Generations, encode_for_readers};
 use crate::protocol::{Args, ErrorReply, Null, OptionParser, Output, Result, reply, unsigned};
 use crate::store::Store;
@@ -17,7 +17,7 @@ const NO_GENERATION: ErrorReply = ErrorReply::new(
     "BADSTATE the generation is damaged: send what QUIPU.STATE GENERATION returned",
 );
 
-/// `QUIPU.STATE JOIN key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]`: replies whether there were news.
+/// `QUIPU.STATE JOIN key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]`: replies whether the state has changed.
 pub(crate) fn join(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut options = OptionParser(&args[2..]);
     let mut limit = usize::MAX;
@@ -59,16 +59,13 @@ pub(crate) fn since(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let Some(state) = state_at(store, args[0])? else {
         return reply(out, Null);
     };
-    // A delta alone cannot always tell which of its text is deleted.
+    // A delta alone does not always show which of its text is deleted.
     let mut state = state.clone();
     state.drop_deleted_text();
-    reply(
-        out,
-        state
-            .since(args[1])
-            .map_err(|error| refusal("version", &error))?
-            .encode(),
-    )
+    let delta = state
+        .since(args[1])
+        .map_err(|error| decode_error("version", &error))?;
+    reply(out, delta.encode())
 }
 
 /// `QUIPU.STATE GENERATION key [known]`: replies with the generation, unless the known one was removed.
@@ -89,26 +86,29 @@ pub(crate) fn changes(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let Some(generations) = store.part::<Generations>(args[0])? else {
         return reply(out, Null);
     };
+
     let recent = generations.recent.get_or_init(|| RecentDeltas::new(start));
     let cursor = str::from_utf8(args[1])
         .ok()
         .and_then(|digits| u64::from_str_radix(digits, 16).ok());
     let delta = cursor
         .and_then(|cursor| recent.after(cursor))
-        .and_then(|deltas| joined(&deltas));
+        .and_then(|deltas| join_deltas(&deltas));
+
     out.array(2);
     out.bulk(format!("{:x}", recent.cursor()).as_bytes());
     reply(out, delta)
 }
 
 /// Returns the join of encoded deltas.
-fn joined(deltas: &[&[u8]]) -> Option<Vec<u8>> {
+fn join_deltas(deltas: &[&[u8]]) -> Option<Vec<u8>> {
     let [first, others @ ..] = deltas else {
         return Some(Vec::new());
     };
     if others.is_empty() {
         return Some(first.to_vec());
     }
+
     let mut all = AnyState::decode(first).ok()?;
     for delta in others {
         all.merge(&AnyState::decode(delta).ok()?);
@@ -137,7 +137,7 @@ fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
 }
 
 /// Fails if this site knows the creation of each named generation, and has none of them any more. A site
-/// that lags or has lost its data cannot tell, and accepts the client's copy.
+/// that lags or has lost its data cannot know, and accepts the client's copy.
 fn check_generation(store: &Store, key: &[u8], known: &[u8]) -> Result {
     let known = parse_name(known)
         .filter(|known| !known.is_empty())

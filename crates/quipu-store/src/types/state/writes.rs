@@ -14,8 +14,8 @@ use crate::types::{AnyChange, Change};
 /// Maximum number of states that are settled at a time.
 const MAX_SETTLED: usize = 8;
 
-/// Joins encoded bytes into the state under a key, which may then take `limit` bytes. Only the news are
-/// written. Returns false if there are none. An empty state creates a missing key only with `creates`.
+/// Joins encoded bytes into the state under a key, which may then take `limit` bytes. Only what the state
+/// lacks is written. Returns false if that is nothing. An empty state creates a missing key only with `creates`.
 pub(super) fn join_state(
     store: &mut Store,
     key: &[u8],
@@ -25,7 +25,8 @@ pub(super) fn join_state(
 ) -> Result<bool> {
     require_format(store)?;
     let current = store.part(key)?.and_then(Generations::visible);
-    let delta = AnyState::decode(bytes).map_err(|error| refusal("delta", &error))?;
+    let delta = AnyState::decode(bytes).map_err(|error| decode_error("delta", &error))?;
+
     let Some(current) = current else {
         if delta.is_bottom() && !creates {
             return Ok(false);
@@ -38,16 +39,17 @@ pub(super) fn join_state(
         write(store, key, StateChange::Create(Bytes::new(&state)));
         return Ok(true);
     };
-    let Some(mut news) = current
+
+    let Some(mut changes) = current
         .state()
         .news(&delta)
-        .map_err(|error| refusal("delta", &error))?
+        .map_err(|error| decode_error("delta", &error))?
     else {
         return Ok(false);
     };
-    news.drop_deleted_text();
-    let encoded = news.encode();
-    if let Some(size) = current.excess(&news, encoded.len(), limit, store.now()) {
+    changes.drop_deleted_text();
+    let encoded = changes.encode();
+    if let Some(size) = current.excess(&changes, encoded.len(), limit, store.now()) {
         return Err(too_large(size, limit));
     }
     write(store, key, StateChange::Join(Bytes::new(&encoded)));
@@ -73,20 +75,14 @@ pub fn settle_disputes(store: &mut Store) {
             ))
         });
         if let Some((round, state, key)) = due {
-            write(
-                store,
-                &key,
-                StateChange::Settle {
-                    round,
-                    state: Bytes::new(&state),
-                },
-            );
+            let state = Bytes::new(&state);
+            write(store, &key, StateChange::Settle { round, state });
         }
     }
 }
 
 /// Returns the reply for a delta or a version that the library has refused. `what` names the argument.
-pub(super) fn refusal(what: &str, error: &AnyError) -> ErrorReply {
+pub(super) fn decode_error(what: &str, error: &AnyError) -> ErrorReply {
     // The names of parts are users' text, and an error reply is one line.
     let cause = error.to_string().replace(char::is_control, " ");
     match error {

@@ -1,6 +1,6 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
-use super::writes::{add_stock, give_stock, linked_directory, note_sale, stock_at, take_stock};
+use super::writes::{add_stock, give_stock, linked_directory, record_sale, stock_at, take_stock};
 use crate::protocol::{
     Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map,
 };
@@ -22,6 +22,7 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     if store.draft.is_on() {
         return Err(ErrorReply::new(NOT_ELECTED));
     }
+
     let stock = stock_at(store, key)?;
     match args {
         [action, _] if is(action, "show") => {
@@ -43,6 +44,7 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
                     "MISCONF the disk is full, and the data directory has no ID yet: free space and restart",
                 ));
             }
+
             let left = stock
                 .left()
                 .checked_add(count)
@@ -90,17 +92,18 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
     let sold = [key, b":sold"].concat();
     let id = match options {
         [] => None,
-        [arg, id] if is(arg, "id") => match once::look(store, &sold, count, id)? {
+        [arg, id] if is(arg, "id") => match once::check_id(store, &sold, count, id)? {
             (_, None) => return Ok(Some(0)),
             (_, id) => id,
         },
         _ => return Err(ErrorReply::MISUSE),
     };
+
     if take_stock(store, key, count).is_none() {
         return Ok(None);
     }
     if let Some(id) = id {
-        note_sale(store, key, id, count);
+        record_sale(store, key, id, count);
         store.refresh(&sold);
         count_once(store, &sold, id, count);
     }

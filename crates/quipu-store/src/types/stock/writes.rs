@@ -28,6 +28,7 @@ pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
         others,
         lost: removed.max(0),
     };
+
     for StockShare {
         site,
         directory,
@@ -76,6 +77,7 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
         }
         None => begin_generation(store, name),
     };
+
     let field = name_of(
         store.id().node.as_str(),
         store.directories.own(),
@@ -86,12 +88,8 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
         .iter()
         .find(|share| share.name() == field)
         .map_or(0, |share| share.count.min(0));
-    increment_field(
-        store,
-        name,
-        field.as_bytes(),
-        Number::from(count.saturating_sub(missing)),
-    );
+    let by = Number::from(count.saturating_sub(missing));
+    increment_field(store, name, field.as_bytes(), by);
 }
 
 /// Takes units from this site's shares, and returns how many are of each generation. Takes all or none.
@@ -101,6 +99,7 @@ pub(crate) fn take_stock(
     mut count: i64,
 ) -> Option<Vec<(String, i64)>> {
     let own = shares_for(store, name, count)?;
+
     store.refresh(name);
     let mut all = Vec::new();
     for share in own {
@@ -115,8 +114,8 @@ pub(crate) fn take_stock(
     Some(all)
 }
 
-/// Notes the id of the sale that has just taken `count` units, so that they return if another site has made it too.
-pub(crate) fn note_sale(store: &mut Store, name: &[u8], id: Digest, count: i64) {
+/// Records the id of the sale that has just taken `count` units, so that they return if another site has made it too.
+pub(crate) fn record_sale(store: &mut Store, name: &[u8], id: Digest, count: i64) {
     if store.format() < REFUNDS {
         return;
     }
@@ -150,15 +149,12 @@ pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> boo
     let Some(taken) = take_stock(store, name, count) else {
         return false;
     };
+
     for (generation, count) in taken {
-        increment_field(
-            store,
-            name,
-            name_of(site, directory, &generation).as_bytes(),
-            Number::from(count),
-        );
+        let field = name_of(site, directory, &generation);
+        increment_field(store, name, field.as_bytes(), Number::from(count));
         if generation.is_empty() {
-            races::note_old_gift(store);
+            races::record_legacy_gift(store);
         }
     }
     true
@@ -166,13 +162,15 @@ pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> boo
 
 /// Returns the directory of a linked site. An earlier release has none.
 pub(crate) fn linked_directory(store: &Store, site: &str) -> Option<u64> {
-    store
-        .directories
-        .of_site(site)
-        .filter(|_| store.is_present(site))
+    if store.is_present(site) {
+        store.directories.of_site(site)
+    } else {
+        None
+    }
 }
 
-/// Refuses another name for a stock of which others have units. They could sell these under the old name.
+/// Fails if a key is a stock of which other sites have units. It must not be renamed, because they
+/// could sell these under the old name.
 pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
     let Ok(shares) = shares(store, name) else {
         return Ok(());
@@ -183,12 +181,16 @@ pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
     };
     let is_elsewhere =
         |share: &StockShare| share.count > 0 && !store.directories.is_own(share.directory);
-    match shares.valid.iter().find(|share| is_elsewhere(share) && is_share(share)) {
-        Some(StockShare { site, .. }) => Err(format!(
-            "ERR {site} has units of this stock, and could sell them twice: collect them here with QUIPU.STOCK GIVE"
-        ).into()),
-        None => Ok(()),
-    }
+    let mut valid = shares.valid.iter();
+    let Some(share) = valid.find(|share| is_elsewhere(share) && is_share(share)) else {
+        return Ok(());
+    };
+
+    let site = &share.site;
+    let message = format!(
+        "ERR {site} has units of this stock, and could sell them twice: collect them here with QUIPU.STOCK GIVE"
+    );
+    Err(message.into())
 }
 
 /// Gives the copy of a stock its own generation. The old markers could bring back what was removed. The shares
@@ -200,6 +202,7 @@ pub(crate) fn renew_stock(store: &mut Store, original: &[u8], name: &[u8]) {
     else {
         return;
     };
+
     let generation = if store.format() < GENERATIONS {
         String::new()
     } else {
@@ -228,10 +231,10 @@ fn shares_for(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockShare>>
             && store.directories.is_own(share.directory)
             && has_reached(store, &share.generation)
     });
-    (own.iter()
-        .fold(0, |sum: i64, share| sum.saturating_add(share.count))
-        >= count)
-        .then_some(own)
+    let total = own
+        .iter()
+        .fold(0, |sum: i64, share| sum.saturating_add(share.count));
+    (total >= count).then_some(own)
 }
 
 /// Reads the fields of a stock. Without the key there are none.
@@ -252,6 +255,7 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
         }
     }
     generations.sort();
+
     // A generation begins only where there are no older shares, so these remain of a stock that was removed.
     let has_older = generations.is_empty() && !is_remnant(store, name, &valid);
     let is_removed = |share: &mut StockShare| {
@@ -281,6 +285,7 @@ fn is_remnant(store: &Store, name: &[u8], shares: &[StockShare]) -> bool {
                 .any(|(dot, sum)| is_own(dot) && sum > Number::ZERO)
         })
     };
+
     store.format() >= REFUNDS
         && older().any(|share| share.count < 0)
         && older().fold(0, |sum: i64, share| sum.saturating_add(share.count)) <= 0
@@ -303,6 +308,7 @@ fn has_reached(store: &Store, generation: &str) -> bool {
     beginning_of(generation).is_none_or(|time| time <= store.now() || time - store.now() > MAX_WAIT)
 }
 
+/// Returns the names of the other members and of all linked sites.
 fn other_sites(store: &Store) -> impl Iterator<Item = String> {
     let members = store
         .reserved_pairs()

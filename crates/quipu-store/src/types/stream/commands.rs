@@ -21,7 +21,7 @@ use crate::store::class::STREAM;
 use crate::types::{StreamEntry, distinct};
 
 /// Maximum number of nodes that `~` removes at a time, unless `LIMIT` says otherwise.
-const NODES: usize = 100;
+const MAX_TRIMMED_NODES: usize = 100;
 
 const INVALID_ID: ErrorReply =
     ErrorReply::new("ERR Invalid stream ID specified as stream command argument");
@@ -75,7 +75,7 @@ pub(crate) fn end(text: &[u8], is_last: bool) -> Result<Id> {
 struct Trim {
     limit: Limit,
     /// True for `~`. Only whole [nodes](super::STREAM_NODE) are removed then.
-    is_about: bool,
+    is_approximate: bool,
     /// The value of `LIMIT`: the maximum number of entries that are removed, or 0.
     max: Option<usize>,
 }
@@ -89,7 +89,7 @@ enum Limit {
 /// The options of `XADD` and `XTRIM`, and the arguments after them.
 struct XaddOptions<'a> {
     trim: Option<Trim>,
-    only_known: bool,
+    only_existing: bool,
     is_late: bool,
     rest: Args<'a>,
 }
@@ -98,9 +98,9 @@ impl<'a> XaddOptions<'a> {
     /// Parses the options of `XADD`, or those of `XTRIM` if `adds` is false.
     fn parse(args: Args<'a>, adds: bool) -> Result<Self> {
         let mut limit = None;
-        let mut is_about = false;
+        let mut is_approximate = false;
         let mut max = None;
-        let mut only_known = false;
+        let mut only_existing = false;
         let mut is_late = false;
         let mut options = OptionParser(args);
         while let Some(option) = options.0.first() {
@@ -112,7 +112,7 @@ impl<'a> XaddOptions<'a> {
                 if matches!(threshold, b"~" | b"=")
                     && let Some(next) = options.0.split_off_first()
                 {
-                    is_about = threshold == b"~";
+                    is_approximate = threshold == b"~";
                     threshold = next;
                 }
                 limit = Some(if is(option, "minid") {
@@ -128,53 +128,60 @@ impl<'a> XaddOptions<'a> {
             } else if !adds {
                 return Err(ErrorReply::SYNTAX);
             } else if options.flag("nomkstream") {
-                only_known = true;
+                only_existing = true;
             } else if options.flag("late") {
                 is_late = true;
             } else {
                 break;
             }
         }
-        Err(ErrorReply::new(match (limit, max) {
-            (None, Some(1..)) => {
-                "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
-            }
-            (None, _) if !adds => "ERR syntax error, XTRIM must be called with a trimming strategy",
-            (_, Some(_)) if !is_about => {
-                "ERR syntax error, LIMIT cannot be used without the special ~ option"
-            }
-            (limit, max) => {
-                let trim = limit.map(|limit| Trim {
-                    limit,
-                    is_about,
-                    max,
-                });
-                return Ok(Self {
-                    trim,
-                    only_known,
-                    is_late,
-                    rest: options.0,
-                });
-            }
-        }))
+
+        if limit.is_none() && matches!(max, Some(1..)) {
+            return Err(ErrorReply::new(
+                "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
+            ));
+        }
+        if limit.is_none() && !adds {
+            return Err(ErrorReply::new(
+                "ERR syntax error, XTRIM must be called with a trimming strategy",
+            ));
+        }
+        if max.is_some() && !is_approximate {
+            return Err(ErrorReply::new(
+                "ERR syntax error, LIMIT cannot be used without the special ~ option",
+            ));
+        }
+
+        let trim = limit.map(|limit| Trim {
+            limit,
+            is_approximate,
+            max,
+        });
+        Ok(Self {
+            trim,
+            only_existing,
+            is_late,
+            rest: options.0,
+        })
     }
 }
 
 /// Removes the oldest entries beyond the limit, raises `xtrim` if there are any, and returns their number.
-fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
+fn apply_trim(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     let Some(stream) = store.part::<Stream>(key)? else {
         return Ok(0);
     };
+
     let node = store.stream_node();
-    let max = match trim.max.unwrap_or(node.saturating_mul(NODES)) {
-        max @ 1.. if trim.is_about => max,
+    let max = match trim.max.unwrap_or(node.saturating_mul(MAX_TRIMMED_NODES)) {
+        max @ 1.. if trim.is_approximate => max,
         _ => usize::MAX,
     };
     let mut surplus = match trim.limit {
         Limit::Length(length) => stream.len().saturating_sub(length).min(max),
         Limit::First(id) => stream.count_before(id, max),
     };
-    if trim.is_about && surplus < stream.len() {
+    if trim.is_approximate && surplus < stream.len() {
         // A part of the first node can be gone.
         let before = usize::try_from(stream.added)
             .unwrap_or(0)
@@ -182,6 +189,7 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
             % node;
         surplus = ((before + surplus) / node * node).saturating_sub(before);
     }
+
     if let Some(last) = surplus.checked_sub(1).and_then(|index| stream.id_at(index)) {
         cut_entries(store, key, vec![(Id::MIN, Some(last))]);
         store.raise(STREAM, "xtrim", key);
@@ -197,7 +205,7 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let key = args[0];
     let XaddOptions {
         trim,
-        only_known,
+        only_existing,
         is_late,
         rest,
     } = XaddOptions::parse(&args[1..], true)?;
@@ -211,8 +219,9 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     if matches!(wanted, NewId::Id(Id::MIN)) {
         return Err("ERR The ID specified in XADD must be greater than 0-0".into());
     }
+
     let stream = store.part::<Stream>(key)?;
-    if stream.is_none() && only_known {
+    if stream.is_none() && only_existing {
         return reply(out, Null);
     }
     let last = stream.map_or(Id::MIN, Stream::last_id);
@@ -221,6 +230,7 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             "ERR The stream has exhausted the last possible ID, unable to add more items".into(),
         );
     }
+
     let mark = mark_of_ids(store);
     let id = match wanted {
         NewId::Any => {
@@ -245,7 +255,7 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     }
     store.raise(STREAM, "xadd", key);
     if let Some(trim) = trim {
-        shorten(store, key, &trim)?;
+        apply_trim(store, key, &trim)?;
     }
     reply(out, id)
 }
@@ -273,7 +283,7 @@ pub(crate) fn xtrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let options = XaddOptions::parse(&args[1..], false)?;
     let removed = options
         .trim
-        .map_or(Ok(0), |trim| shorten(store, args[0], &trim))?;
+        .map_or(Ok(0), |trim| apply_trim(store, args[0], &trim))?;
     reply(out, removed)
 }
 
@@ -305,16 +315,15 @@ pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             added = Some(unsigned(number, "ERR entries_added must be positive")?);
             continue;
         }
-        removed = Some(id(
-            options.value("maxdeletedid").ok_or(ErrorReply::SYNTAX)?,
-            0,
-        )?);
+        let text = options.value("maxdeletedid").ok_or(ErrorReply::SYNTAX)?;
+        removed = Some(id(text, 0)?);
         if removed > Some(last) {
             return Err(ErrorReply::new(
                 "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
             ));
         }
     }
+
     let stream = store
         .part::<Stream>(args[0])?
         .ok_or(ErrorReply::NO_SUCH_KEY)?;
@@ -337,6 +346,7 @@ pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             "ERR The entries_added specified in XSETID is smaller than the target stream length",
         ));
     }
+
     set_last_id(
         store,
         args[0],
@@ -356,12 +366,14 @@ pub(crate) fn xrange(
     out: &mut dyn Output,
 ) -> Result {
     let (first, last) = if is_back { (2, 1) } else { (1, 2) };
-    let (first, last) = (end(args[first], false)?, end(args[last], true)?);
+    let first = end(args[first], false)?;
+    let last = end(args[last], true)?;
     let mut max = usize::MAX;
     let mut options = OptionParser(&args[3..]);
     while options.has_more() {
         max = saturating(options.value("count").ok_or(ErrorReply::SYNTAX)?)?;
     }
+
     match store.part::<Stream>(args[0])? {
         None => reply(out, Vec::<Id>::new()),
         Some(_) if max == 0 => reply(out, NullArray),
@@ -375,7 +387,8 @@ pub(crate) fn xrange(
 
 impl ToReply for Id {
     fn write_to(&self, out: &mut dyn Output) {
-        let (mut ms, mut count) = (itoa::Buffer::new(), itoa::Buffer::new());
+        let mut ms = itoa::Buffer::new();
+        let mut count = itoa::Buffer::new();
         let mut text = SmallVec::<[u8; 64]>::from_slice(ms.format(self.ms).as_bytes());
         text.push(b'-');
         text.extend_from_slice(count.format(self.count).as_bytes());

@@ -12,7 +12,7 @@ use crate::protocol::Result;
 use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
 
-/// Adds an entry: names and values by turns.
+/// Adds an entry. `texts` are alternating field names and values.
 pub(crate) fn add_entry(store: &mut Store, key: &[u8], id: Id, texts: &[&[u8]]) {
     let texts = texts.iter().map(|text| Bytes::new(text)).collect();
     change_stream(store, key, StreamChange::Add { id, texts });
@@ -34,6 +34,7 @@ pub(crate) fn set_last_id(
     change_stream(store, key, StreamChange::SetLast { id, added, removed });
 }
 
+/// Changes the consumer group with a name and a [birth](super::groups::Group::birth).
 pub(crate) fn change_group(
     store: &mut Store,
     key: &[u8],
@@ -41,18 +42,19 @@ pub(crate) fn change_group(
     birth: u64,
     change: GroupChange<'_>,
 ) {
+    let name = Bytes::new(name);
     change_stream(
         store,
         key,
         StreamChange::Group {
-            name: Bytes::new(name),
+            name,
             birth,
             change,
         },
     );
 }
 
-/// Returns a birth for a group that no other site chooses.
+/// Returns a creation id for a group, which no other site chooses.
 pub(crate) fn new_birth(store: &Store) -> u64 {
     store.now() << 16 | site_mark(store.id().node)
 }
@@ -86,6 +88,7 @@ fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
         Some(stream.added),
         Some(stream.removed),
     );
+
     for group in &stream.groups {
         let number = numbers[group.delivered.min(stream.entries.len())];
         let progress = GroupProgress {
@@ -100,6 +103,7 @@ fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
             progress,
         };
         change_group(store, key, group.name, group.birth, begin);
+
         let consumers = group
             .consumers
             .iter()
@@ -110,14 +114,8 @@ fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
             .chunk_by(|one, next| (one.0, one.1) == (next.0, next.1));
         let pending = pending.map(|together| {
             let (consumer, time, ..) = together[0];
-            (
-                consumer,
-                time,
-                together
-                    .iter()
-                    .map(|(_, _, id, count)| (*id, *count))
-                    .collect(),
-            )
+            let entries = together.iter().map(|(_, _, id, count)| (*id, *count));
+            (consumer, time, entries.collect())
         });
         for (consumer, time, entries) in pending.chain(consumers) {
             let take = GroupChange::Take {
@@ -148,11 +146,8 @@ impl Portable for Stream {
         let Value::Stream(stream) = value else {
             return None;
         };
-        write_stream(
-            store,
-            key,
-            &PortableStream::of_dump(stream, new_birth(store)),
-        );
+        let stream = PortableStream::of_dump(stream, new_birth(store));
+        write_stream(store, key, &stream);
         Some(())
     }
 }

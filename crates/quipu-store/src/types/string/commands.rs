@@ -92,8 +92,8 @@ pub(crate) fn strlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 #[expect(clippy::struct_excessive_bools, reason = "one for each option")]
 struct SetOptions<'a> {
     if_missing: bool,
-    if_there: bool,
-    answers_old: bool,
+    if_exists: bool,
+    returns_old: bool,
     keeps_expiry: bool,
     persists: bool,
     /// The condition on the old value, and its argument.
@@ -106,22 +106,22 @@ impl<'a> SetOptions<'a> {
     /// Parses the options of `SET`, or those of `GETEX` if `is_set` is false.
     fn parse(options: Args<'a>, is_set: bool) -> Result<Self> {
         let mut parsed = Self::default();
+        let units = [
+            ("ex", SECONDS),
+            ("px", MILLIS),
+            ("exat", SECONDS_AT),
+            ("pxat", MILLIS_AT),
+        ];
         let mut rest = options.iter();
         while let Some(option) = rest.next() {
-            let units = [
-                ("ex", SECONDS),
-                ("px", MILLIS),
-                ("exat", SECONDS_AT),
-                ("pxat", MILLIS_AT),
-            ];
             let has_ttl = parsed.time.is_some() || parsed.keeps_expiry || parsed.persists;
             match () {
                 () if !has_ttl && let Some(unit) = choice(option, &units) => {
                     parsed.time = Some((rest.next().ok_or(ErrorReply::SYNTAX)?, unit));
                 }
-                () if is_set && is(option, "nx") && !parsed.if_there => parsed.if_missing = true,
-                () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_there = true,
-                () if is_set && is(option, "get") => parsed.answers_old = true,
+                () if is_set && is(option, "nx") && !parsed.if_exists => parsed.if_missing = true,
+                () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_exists = true,
+                () if is_set && is(option, "get") => parsed.returns_old = true,
                 () if is_set && is(option, "keepttl") && parsed.time.is_none() => {
                     parsed.keeps_expiry = true;
                 }
@@ -129,15 +129,17 @@ impl<'a> SetOptions<'a> {
                     parsed.persists = true;
                 }
                 () if is_set && let Some(new) = Comparison::parse(option) => {
-                    let is_only = parsed.comparison.is_none_or(|(old, _)| old == new);
-                    let expected = rest.next().filter(|_| is_only).ok_or(ErrorReply::SYNTAX)?;
-                    parsed.comparison = Some((new, expected));
+                    if parsed.comparison.is_some_and(|(old, _)| old != new) {
+                        return Err(ErrorReply::SYNTAX);
+                    }
+                    parsed.comparison = Some((new, rest.next().ok_or(ErrorReply::SYNTAX)?));
                 }
                 () => return Err(ErrorReply::SYNTAX),
             }
         }
+
         let has_two_conditions =
-            parsed.comparison.is_some() && (parsed.if_missing || parsed.if_there);
+            parsed.comparison.is_some() && (parsed.if_missing || parsed.if_exists);
         if has_two_conditions {
             Err(ErrorReply::SYNTAX)
         } else {
@@ -147,7 +149,7 @@ impl<'a> SetOptions<'a> {
 
     fn expiry(&self, now: u64, command: &str) -> Result<Option<u64>> {
         self.time
-            .map(|(time, unit)| positive(time, unit, now, command))
+            .map(|(time, unit)| positive_expiry(time, unit, now, command))
             .transpose()
     }
 }
@@ -165,7 +167,7 @@ pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> boo
 }
 
 /// Parses a time, which must be positive, and returns the expiry.
-fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
+fn positive_expiry(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
     match integer(time)? {
         ..=0 => Err(ErrorReply::expire_time(command)),
         time => unit.expiry(time, now, command),
@@ -180,24 +182,28 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         set_string(store, key, value);
         return reply(out, OK);
     }
+
     let options = SetOptions::parse(options, true)?;
     let expiry = options.expiry(store.now(), "set")?;
-    let old = if options.answers_old {
+    let old = if options.returns_old {
         string_or_hll(store, key)?.map(Cow::into_owned)
     } else {
         None
     };
+
     let allowed = match options.comparison {
         Some((comparison, expected)) => {
             comparison.holds(string_or_hll(store, key)?.as_deref(), expected)?
         }
-        None => !(options.if_missing && store.has(key) || options.if_there && !store.has(key)),
+        None if options.if_missing => !store.has(key),
+        None if options.if_exists => store.has(key),
+        None => true,
     };
     if allowed {
         write_with_options(store, key, value, &options, expiry);
     }
 
-    if options.answers_old {
+    if options.returns_old {
         reply(out, old)
     } else {
         reply(out, allowed.then_some(OK))
@@ -224,7 +230,7 @@ fn write_with_options(
     let keeps_expiry = options.keeps_expiry || expiry.is_some() && store.passed(key) > 0;
     if options.if_missing || options.comparison.is_some() {
         claim(store, key, value, keeps_expiry);
-    } else if options.if_there {
+    } else if options.if_exists {
         let write = if store.is_claim(key) {
             claim
         } else {
@@ -238,9 +244,9 @@ fn write_with_options(
     }
 
     if options.if_missing {
-        races::note_created(store, key);
-    } else if options.answers_old {
-        races::note_swapped(store, key);
+        races::record_created(store, key);
+    } else if options.returns_old {
+        races::record_swapped(store, key);
     }
     if let Some(expiry) = expiry {
         store.expire_written(key, expiry);
@@ -268,7 +274,7 @@ pub(crate) fn setex(
     command: &str,
     out: &mut dyn Output,
 ) -> Result {
-    let expiry = positive(args[1], unit, store.now(), command)?;
+    let expiry = positive_expiry(args[1], unit, store.now(), command)?;
     set_string(store, args[0], args[2]);
     store.expire_written(args[0], expiry);
     store.raise(GENERIC, "expire", args[0]);
@@ -278,7 +284,7 @@ pub(crate) fn setex(
 pub(crate) fn getset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     set_string(store, args[0], args[1]);
-    races::note_swapped(store, args[0]);
+    races::record_swapped(store, args[0]);
     reply(out, old)
 }
 
@@ -286,7 +292,7 @@ pub(crate) fn getdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if old.is_some() {
         store.delete(args[0]);
-        races::note_deleted(store, args[0]);
+        races::record_deleted(store, args[0]);
     }
     reply(out, old)
 }
@@ -319,16 +325,17 @@ pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let (pairs, []) = args.as_chunks::<2>() else {
         return Err(ErrorReply::wrong_number("msetnx"));
     };
-    let free = pairs.iter().all(|[key, _]| store.get(key).is_none());
-    if free {
+
+    let are_all_new = pairs.iter().all(|[key, _]| store.get(key).is_none());
+    if are_all_new {
         for [key, value] in pairs {
             store.open_for_write(key);
             claim(store, key, value, false);
-            races::note_created(store, key);
+            races::record_created(store, key);
             store.raise(STRING, "set", key);
         }
     }
-    reply(out, free)
+    reply(out, are_all_new)
 }
 
 pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -361,14 +368,8 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 
     match u32::try_from(offset) {
         Ok(from) if merges_edits(store) => {
-            edit(
-                store,
-                args[0],
-                Edit::Overwrite {
-                    from,
-                    bytes: Bytes::new(args[2]),
-                },
-            );
+            let bytes = Bytes::new(args[2]);
+            edit(store, args[0], Edit::Overwrite { from, bytes });
         }
         _ => write_part(store, args[0], offset, args[2]),
     }
@@ -377,17 +378,17 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 }
 
 pub(crate) fn getrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (start, end) = (integer(args[1])?, integer(args[2])?);
+    let start = integer(args[1])?;
+    let end = integer(args[2])?;
     let text = text_or_hll(store, args[0])?;
+
     let is_reversed = start < 0 && end < 0 && start > end;
-    reply(
-        out,
-        text.get(if is_reversed {
-            0..0
-        } else {
-            string_range(text.len(), start, end)
-        }),
-    )
+    let range = if is_reversed {
+        0..0
+    } else {
+        string_range(text.len(), start, end)
+    };
+    reply(out, text.get(range))
 }
 
 /// Returns the indexes from `start` to `end`, inclusive. Negative ones count from the end, down to 0.

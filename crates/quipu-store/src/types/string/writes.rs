@@ -17,8 +17,8 @@ use crate::types::change::Base;
 use crate::types::expiries::RANKED;
 use crate::types::{Change, Kind, Target};
 
-/// Bytes that a patch must save. Shorter values are written whole, so that nobody can lack them.
-const SAVED: usize = 1 << 10;
+/// Bytes that a patch must save. Shorter values are written whole, so that no site can lack them.
+const MIN_SAVED_BYTES: usize = 1 << 10;
 
 /// Replaces the content and the expiry of a key with a string, and raises `set`.
 pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
@@ -27,10 +27,12 @@ pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
     store.raise(STRING, "set", key);
 }
 
+/// Replaces the content of a key with a string. Raises no event.
 pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     // One lookup shows for most keys that they have neither hidden values nor increments.
     let is_plain = store.keys.is_missing_or_plain(key);
     let hides = !is_plain && store.passed(key) > 0;
+
     let rank = store.rank(key);
     // The expiry of a decided value needs the epoch, or that of a later plain value would overrule it.
     let flag = if rank > 0 && store.format() >= RANKED_EXPIRIES {
@@ -43,6 +45,7 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     } else {
         store.increments_under(key)
     };
+
     store.change(&Change::Write {
         at: Target::key(key),
         time: store.now() + rank + flag,
@@ -70,6 +73,7 @@ pub(crate) fn set_bit(
         Content::Object(object) => object.scalar.has_sums() || object.scalar.is_edited(),
         _ => true,
     });
+
     let changes = old != is_one || byte >= length;
     if is_covered {
         if changes && merges_edits(store) {
@@ -87,6 +91,7 @@ pub(crate) fn set_bit(
         false if byte + 1 >= length => Digit::LastZero,
         false => Digit::Zero,
     };
+
     // Writing a 1 again protects it from a concurrent 0.
     if is_one || changes {
         drop_expired_string(store, key);
@@ -114,7 +119,8 @@ fn drop_expired_string(store: &mut Store, key: &[u8]) {
     }
 }
 
-/// Returns true if changes of a part of a string are edits. A site without others saves their memory.
+/// Returns true if changes to a part of a string are written as edits. A site without others saves
+/// their memory by writing values.
 pub fn merges_edits(store: &Store) -> bool {
     store.format() >= EDITS && !store.history.is_alone()
 }
@@ -132,11 +138,13 @@ pub(crate) fn redo_edits(store: &mut Store, key: &[u8]) {
 pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
     drop_expired_string(store, key);
     store.open_for_write(key);
-    if store.get(key).is_some_and(|content| {
+
+    let has_sums = |content: Content<'_>| {
         content
             .object()
             .is_none_or(|object| object.scalar.has_sums())
-    }) {
+    };
+    if store.get(key).is_some_and(has_sums) {
         // Increments lie on top of edits, so the number becomes a written value first.
         let number = store
             .string(key)
@@ -176,15 +184,17 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
             write_string(store, key, &before, true);
         }
     }
+
     let before = store.string(key).ok().flatten().unwrap_or_default();
     let end = before.len();
     let length = end.max(from + bytes.len());
-    if !may_patch || length - bytes.len() < SAVED || base_of(store, key).is_none() {
+    if !may_patch || length - bytes.len() < MIN_SAVED_BYTES || base_of(store, key).is_none() {
         let mut whole = before.into_owned();
         whole.resize(length, 0);
         whole[from..from + bytes.len()].copy_from_slice(bytes);
         return write_string(store, key, &whole, true);
     }
+
     for gap in (end..from.saturating_sub(GAP)).step_by(GAP) {
         patch(store, key, gap + GAP - 1, b"\0");
     }
@@ -195,6 +205,7 @@ fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
     let Some(base) = base_of(store, key) else {
         return;
     };
+
     let increments = store.increments_under(key);
     let key = Bytes::new(key);
     let from = from as u64;
@@ -209,7 +220,8 @@ fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
     });
 }
 
-/// Returns the value that readers of a string see. Returns `None` for a counter.
+/// Returns the id of the value that readers of a string see, on which a patch builds. Returns
+/// `None` for a counter.
 fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
     let Some(content) = store.get(key) else {
         return Some(Base::Empty);

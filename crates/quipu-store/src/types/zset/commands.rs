@@ -27,7 +27,7 @@ use crate::types::{Few, distinct_names};
 const NOT_A_NUMBER: ErrorReply = ErrorReply::new("ERR resulting score is not a number (NaN)");
 
 /// Replaces the content of a key with a sorted set, raises `event`, and replies with the length.
-pub(crate) fn keep_scores(
+pub(crate) fn store_scores(
     store: &mut Store,
     key: &[u8],
     members: &[(Vec<u8>, f64)],
@@ -54,7 +54,7 @@ pub(crate) fn keep_scores(
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 struct ZaddOptions {
     only_new: bool,
-    only_known: bool,
+    only_existing: bool,
     greater: bool,
     less: bool,
     counts_changes: bool,
@@ -68,7 +68,7 @@ impl ZaddOptions {
         for (at, arg) in args.iter().enumerate() {
             let option = match () {
                 () if is(arg, "nx") => &mut options.only_new,
-                () if is(arg, "xx") => &mut options.only_known,
+                () if is(arg, "xx") => &mut options.only_existing,
                 () if is(arg, "gt") => &mut options.greater,
                 () if is(arg, "lt") => &mut options.less,
                 () if is(arg, "ch") => &mut options.counts_changes,
@@ -81,7 +81,7 @@ impl ZaddOptions {
     }
 
     fn check(&self, pairs: usize) -> Result {
-        if self.only_new && self.only_known {
+        if self.only_new && self.only_existing {
             return Err("ERR XX and NX options at the same time are not compatible".into());
         }
         if u8::from(self.only_new) + u8::from(self.greater) + u8::from(self.less) > 1 {
@@ -96,11 +96,16 @@ impl ZaddOptions {
     /// Returns the new score of a member, or `None` if it keeps what it has.
     fn apply(&self, known: Option<f64>, score: f64) -> Result<Option<f64>> {
         let Some(known) = known else {
-            return Ok(Some(score).filter(|_| !self.only_known));
+            return Ok(if self.only_existing {
+                None
+            } else {
+                Some(score)
+            });
         };
         if self.only_new {
             return Ok(None);
         }
+
         let new = if self.increments {
             known + score
         } else {
@@ -109,8 +114,8 @@ impl ZaddOptions {
         if new.is_nan() {
             return Err(NOT_A_NUMBER);
         }
-        let is_refused = self.greater && new <= known || self.less && new >= known;
-        Ok((!is_refused).then_some(new))
+        let is_rejected = self.greater && new <= known || self.less && new >= known;
+        Ok((!is_rejected).then_some(new))
     }
 
     const fn rule(&self) -> Rule {
@@ -130,22 +135,22 @@ pub(crate) fn zadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return Err(ErrorReply::SYNTAX);
     }
     options.check(pairs.len())?;
+
     let mut scores = Few::with_capacity(pairs.len());
     for [score, member] in pairs {
         scores.push((*member, float(score).ok_or(ErrorReply::NOT_FLOAT)?));
     }
+
     if options.increments {
         return increment(store, args[0], scores[0], &options, out);
     }
     let (added, changed) = add(store, args[0], &scores, &options)?;
-    reply(
-        out,
-        if options.counts_changes {
-            added + changed
-        } else {
-            added
-        },
-    )
+    let count = if options.counts_changes {
+        added + changed
+    } else {
+        added
+    };
+    reply(out, count)
 }
 
 /// Writes scores, and returns how many members are new and how many have another score.
@@ -156,7 +161,8 @@ fn add(
     options: &ZaddOptions,
 ) -> Result<(usize, usize)> {
     let set = store.part::<SortedSet>(key)?;
-    let (mut added, mut changed) = (Few::<&[u8]>::new(), 0);
+    let mut added = Few::<&[u8]>::new();
+    let mut changed = 0;
     // The members that this command names several times.
     let mut latest = BTreeMap::new();
     let mut written = Few::with_capacity(scores.len());
@@ -179,7 +185,7 @@ fn add(
     if !written.is_empty() {
         store.open_for_write(key);
         write_scores(store, key, options.rule(), &written);
-        races::note_added(store, key, added.iter().copied());
+        races::record_added(store, key, added.iter().copied());
     }
     if added.len() + changed > 0 {
         store.raise(SORTED_SET, "zadd", key);
@@ -223,30 +229,30 @@ fn increment(
 
     // The stored sum is exact, so it can differ from `new` in the last digit.
     let set = store.part::<SortedSet>(key)?;
-    let score = set.and_then(|set| set.score(member)).unwrap_or(new);
-    if known != Some(score) {
+    let result = set.and_then(|set| set.score(member)).unwrap_or(new);
+    if known != Some(result) {
         store.raise(SORTED_SET, "zincr", key);
     }
-    reply(out, score)
+    reply(out, result)
 }
 
 pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
-    let there = args[1..]
+    let present = args[1..]
         .iter()
         .filter(|member| set.is_some_and(|set| set.score(member).is_some()));
-    let there = distinct_names(there.copied());
+    let present = distinct_names(present.copied());
 
-    remove_scores(store, args[0], &there);
-    races::note_removed(store, args[0], &there);
-    if !there.is_empty() {
+    remove_scores(store, args[0], &present);
+    races::record_removed(store, args[0], &present);
+    if !present.is_empty() {
         store.raise_removal(SORTED_SET, "zrem", args[0]);
     }
-    reply(out, there.len())
+    reply(out, present.len())
 }
 
 pub(crate) fn zcard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    races::note_counted(store, args[0]);
+    races::record_counted(store, args[0]);
     reply(
         out,
         store.part::<SortedSet>(args[0])?.map_or(0, SortedSet::len),
@@ -254,20 +260,16 @@ pub(crate) fn zcard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 pub(crate) fn zscore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(
-        out,
-        store
-            .part::<SortedSet>(args[0])?
-            .and_then(|set| set.score(args[1])),
-    )
+    let set = store.part::<SortedSet>(args[0])?;
+    reply(out, set.and_then(|set| set.score(args[1])))
 }
 
 pub(crate) fn zmscore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
-    args[1..]
-        .iter()
-        .for_each(|member| set.and_then(|set| set.score(member)).write_to(out));
+    for member in &args[1..] {
+        set.and_then(|set| set.score(member)).write_to(out);
+    }
     Ok(())
 }
 
@@ -284,14 +286,14 @@ pub(crate) fn zrank(
         [_] => return Err(ErrorReply::SYNTAX),
         _ => return Err(ErrorReply::MISUSE),
     };
+
     let set = store.part::<SortedSet>(args[0])?;
     let rank = |set: &SortedSet| {
-        set.rank(args[1]).map(|rank| {
-            if is_reversed {
-                set.len() - 1 - rank
-            } else {
-                rank
-            }
+        let rank = set.rank(args[1])?;
+        Some(if is_reversed {
+            set.len() - 1 - rank
+        } else {
+            rank
         })
     };
     match set.and_then(rank) {
@@ -331,6 +333,7 @@ pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
             (next, found.collect())
         }
     };
+
     let found = found
         .iter()
         .flat_map(|(member, score)| [Cow::from(*member), text_of(*score).into_bytes().into()]);
@@ -369,6 +372,7 @@ pub(crate) fn take(
     let Ok(Some(set)) = store.part::<SortedSet>(key) else {
         return Vec::new();
     };
+
     let count = count.min(set.len());
     let ranks = if is_last {
         set.len() - count..set.len()
@@ -381,7 +385,7 @@ pub(crate) fn take(
     }
 
     remove(store, key, &taken);
-    races::note_removed(store, key, taken.iter().map(|(member, _)| &member[..]));
+    races::record_removed(store, key, taken.iter().map(|(member, _)| &member[..]));
     if !taken.is_empty() {
         let event = if is_last { "zpopmax" } else { "zpopmin" };
         store.raise_removal(SORTED_SET, event, key);
@@ -398,14 +402,8 @@ fn owned<'a>(members: impl IntoIterator<Item = (&'a [u8], f64)>) -> Vec<(Vec<u8>
 }
 
 fn remove(store: &mut Store, key: &[u8], members: &[(Vec<u8>, f64)]) {
-    remove_scores(
-        store,
-        key,
-        &members
-            .iter()
-            .map(|(member, _)| &member[..])
-            .collect::<Vec<_>>(),
-    );
+    let names: Vec<_> = members.iter().map(|(member, _)| &member[..]).collect();
+    remove_scores(store, key, &names);
 }
 
 /// `ZMPOP numkeys key ... MIN|MAX [COUNT count]`.

@@ -28,20 +28,15 @@ pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[
             .iter()
             .all(|(member, score)| set.score(member) == Some(*score))
     });
+
     free_members(store, key, scores.iter().map(|(member, _)| *member));
     // Redis does not show the sign of a zero in small sets.
     let scores = scores
         .iter()
         .map(|(member, score)| (Bytes::new(member), *score + 0.0))
         .collect();
-    store.make(&part(
-        key,
-        ScoreChange::Write {
-            time: store.now(),
-            rule,
-            scores,
-        },
-    ));
+    let time = store.now();
+    store.make(&part(key, ScoreChange::Write { time, rule, scores }));
     if !are_known {
         store.notify(key);
     }
@@ -57,6 +52,7 @@ pub(crate) fn remove_scores(store: &mut Store, key: &[u8], members: &[&[u8]]) {
 
 pub(crate) fn increment_score(store: &mut Store, key: &[u8], member: &[u8], by: Number) {
     fold_score(store, key, member);
+
     let content = store.keys.content(key);
     let total = content.and_then(|content| {
         let increments = content
@@ -68,14 +64,9 @@ pub(crate) fn increment_score(store: &mut Store, key: &[u8], member: &[u8], by: 
         (increments.last.number() > mark).then(|| increments.total.plus(&by))
     });
     let total = total.unwrap_or_else(|| by.clone());
-    store.change(&part(
-        key,
-        ScoreChange::Increment {
-            member: Bytes::new(member),
-            total,
-            by,
-        },
-    ));
+
+    let member = Bytes::new(member);
+    store.change(&part(key, ScoreChange::Increment { member, total, by }));
 }
 
 fn part<'a>(key: &'a [u8], change: ScoreChange<'a>) -> Change<'a> {
@@ -90,6 +81,7 @@ fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
     if !store.sums().can_fold() {
         return;
     }
+
     let content = store.keys.get(key, store.now());
     let content =
         content.filter(|content| content.object().is_none_or(|all| all.expired.is_none()));
@@ -97,6 +89,7 @@ fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
         .and_then(Content::part::<SortedSet>)
         .filter(|set| set.has_several_sums(member));
     let scalar = set.and_then(|set| set.scalar(member));
+
     if let Some(FoldedSum { last, total, seen }) =
         scalar.and_then(|scalar| store.sums().folded(&scalar, store.format()))
     {
@@ -118,6 +111,7 @@ fn free_members<'a>(store: &mut Store, key: &[u8], members: impl Iterator<Item =
     if matches!(content, Content::SortedSet(set) if !set.may_have_increments()) {
         return;
     }
+
     let increments = store
         .sums()
         .in_members(content, members.map(|member| -> &[u8] { member }));
@@ -126,12 +120,8 @@ fn free_members<'a>(store: &mut Store, key: &[u8], members: impl Iterator<Item =
 
 impl Portable for SortedSet {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        write_scores(
-            store,
-            key,
-            Rule::Set,
-            &self.range(0..usize::MAX).collect::<Vec<_>>(),
-        );
+        let scores: Vec<_> = self.range(0..usize::MAX).collect();
+        write_scores(store, key, Rule::Set, &scores);
     }
 
     fn check_dump(store: &Store, value: &Value) -> Result {
@@ -146,15 +136,8 @@ impl Portable for SortedSet {
         let Value::SortedSet(members, scores) = value else {
             return None;
         };
-        write_scores(
-            store,
-            key,
-            Rule::Set,
-            &members
-                .iter()
-                .zip(scores.iter().copied())
-                .collect::<Vec<_>>(),
-        );
+        let scores: Vec<_> = members.iter().zip(scores.iter().copied()).collect();
+        write_scores(store, key, Rule::Set, &scores);
         Some(())
     }
 }

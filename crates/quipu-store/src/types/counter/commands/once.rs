@@ -27,7 +27,7 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     if !is(args[2], "id") {
         return Err(ErrorReply::MISUSE);
     }
-    let (sum, new) = look(store, key, by, args[3])?;
+    let (sum, new) = check_id(store, key, by, args[3])?;
     if let Some(id) = new {
         store.open_for_write(key);
         count_once(store, key, id, by);
@@ -37,13 +37,19 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 /// Returns the value of a counter after an increment with an id, and the digest of the id unless it is known.
-pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64, Option<Digest>)> {
+pub(crate) fn check_id(
+    store: &Store,
+    key: &[u8],
+    by: i64,
+    id: &[u8],
+) -> Result<(i64, Option<Digest>)> {
     if store.format() < IDS {
         return Err(format!("{OLDER_SITES}, which knows no ids").into());
     }
     if id.is_empty() {
         return Err("ERR the id is empty, so it cannot tell one event from another".into());
     }
+
     let id = digest(id);
     let known = store
         .keys
@@ -53,15 +59,16 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
     if let Some(known) = known.filter(|known| *known != by) {
         return Err(format!("{ID_CONFLICT} {known}").into());
     }
+
     let visible = store
         .of_kind(key, Kind::String)?
         .map(|content| content.visible(&store.history));
-    let sum = whole_sum(
-        visible.as_ref(),
-        if known.is_some() { 0 } else { by },
-        ErrorReply::NOT_INTEGER,
-    )?;
-    Ok((sum, Some(id).filter(|_| known.is_none())))
+    if known.is_some() {
+        let sum = whole_sum(visible.as_ref(), 0, ErrorReply::NOT_INTEGER)?;
+        return Ok((sum, None));
+    }
+    let sum = whole_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
+    Ok((sum, Some(id)))
 }
 
 /// Returns the beginning of the SHA-1 hash of an id.
@@ -83,7 +90,7 @@ pub(crate) fn count_once(store: &mut Store, key: &[u8], id: Digest, by: i64) {
 /// A position in a source of events: a number, or two with a hyphen, as the ids of streams.
 type SourcePosition = (u64, u64);
 
-/// `QUIPU.FROM source [position [AFTER previous]]`: notes that the events up to a position are counted.
+/// `QUIPU.FROM source [position [AFTER previous]]`: records that the events up to a position are counted.
 /// Replies with null if they are already, or if others than the `previous` ones were counted before. Without
 /// a position, replies with the last one.
 pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

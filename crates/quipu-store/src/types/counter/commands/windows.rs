@@ -1,7 +1,7 @@
 //! Windows: the number of events in the last seconds, minutes or hours.
 //!
 //! A window is a hash. Each field is a *bucket*: its name is the time at which it begins, and its value a
-//! counter. So the events of all sites add up, also those that arrive late. Whoever begins a bucket removes
+//! counter. So the events of all sites add up, also those that arrive late. The command that starts a bucket removes
 //! the old ones, and prolongs the key. One more field has the length of the window, unless that is an hour.
 
 use std::ops::Range;
@@ -13,20 +13,20 @@ use crate::store::Store;
 use crate::store::class::HASH;
 use crate::types::hash::commands::{increment_field, pairs};
 
-/// The length of a new window in seconds, unless a command says something else.
-const SECONDS: i64 = 3600;
+/// The length of a new window in seconds, unless a command sets another.
+const DEFAULT_SECONDS: i64 = 3600;
 
 /// The longest window: ten years, in seconds.
-const LONGEST: i64 = 10 * 366 * 24 * 3600;
+const MAX_SECONDS: i64 = 10 * 366 * 24 * 3600;
 
 /// The field with the length of a window in seconds.
-const LENGTH: &[u8] = b"last";
+const LENGTH_FIELD: &[u8] = b"last";
 
 /// The times that are in milliseconds: from 1973 to 5138. In another unit, a time of today is outside.
-const MILLIS: Range<u64> = 100_000_000_000..100_000_000_000_000;
+const PLAUSIBLE_MILLIS: Range<u64> = 100_000_000_000..100_000_000_000_000;
 
 /// The time by which the clock of a client can be ahead, in milliseconds.
-const AHEAD: u64 = 600_000;
+const MAX_CLIENT_SKEW: u64 = 600_000;
 
 /// Number of buckets in a window. A hash with that many fields needs little memory.
 const BUCKETS: u64 = 60;
@@ -44,6 +44,7 @@ impl WindowOptions {
         let (pairs, []) = args.as_chunks::<2>() else {
             return Err(ErrorReply::MISUSE);
         };
+
         let mut options = Self {
             at: now,
             seconds: window.seconds,
@@ -51,7 +52,7 @@ impl WindowOptions {
         for [option, value] in pairs {
             match integer(value)? {
                 time if is(option, "at") => options.at = millis(time, now)?,
-                length @ 1..=LONGEST if is(option, "last") => options.seconds = length,
+                length @ 1..=MAX_SECONDS if is(option, "last") => options.seconds = length,
                 _ if is(option, "last") => {
                     return Err("ERR LAST takes 1 to 316224000 seconds (ten years)".into());
                 }
@@ -76,11 +77,11 @@ impl WindowOptions {
 fn millis(time: i64, now: u64) -> Result<u64> {
     let known = u64::try_from(time)
         .ok()
-        .filter(|time| MILLIS.contains(time));
+        .filter(|time| PLAUSIBLE_MILLIS.contains(time));
     let time = known.ok_or(
         "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds",
     )?;
-    if time > now + AHEAD {
+    if time > now + MAX_CLIENT_SKEW {
         return Err("ERR AT is more than ten minutes ahead of the server's clock".into());
     }
     Ok(time.min(now))
@@ -103,10 +104,12 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let window = TimeWindow::read(store, key)?;
     let options = WindowOptions::parse(&args[2..], now, &window)?;
     let sum = window.sum(now.saturating_sub(options.length()));
+
     // An event that comes too late belongs to no window.
     if options.at + options.length() <= now {
         return reply(out, sum);
     }
+
     let begin = options.at - options.at % options.width();
     let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
     let sum = sum.checked_add(by).ok_or(ErrorReply::OVERFLOW)?;
@@ -114,8 +117,8 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     store.open_for_write(key);
     increment_field(store, key, begin.to_string().as_bytes(), Number::from(by));
     // Another site can have removed the field meanwhile, so each bucket brings it again.
-    if options.seconds != window.seconds || is_new && options.seconds != SECONDS {
-        store.write_field(key, LENGTH, options.seconds.to_string().as_bytes());
+    if options.seconds != window.seconds || is_new && options.seconds != DEFAULT_SECONDS {
+        store.write_field(key, LENGTH_FIELD, options.seconds.to_string().as_bytes());
     }
     if is_new {
         begin_bucket(store, key, &window, begin, &options);
@@ -141,6 +144,7 @@ fn begin_bucket(
     {
         store.clear_field(key, begin.to_string().as_bytes());
     }
+
     let expiry = store.get(key).map_or(NEVER, Content::expiry);
     if expiry == NEVER || expiry < begin + time {
         store.set_expiry(key, begin + time);
@@ -164,12 +168,14 @@ struct TimeWindow {
 }
 
 impl TimeWindow {
-    /// Reads a hash. One with anything else is no window, and must not be changed like one.
+    /// Reads a hash. One with anything else is not a window, and must not be changed like one.
     fn read(store: &Store, key: &[u8]) -> Result<Self> {
-        let earliest = store.now().saturating_sub(2000 * LONGEST.unsigned_abs());
+        let earliest = store
+            .now()
+            .saturating_sub(2000 * MAX_SECONDS.unsigned_abs());
         let mut window = Self {
             buckets: Vec::new(),
-            seconds: SECONDS,
+            seconds: DEFAULT_SECONDS,
         };
         for (name, value) in pairs(store, key)? {
             let begin = parse_integer(name).and_then(|begin| u64::try_from(begin).ok());
@@ -177,7 +183,9 @@ impl TimeWindow {
                 (Some(begin), Some(count)) if begin >= earliest => {
                     window.buckets.push((begin, count));
                 }
-                (None, Some(seconds @ 1..=LONGEST)) if name == LENGTH => window.seconds = seconds,
+                (None, Some(seconds @ 1..=MAX_SECONDS)) if name == LENGTH_FIELD => {
+                    window.seconds = seconds;
+                }
                 _ => return Err(ErrorReply::WRONG_TYPE),
             }
         }

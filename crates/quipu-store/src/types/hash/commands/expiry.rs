@@ -17,12 +17,12 @@ use crate::store::updates::update;
 use crate::types::{Fields, Target};
 
 /// The latest expiry that Redis accepts for a field, in milliseconds since 1970.
-pub(super) const LATEST: u64 = (1 << 46) - 1;
+pub(super) const MAX_EXPIRY: u64 = (1 << 46) - 1;
 
 /// The replies for one field.
 const NO_FIELD: i64 = -2;
 const NO_EXPIRY: i64 = -1;
-const REFUSED: i64 = 0;
+const CONDITION_FAILED: i64 = 0;
 const CHANGED: i64 = 1;
 const REMOVED: i64 = 2;
 
@@ -54,9 +54,10 @@ pub(crate) fn hexpire(
     let until = parse_time(args[1], unit, store.now(), command)?;
     let (allows, fields) = parse_condition(&args[2..])?;
     require_format(store)?;
+
     let expire = |field: &&[u8]| match expiry(store, key, field) {
         None => NO_FIELD,
-        Some(current) if !allows(current, until) => REFUSED,
+        Some(current) if !allows(current, until) => CONDITION_FAILED,
         Some(_) => set_expiry(store, key, field, until),
     };
     let results: Vec<_> = fields.iter().map(expire).collect();
@@ -75,13 +76,8 @@ pub(crate) fn httl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Outp
             .div_ceil(unit.millis.unsigned_abs())
             .cast_signed(),
     };
-    reply(
-        out,
-        listed_fields(store, args)?
-            .iter()
-            .map(ttl)
-            .collect::<Vec<_>>(),
-    )
+    let results: Vec<_> = listed_fields(store, args)?.iter().map(ttl).collect();
+    reply(out, results)
 }
 
 /// `HPERSIST key FIELDS count field...`.
@@ -119,6 +115,7 @@ pub(crate) fn hgetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let key = args[0];
     store.part::<Fields>(key)?;
     let FieldOptions { lifetime, list, .. } = FieldOptions::parse(store, &args[1..], false)?;
+
     let mut results = Vec::new();
     out.array(list.len());
     for field in list {
@@ -144,6 +141,7 @@ pub(crate) fn hsetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         list,
     } = FieldOptions::parse(store, &args[1..], true)?;
     store.part::<Fields>(key)?;
+
     let (pairs, _) = list.as_chunks::<2>();
     if must_exist.is_some_and(|wanted| {
         pairs
@@ -156,15 +154,8 @@ pub(crate) fn hsetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     store.open_for_write(key);
     let mut results = Vec::new();
     for [field, value] in pairs {
-        let set = |store: &mut Store| {
-            fields::set(
-                store,
-                key,
-                field,
-                value,
-                lifetime.unwrap_or(Lifetime::Until(NEVER)),
-            )
-        };
+        let lifetime = lifetime.unwrap_or(Lifetime::Until(NEVER));
+        let set = |store: &mut Store| fields::set(store, key, field, value, lifetime);
         let stays = if must_exist == Some(true) {
             update(store, Target::field(key, field), set)
         } else {
@@ -189,13 +180,8 @@ pub(super) fn require_format(store: &Store) -> Result {
 fn expiry(store: &Store, key: &[u8], field: &[u8]) -> Option<u64> {
     // Removing the last field can reveal another type under the key, and then reading a field fails.
     store.field(key, field).ok()??;
-    Some(
-        store
-            .part::<Fields>(key)
-            .ok()??
-            .expiry(field)
-            .map_or(NEVER, real_expiry),
-    )
+    let fields = store.part::<Fields>(key).ok()??;
+    Some(fields.expiry(field).map_or(NEVER, real_expiry))
 }
 
 fn value<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, [u8]>> {
@@ -251,20 +237,23 @@ impl<'a> FieldOptions<'a> {
             ("exat", SECONDS_AT),
             ("pxat", MILLIS_AT),
         ];
+
         let mut parsed = Self::default();
         while let [option, rest @ ..] = args {
             args = rest;
             let unit = choice(option, &units);
             if is(option, "fields") {
-                parsed.list.is_empty().then_some(()).ok_or(TWO_LISTS)?;
+                if !parsed.list.is_empty() {
+                    return Err(TWO_LISTS);
+                }
                 let (count, rest) = rest.split_first().ok_or(ErrorReply::MISUSE)?;
                 let length = at_least(1, count, "ERR invalid number of fields")?
                     .saturating_mul(1 + usize::from(is_set));
                 (parsed.list, args) = rest
                     .split_at_checked(length)
                     .ok_or("ERR wrong number of arguments")?;
-            } else if let Some(must_exist) =
-                choice(option, &[("fnx", false), ("fxx", true)]).filter(|_| is_set)
+            } else if is_set
+                && let Some(must_exist) = choice(option, &[("fnx", false), ("fxx", true)])
             {
                 if parsed.must_exist.replace(must_exist).is_some() {
                     return Err("ERR Only one of FXX or FNX arguments can be specified".into());
@@ -279,12 +268,8 @@ impl<'a> FieldOptions<'a> {
             } else if let Some(unit) = unit {
                 let time;
                 (time, args) = rest.split_first().ok_or("ERR missing expire time")?;
-                parsed.lifetime = Some(Lifetime::Until(parse_time(
-                    time,
-                    unit,
-                    store.now(),
-                    command,
-                )?));
+                let until = parse_time(time, unit, store.now(), command)?;
+                parsed.lifetime = Some(Lifetime::Until(until));
                 require_format(store)?;
             } else {
                 parsed.lifetime = Some(if is_set {
@@ -294,6 +279,7 @@ impl<'a> FieldOptions<'a> {
                 });
             }
         }
+
         if parsed.list.is_empty() {
             Err(NO_LIST)
         } else {
@@ -304,7 +290,8 @@ impl<'a> FieldOptions<'a> {
 
 /// Parses `[NX|XX|GT|LT]` and `FIELDS count field...`, in any order.
 fn parse_condition(mut args: Args<'_>) -> Result<(Condition, Args<'_>)> {
-    let (mut condition, mut fields) = (None, None);
+    let mut condition = None;
+    let mut fields = None;
     while let [option, rest @ ..] = args {
         args = rest;
         if is(option, "fields") {
@@ -334,6 +321,7 @@ fn parse_condition(mut args: Args<'_>) -> Result<(Condition, Args<'_>)> {
             });
         }
     }
+
     Ok((
         condition.map_or(|_, _| true, |(_, allows)| allows),
         fields.ok_or(NO_LIST)?,
@@ -364,7 +352,7 @@ fn parse_time(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
         return Err("ERR invalid expire time, must be >= 0".into());
     }
     let until = unit.expiry(time, now, command)?;
-    if until <= LATEST {
+    if until <= MAX_EXPIRY {
         Ok(until)
     } else {
         Err(ErrorReply::expire_time(command))

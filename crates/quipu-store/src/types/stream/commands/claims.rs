@@ -13,8 +13,8 @@ use crate::types::stream::groups::{GroupChange, GroupProgress};
 use crate::types::stream::id::Id;
 use crate::types::stream::writes::change_group;
 
-/// Pending entries that `XAUTOCLAIM` looks at for each one that it may take.
-const LOOKS: usize = 10;
+/// Pending entries that `XAUTOCLAIM` attempts at for each one that it may take.
+const ATTEMPTS_PER_ENTRY: usize = 10;
 
 /// Maximum `COUNT` of `XAUTOCLAIM`, as in Redis.
 const MAX_COUNT: u64 = i64::MAX.cast_unsigned() / 16;
@@ -34,7 +34,9 @@ impl Claimed {
             return write_delivered(stream, &self.taken, out);
         }
         out.array(self.taken.len());
-        self.taken.iter().for_each(|(id, _)| id.write_to(out));
+        for (id, _) in &self.taken {
+            id.write_to(out);
+        }
     }
 
     /// Makes the changes. `args` begins with the key, the group and the consumer.
@@ -69,8 +71,8 @@ impl Claimed {
     }
 }
 
-/// Parses the least time for which an entry must be pending.
-fn least_idle(text: &[u8], command: &str) -> Result<u64> {
+/// Parses the minimum time for which an entry must be pending.
+fn parse_min_idle(text: &[u8], command: &str) -> Result<u64> {
     let time =
         integer(text).map_err(|_| format!("ERR Invalid min-idle-time argument for {command}"))?;
     Ok(u64::try_from(time).unwrap_or(0))
@@ -91,6 +93,7 @@ impl XclaimOptions {
         let number = |text, option: &str| {
             integer(text).map_err(|_| format!("ERR Invalid {option} option argument for XCLAIM"))
         };
+
         let mut parsed = Self::default();
         let mut options = OptionParser(args);
         while let Some(option) = options.0.first() {
@@ -120,10 +123,11 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         return Err(ErrorReply::SYNTAX);
     };
     let (stream, group) = find_group(store, key, name, "")?;
-    let idle = least_idle(idle, "XCLAIM")?;
+    let idle = parse_min_idle(idle, "XCLAIM")?;
     let now = store.now();
     let ids: Vec<Id> = rest.iter().map_while(|text| id(text, 0).ok()).collect();
     let options = XclaimOptions::parse(&rest[ids.len()..], now.cast_signed())?;
+
     group.note_attempt(consumer, now);
     let mut claimed = Claimed::default();
     for id in ids {
@@ -140,6 +144,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             claimed.taken.push((id, count));
         }
     }
+
     // A Redis that this site replicates announces its deliveries in this way.
     let progress = (options.last > group.last).then(|| {
         let new: Vec<_> = stream
@@ -151,6 +156,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             ..progress_with(store, stream, group, &new)
         }
     });
+
     let time = options
         .time
         .and_then(|time| u64::try_from(time).ok())
@@ -165,9 +171,10 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     let [key, name, consumer, idle, first, options @ ..] = args else {
         return Err(ErrorReply::SYNTAX);
     };
-    let idle = least_idle(idle, "XAUTOCLAIM")?;
+    let idle = parse_min_idle(idle, "XAUTOCLAIM")?;
     let first = end(first, false)?;
     let now = store.now();
+
     let mut count = 100;
     let mut only_ids = false;
     let mut options = OptionParser(options);
@@ -181,19 +188,20 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
             return Err("ERR COUNT must be > 0".into());
         }
     }
+
     let (stream, group) = find_group(store, key, name, "")?;
     group.note_attempt(consumer, now);
     let mut claimed = Claimed::default();
-    let mut looks = count.saturating_mul(LOOKS);
+    let mut attempts = count.saturating_mul(ATTEMPTS_PER_ENTRY);
     let mut pending = group.pending.from(first);
     let next = loop {
         let Some(pending) = pending.next() else {
             break Id::MIN;
         };
-        if looks == 0 || claimed.taken.len() + claimed.removed.len() == count {
+        if attempts == 0 || claimed.taken.len() + claimed.removed.len() == count {
             break pending.id;
         }
-        looks -= 1;
+        attempts -= 1;
         if !stream.has_entry(pending.id) {
             claimed.removed.push(pending.id);
         } else if now.saturating_sub(pending.time) >= idle {
@@ -203,6 +211,7 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         }
     };
     drop(pending);
+
     out.array(3);
     next.write_to(out);
     claimed.write(stream, only_ids, out);

@@ -1,4 +1,4 @@
-//! `XDELEX` and `XACKDEL`: removals that say what happens to the references of consumer groups.
+//! `XDELEX` and `XACKDEL`: removals that specify what happens to the references of consumer groups.
 
 use super::id;
 use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, at_least, choice, reply};
@@ -135,21 +135,23 @@ fn acknowledge(store: &mut Store, key: &[u8], name: &[u8], id: Id) -> bool {
 
 /// Parses the options, which can come in any order. Returns the ids as text.
 fn parse(args: Args<'_>) -> Result<(References, Args<'_>)> {
-    let (mut references, mut ids) = (None, None);
+    let mut references = None;
+    let mut ids = None;
     let mut options = OptionParser(args);
     while let [option, rest @ ..] = options.0 {
         if let Some(count) = options.value("ids") {
             let count = at_least(1, count, "ERR Number of IDs must be a positive integer")?;
             let too_few = "ERR The `numids` parameter must match the number of arguments";
             let (listed, rest) = options.0.split_at_checked(count).ok_or(too_few)?;
-            (ids, options.0) = (Some(listed), rest);
-        } else {
-            references = Some(
-                References::parse(option)
-                    .filter(|_| references.is_none())
-                    .ok_or(ErrorReply::SYNTAX)?,
-            );
+            ids = Some(listed);
             options.0 = rest;
+        } else if references.is_none()
+            && let Some(parsed) = References::parse(option)
+        {
+            references = Some(parsed);
+            options.0 = rest;
+        } else {
+            return Err(ErrorReply::SYNTAX);
         }
     }
     Ok((

@@ -29,11 +29,12 @@ const NO_LAST_ID: ErrorReply = ErrorReply::new(
     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
 );
 
+/// Returns a stream and its group. Fails with `NOGROUP`, whose message ends with `context`.
 pub(crate) fn find_group<'a>(
     store: &'a Store,
     key: &[u8],
     name: &[u8],
-    place: &str,
+    context: &str,
 ) -> Result<(&'a Stream, &'a Group)> {
     let found = store
         .part::<Stream>(key)?
@@ -41,12 +42,12 @@ pub(crate) fn find_group<'a>(
     found.ok_or_else(|| {
         let [key, name] = [key, name].map(text);
         ErrorReply::no_group(format_args!(
-            "No such key '{key}' or consumer group '{name}'{place}"
+            "No such key '{key}' or consumer group '{name}'{context}"
         ))
     })
 }
 
-/// Returns the step of a group's place with which these entries are delivered.
+/// Returns the progress of a group after these entries are delivered.
 pub(super) fn progress_with(
     store: &Store,
     stream: &Stream,
@@ -168,11 +169,12 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     };
     let (makes_stream, read) = options(rest, b"CREATE", true)?;
     store.require(STREAMS, "streams")?;
+
     let stream = store.part::<Stream>(key)?;
     if stream.is_none() && !makes_stream {
         return Err(NO_STREAM);
     }
-    let place = place(stream, start)?;
+    let position = parse_start(stream, start)?;
     if stream.is_some_and(|stream| stream.group(name).is_some()) {
         return Err("BUSYGROUP Consumer Group name already exists".into());
     }
@@ -181,27 +183,27 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         store.open_for_write(key);
         set_last_id(store, key, Id::MIN, None, None);
     }
-    begin(store, key, (name, new_birth(store)), place, (0, read));
+    set_position(store, key, (name, new_birth(store)), position, (0, read));
     store.raise(STREAM, "xgroup-create", key);
     reply(out, OK)
 }
 
 /// `XGROUP SETID key group id|$ [ENTRIESREAD number]`.
-pub(crate) fn set_place(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn set_id(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (_, read) = options(&args[3..], b"SETID", false)?;
     let Group { birth, turn, .. } = *existing(store, args)?;
-    let place = match args[2] {
+    let position = match args[2] {
         b"-" => Some(Id::MIN),
         b"+" => Some(Id::MAX),
-        text => place(store.part::<Stream>(args[0])?, text)?,
+        text => parse_start(store.part::<Stream>(args[0])?, text)?,
     };
-    begin(store, args[0], (args[1], birth), place, (turn + 1, read));
+    set_position(store, args[0], (args[1], birth), position, (turn + 1, read));
     store.raise(STREAM, "xgroup-setid", args[0]);
     reply(out, OK)
 }
 
 /// Returns the id after which a group begins, or `None` after everything that is there.
-fn place(stream: Option<&Stream>, text: &[u8]) -> Result<Option<Id>> {
+fn parse_start(stream: Option<&Stream>, text: &[u8]) -> Result<Option<Id>> {
     if text == b"$" {
         return Ok(None);
     }
@@ -210,32 +212,33 @@ fn place(stream: Option<&Stream>, text: &[u8]) -> Result<Option<Id>> {
     Ok(if is_last { None } else { Some(id) })
 }
 
-/// Sets the place of a group, which can be new.
-fn begin(
+/// Sets the position of a group, which can be new.
+fn set_position(
     store: &mut Store,
     key: &[u8],
     (name, birth): (&[u8], u64),
-    place: Option<Id>,
+    position: Option<Id>,
     (turn, read): (u64, Option<u64>),
 ) {
     let stream = store.part::<Stream>(key).ok().flatten();
-    let last = place
+    let last = position
         .or_else(|| stream.map(Stream::last_id))
         .unwrap_or_default();
     // Everything comes after an id before the first one.
     let first = stream.and_then(Stream::first_id);
-    let is_new = place.is_some_and(|id| first.is_none_or(|first| id < first));
-    let numbers = match (place, stream) {
+    let is_new = position.is_some_and(|id| first.is_none_or(|first| id < first));
+    let numbers = match (position, stream) {
         (Some(id), Some(stream)) if !is_new => stream.numbers_before(id),
         _ => BTreeMap::new(),
     };
+
     let progress = GroupProgress {
         turn,
         numbers: with_ids(store, numbers),
         last,
         read,
     };
-    let first = place
+    let first = position
         .filter(|id| stream.is_some_and(|stream| *id > stream.last_id()))
         .unwrap_or_default();
     change_group(
@@ -265,17 +268,14 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     let reading = ReadOptions::parse(args, true)?;
     let (name, consumer) = reading.group.unwrap_or_default();
     let max = unlimited(reading.count);
+
     let mut found = Vec::new();
     for (key, after) in reading.keys.iter().zip(reading.ids) {
         let (stream, group) = find_group(store, key, name, " in XREADGROUP with GROUP option")?;
         group.note_attempt(consumer, store.now());
         match *after {
-            b">" => found.extend(
-                stream
-                    .undelivered(group)
-                    .next()
-                    .map(|_| (*key, ReadKind::New)),
-            ),
+            b">" if stream.undelivered(group).next().is_none() => {}
+            b">" => found.push((*key, ReadKind::New)),
             b"$" => return Err(NO_LAST_ID),
             _ => found.push((*key, ReadKind::Known(id(after, 0)?))),
         }
@@ -283,6 +283,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     if found.is_empty() {
         return reply(out, NullArray);
     }
+
     out.streams(found.len());
     for (key, found) in found {
         if out.is_full() {
@@ -302,7 +303,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     Ok(())
 }
 
-/// Replies with at most `max` entries, and notes that the consumer has them.
+/// Replies with at most `max` entries, and records that the consumer has them.
 fn hand_out(
     store: &mut Store,
     key: &[u8],
@@ -312,6 +313,7 @@ fn hand_out(
     out: &mut dyn Output,
 ) -> Result {
     let (stream, group) = find_group(store, key, name, "")?;
+
     let (entries, progress) = match found {
         ReadKind::New => {
             let new: Vec<_> = stream.undelivered(group).take(max).collect();
@@ -365,7 +367,7 @@ pub(super) fn raise_if_new_consumer(store: &mut Store, key: &[u8], name: &[u8], 
     }
 }
 
-/// Writes the entries with some ids. One that was removed has a null in place of its content.
+/// Writes the entries with some ids. One that was removed has a null instead of its content.
 pub(super) fn write_delivered<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn Output) {
     out.array(ids.len());
     for (id, _) in ids {
@@ -402,6 +404,7 @@ pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     if !options.has_more() {
         return summarize(find_group(store, key, name, "")?.1, out);
     }
+
     let idle = options.value("idle").map_or(Ok(0), saturating)? as u64;
     let (first, last, count, consumer) = match options.0 {
         [first, last, count] => (first, last, count, None),
@@ -409,7 +412,9 @@ pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
         _ => return Err(ErrorReply::SYNTAX),
     };
     let count = saturating(count)?;
-    let (first, last) = (end(first, false)?, end(last, true)?);
+    let first = end(first, false)?;
+    let last = end(last, true)?;
+
     let (_, group) = find_group(store, key, name, "")?;
     let now = store.now();
     let pending: Box<dyn Iterator<Item = Pending<'_>>> = match consumer {

@@ -9,6 +9,9 @@ use crate::types::stream::groups::Group;
 use crate::types::stream::id::Id;
 use crate::types::stream::{STREAM_NODE, Stream};
 
+/// The default `COUNT` of `XINFO STREAM FULL`.
+const DEFAULT_COUNT: usize = 10;
+
 /// `XINFO STREAM key [FULL [COUNT count]]`.
 pub(crate) fn xinfo_stream(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let stream = store
@@ -16,13 +19,10 @@ pub(crate) fn xinfo_stream(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
         .ok_or(ErrorReply::NO_SUCH_KEY)?;
     match args[1..] {
         [] => describe(stream, out),
-        [full] if is(full, "full") => describe_all(stream, 10, out),
+        [full] if is(full, "full") => describe_all(stream, DEFAULT_COUNT, out),
         [full, count, number] if is(full, "full") && is(count, "count") => {
-            describe_all(
-                stream,
-                unlimited(usize::try_from(integer(number)?).unwrap_or(10)),
-                out,
-            );
+            let max = usize::try_from(integer(number)?).unwrap_or(DEFAULT_COUNT);
+            describe_all(stream, unlimited(max), out);
         }
         _ => return Err(ErrorReply::MISUSE),
     }
@@ -33,6 +33,7 @@ pub(crate) fn xinfo_groups(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     let stream = store
         .part::<Stream>(args[0])?
         .ok_or(ErrorReply::NO_SUCH_KEY)?;
+
     out.array(stream.count_groups());
     for group in stream.groups() {
         out.map(6);
@@ -56,6 +57,7 @@ pub(crate) fn xinfo_consumers(store: &mut Store, args: Args<'_>, out: &mut dyn O
     let group = stream
         .group(args[1])
         .ok_or_else(|| no_such_group(args[0], args[1]))?;
+
     out.array(group.consumers().len());
     for (name, active) in group.consumers() {
         let inactive = store.now().saturating_sub(active);
@@ -118,6 +120,7 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
             &stream.range(Id::MIN, Id::MAX).take(max).collect::<Vec<_>>(),
         )],
     );
+
     out.bulk(b"groups");
     out.array(stream.count_groups());
     for group in stream.groups() {
@@ -132,6 +135,7 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
             out,
             &[("pel-count", &group.pending.len()), ("pending", &pending)],
         );
+
         out.bulk(b"consumers");
         out.array(group.consumers().len());
         for (name, active) in group.consumers() {
@@ -158,7 +162,7 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
     }
 }
 
-/// Writes three fields: the place of a group, how much of the stream it has read, and how much is left.
+/// Writes three fields: the position of a group, how much of the stream it has read, and how much is left.
 fn write_progress(stream: &Stream, group: &Group, out: &mut dyn Output) {
     let [read, lag] = stream.reading(group);
     write_fields(

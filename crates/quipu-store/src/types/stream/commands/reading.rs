@@ -14,7 +14,7 @@ use crate::types::stream::id::{Arrival, Id};
 /// Maximum number of entries for a client that has waited, unless it says otherwise.
 const MAX_ENTRIES: usize = 1000;
 
-/// The byte between an id and the number of an arrival, in the place of an id. Clients do not write it.
+/// The byte between an id and the number of an arrival, instead of an id. Clients do not write it.
 pub(crate) const SEPARATOR: char = '\0';
 
 const UNBALANCED: ErrorReply = ErrorReply::new(
@@ -44,6 +44,7 @@ impl<'a> ReadOptions<'a> {
                 Err(only_for_groups(option))
             }
         };
+
         let mut reading = Self::default();
         let mut options = OptionParser(args);
         while !options.flag("streams") {
@@ -62,6 +63,7 @@ impl<'a> ReadOptions<'a> {
                 return Err(ErrorReply::SYNTAX);
             }
         }
+
         match options.0.len() {
             0 => return Err(ErrorReply::SYNTAX),
             count if count % 2 == 1 => return Err(UNBALANCED),
@@ -87,8 +89,8 @@ pub(crate) fn last_entry<'a>(store: &'a Store, key: &[u8]) -> Option<StreamEntry
         .next()
 }
 
-/// Returns the place after which `XREAD` reads: that of an id, or what arrived last for `$`.
-pub(crate) fn place_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arrival> {
+/// Returns the position after which `XREAD` reads: that of an id, or what arrived last for `$`.
+pub(crate) fn position_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arrival> {
     let stream = store.part::<Stream>(key)?;
     if text == b"$" || text == b"+" {
         return Ok(stream.map(Stream::now).unwrap_or_default());
@@ -98,6 +100,7 @@ pub(crate) fn place_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arri
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
         ));
     }
+
     if let Some((top, number)) = std::str::from_utf8(text)
         .ok()
         .and_then(|text| text.split_once(SEPARATOR))
@@ -108,6 +111,7 @@ pub(crate) fn place_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arri
             number,
         });
     }
+
     let id = id(text, 0)?;
     Ok(stream.map_or(Arrival { top: id, number: 0 }, |stream| {
         stream.arrival_of(id)
@@ -125,41 +129,46 @@ pub(crate) fn xread(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     } else {
         unlimited(reading.count)
     };
-    let entries = |key: &[u8], is_last: bool, place| {
+
+    let entries = |key: &[u8], is_last: bool, position| {
         let last = if is_last {
             last_entry(store, key)
         } else {
             None
         };
-        let stream = store
-            .part::<Stream>(key)
-            .ok()
-            .flatten()
-            .filter(|_| last.is_none())
-            .into_iter();
-        last.into_iter()
-            .chain(stream.flat_map(move |stream| stream.arrived_after(place)))
+        let stream = if last.is_none() {
+            store.part::<Stream>(key).ok().flatten()
+        } else {
+            None
+        };
+        last.into_iter().chain(
+            stream
+                .into_iter()
+                .flat_map(move |stream| stream.arrived_after(position)),
+        )
     };
+
     let mut found = Vec::new();
     for (key, id) in reading.keys.iter().zip(reading.ids) {
         let is_last = *id == b"+";
-        let place = place_after(store, key, id)?;
-        if entries(key, is_last, place).next().is_some() {
-            found.push((key, is_last, place));
+        let position = position_after(store, key, id)?;
+        if entries(key, is_last, position).next().is_some() {
+            found.push((key, is_last, position));
         }
     }
     if found.is_empty() {
         return reply(out, NullArray);
     }
+
     out.streams(found.len());
     // A stream can be named many times, so only the entries of one are held at a time.
-    for (key, is_last, place) in found {
+    for (key, is_last, position) in found {
         if out.is_full() {
             break;
         }
         out.stream();
         out.bulk(key_at(key));
-        entries(key, is_last, place)
+        entries(key, is_last, position)
             .take(max)
             .collect::<Vec<_>>()
             .write_to(out);

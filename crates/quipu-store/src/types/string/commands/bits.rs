@@ -17,7 +17,7 @@ use crate::types::string::writes::{
 };
 
 /// Number of bytes that `BITPOS` reads at a time.
-const SEARCHED: usize = 4096;
+const SEARCH_STEP: usize = 4096;
 
 /// Maximum number of bytes between two numbers of `BITFIELD` that are read and written as one part.
 const MAX_GAP: usize = 1024;
@@ -52,11 +52,12 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         .and_then(as_bit)
         .ok_or("ERR bit is not an integer or out of range")?;
     store.require(BITS, "bitmaps")?;
+
     redo_edits(store, args[0]);
     let before = bit_of(store, args[0], at)?;
     let is_changed = set_bit(store, args[0], at, is_one, before);
     if is_one && !before.0 {
-        races::note_bit_set(store, args[0], at);
+        races::record_bit_set(store, args[0], at);
     }
     if is_changed {
         store.raise(STRING, "setbit", args[0]);
@@ -96,20 +97,24 @@ pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     let Some(string) = string_text(store, args[0])? else {
         return reply(out, 0_i64);
     };
+
     let is_reversed = ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1];
     let bits = if is_reversed {
         0..0
     } else {
         range(ends, width, string.len())
     };
+
     let bytes = string.get(bits.start / 8..bits.end.div_ceil(8));
     let all: u64 = bytes.iter().map(|byte| u64::from(byte.count_ones())).sum();
     // The first and the last byte can have bits outside of the range.
     let before = bytes
         .first()
         .map_or(0, |byte| (byte & !(0xff >> (bits.start % 8))).count_ones());
-    let after = bytes.last().filter(|_| bits.end % 8 > 0);
-    let after = after.map_or(0, |byte| (byte & 0xff >> (bits.end % 8)).count_ones());
+    let after = match bytes.last() {
+        Some(byte) if bits.end % 8 > 0 => (byte & 0xff >> (bits.end % 8)).count_ones(),
+        _ => 0,
+    };
     reply(out, all - u64::from(before + after))
 }
 
@@ -126,16 +131,18 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let Some(string) = string_text(store, args[0])? else {
         return reply(out, -i64::from(is_one));
     };
+
     let bits = range([start, end.unwrap_or(-1)], width, string.len());
     let found = (bits.start / 8..bits.end.div_ceil(8))
-        .step_by(SEARCHED)
+        .step_by(SEARCH_STEP)
         .find_map(|from| {
-            let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCHED));
+            let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCH_STEP));
             let before = 8 * from;
             let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
             find(&part, &bits, is_one).map(|at| before + at)
         });
-    // The string goes on with zeros, unless the client has named its end.
+
+    // The string is padded with zeros, unless the client has named its end.
     let found =
         found.or_else(|| (!is_one && end.is_none() && !bits.is_empty()).then_some(bits.end));
     reply(
@@ -153,16 +160,12 @@ fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
         at += string[at..end].iter().position(|byte| *byte != other)?;
         let mut byte = string[at] ^ other;
         // The first and the last byte can have bits outside of the range.
-        byte &= if at == bits.start / 8 {
-            0xff >> (bits.start % 8)
-        } else {
-            0xff
-        };
-        byte &= if at == bits.end / 8 {
-            !(0xff >> (bits.end % 8))
-        } else {
-            0xff
-        };
+        if at == bits.start / 8 {
+            byte &= 0xff >> (bits.start % 8);
+        }
+        if at == bits.end / 8 {
+            byte &= !(0xff >> (bits.end % 8));
+        }
         if byte != 0 {
             return Some(8 * at + byte.leading_zeros() as usize);
         }
@@ -175,7 +178,7 @@ pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let [operation, target, keys @ ..] = args else {
         return Err(ErrorReply::SYNTAX);
     };
-    let result = joined(store, operation, keys)?;
+    let result = combine(store, operation, keys)?;
     if !result.is_empty() {
         set_string(store, target, &result);
     } else if store.get(target).is_some() {
@@ -184,8 +187,8 @@ pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     reply(out, result.len())
 }
 
-/// Returns the result of an operation on several strings. Short ones go on with zeros.
-fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
+/// Returns the result of an operation on several strings. Short ones are padded with zeros.
+fn combine(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
     let join: fn(u8, u8) -> u8 = match () {
         () if is(operation, "and") => |one, other| one & other,
         () if is(operation, "or") => |one, other| one | other,
@@ -196,18 +199,19 @@ fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
         }
         () => return Err(ErrorReply::SYNTAX),
     };
+
     let mut result = store.string(keys[0])?.unwrap_or_default().into_owned();
     if is(operation, "not") {
         result = result.into_iter().map(|byte| !byte).collect();
     }
+
     // A string with changed bits is built when it is read, so only one is held at a time.
     for key in &keys[1..] {
         let string = store.string(key)?.unwrap_or_default();
         result.resize(result.len().max(string.len()), 0);
-        result
-            .iter_mut()
-            .zip(&*string)
-            .for_each(|(byte, other)| *byte = join(*byte, *other));
+        for (byte, other) in result.iter_mut().zip(&*string) {
+            *byte = join(*byte, *other);
+        }
         if is(operation, "and") {
             result[string.len()..].fill(0);
         }
@@ -231,6 +235,7 @@ fn parse_field(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<BitFie
     let width = width.ok_or(
         "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
     )?;
+
     let (text, factor) = args[1]
         .strip_prefix(b"#")
         .map_or((args[1], 1), |text| (text, width));
@@ -238,6 +243,7 @@ fn parse_field(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<BitFie
         .ok()
         .and_then(|at| u32::try_from(at.checked_mul(factor.into())?).ok());
     let from = from.ok_or(BAD_OFFSET)?;
+
     let action = match args.get(2) {
         None => FieldAction::Get,
         Some(value) if is(name, "set") => FieldAction::Set(integer(value)?),

@@ -52,21 +52,23 @@ pub(crate) fn delex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
             let value = string_or_hll(store, key);
             let value = value
                 .map_err(|_| "ERR Key should be of string type if conditions are specified")?;
+            if value.is_none() {
+                return reply(out, false);
+            }
             let invalid = "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE";
-            value.is_some()
-                && Comparison::parse(option)
-                    .ok_or(invalid)?
-                    .holds(value.as_deref(), expected)?
+            let comparison = Comparison::parse(option).ok_or(invalid)?;
+            comparison.holds(value.as_deref(), expected)?
         }
         _ => return Err(ErrorReply::MISUSE),
     };
+
     if removes {
         store.delete(args[0]);
     }
     reply(out, removes)
 }
 
-/// `DELIFEQ key value`, which is Valkey's form of `DELEX key IFEQ value`.
+/// `DELIFEQ key value`, which is Valkey's equivalent of `DELEX key IFEQ value`.
 pub(crate) fn delifeq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let is_equal = string_or_hll(store, args[0])?.as_deref() == Some(args[1]);
     if is_equal {

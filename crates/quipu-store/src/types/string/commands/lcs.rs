@@ -1,4 +1,4 @@
-//! `LCS`: the longest text whose bytes are in two strings, in the same order.
+//! `LCS`: the longest common subsequence of two strings.
 
 use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, ToReply, saturating, write_fields,
@@ -6,10 +6,10 @@ use crate::protocol::{
 use crate::store::Store;
 use crate::types::string::value::LONGEST;
 
-/// The common bytes, and the places at which several of them are together.
-struct Common {
+/// The longest common subsequence, and its contiguous runs.
+struct Subsequence {
     text: Vec<u8>,
-    /// The places in both strings and the length of each match, the last match first.
+    /// The offsets in both strings and the length of each match, the last match first.
     matches: Vec<([usize; 2], usize)>,
 }
 
@@ -19,19 +19,21 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         string.map_err(|_| ErrorReply::new("ERR The specified keys must contain string values"))
     };
     let [one, other] = [string(args[0])?, string(args[1])?].map(Option::unwrap_or_default);
+
     let mut only_length = false;
     let mut with_matches = false;
     let mut with_lengths = false;
-    let mut least = 0;
+    let mut min_length = 0;
     let mut options = OptionParser(&args[2..]);
     while options.has_more() {
         match () {
             () if options.flag("len") => only_length = true,
             () if options.flag("idx") => with_matches = true,
             () if options.flag("withmatchlen") => with_lengths = true,
-            () => least = saturating(options.value("minmatchlen").ok_or(ErrorReply::SYNTAX)?)?,
+            () => min_length = saturating(options.value("minmatchlen").ok_or(ErrorReply::SYNTAX)?)?,
         }
     }
+
     if only_length && with_matches {
         return Err("ERR If you want both the length and indexes, please just use IDX.".into());
     }
@@ -40,9 +42,10 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
             "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len".into(),
         );
     }
-    let mut common = Common::of(&one, &other);
+
+    let mut common = Subsequence::of(&one, &other);
     if with_matches {
-        common.matches.retain(|(_, length)| *length >= least);
+        common.matches.retain(|(_, length)| *length >= min_length);
         common.write_matches(with_lengths, out);
     } else if only_length {
         common.text.len().write_to(out);
@@ -52,8 +55,8 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
     Ok(())
 }
 
-impl Common {
-    /// Finds the text with a table of all pairs of places. Ties are broken as in Redis.
+impl Subsequence {
+    /// Finds the text with a table of all pairs of offsets. Ties are broken as in Redis.
     fn of(one: &[u8], other: &[u8]) -> Self {
         let width = other.len();
         // A bit for each pair: whether the text continues before the byte of `one`.
@@ -63,7 +66,8 @@ impl Common {
         for (i, byte) in one.iter().enumerate() {
             let mut before = 0;
             for (j, same) in other.iter().enumerate() {
-                let (above, left) = (lengths[j + 1], lengths[j]);
+                let above = lengths[j + 1];
+                let left = lengths[j];
                 lengths[j + 1] = if byte == same {
                     before + 1
                 } else {
@@ -73,6 +77,8 @@ impl Common {
                 before = above;
             }
         }
+
+        // Walks back from the ends of both strings.
         let mut i = one.len();
         let mut j = width;
         let mut continues = false;
@@ -84,7 +90,8 @@ impl Common {
             let at = (i - 1) * width + j - 1;
             let is_same = one[i - 1] == other[j - 1];
             if is_same {
-                (i, j) = (i - 1, j - 1);
+                i -= 1;
+                j -= 1;
                 common.text.push(one[i]);
                 let length = if continues {
                     common.matches.pop().map_or(0, |(_, length)| length)
@@ -107,10 +114,10 @@ impl Common {
         out.map(2);
         out.bulk(b"matches");
         out.array(self.matches.len());
-        for (places, length) in &self.matches {
+        for (offsets, length) in &self.matches {
             out.array(2 + usize::from(with_lengths));
-            for place in places {
-                (place, place + length - 1).write_to(out);
+            for offset in offsets {
+                (offset, offset + length - 1).write_to(out);
             }
             if with_lengths {
                 length.write_to(out);

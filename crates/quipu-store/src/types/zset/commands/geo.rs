@@ -2,7 +2,7 @@
 
 mod area;
 
-use super::{keep_scores, zadd};
+use super::{store_scores, zadd};
 use crate::protocol::{Args, ErrorReply, Output, Result, ToReply, choice, float, is, saturating};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
@@ -32,13 +32,15 @@ fn write_point(Point(parts): Point, out: &mut dyn Output) {
 pub(crate) fn geoadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let is_option = |arg: &&&[u8]| ["nx", "xx", "ch"].iter().any(|option| is(arg, option));
     let options = args[1..].iter().take_while(is_option).count();
-    let (options, places) = args.split_at(1 + options);
-    let (places, rest) = places.as_chunks::<3>();
+    let (options, points) = args.split_at(1 + options);
+    let (points, rest) = points.as_chunks::<3>();
     let has = |name| options[1..].iter().any(|option| is(option, name));
     if !rest.is_empty() || has("nx") && has("xx") {
         return Err(ErrorReply::SYNTAX);
     }
-    let scores = places.iter().map(|[longitude, latitude, _]| {
+
+    // The rest is a `ZADD` with geohashes as scores.
+    let scores = points.iter().map(|[longitude, latitude, _]| {
         parse_point(longitude, latitude).map(|point| point.score().to_string())
     });
     let scores = scores.collect::<Result<Vec<String>>>()?;
@@ -46,7 +48,7 @@ pub(crate) fn geoadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     args.extend(
         scores
             .iter()
-            .zip(places)
+            .zip(points)
             .flat_map(|(score, [.., member])| [score.as_bytes(), member]),
     );
     zadd(store, &args, out)
@@ -87,6 +89,7 @@ fn unit(arg: &[u8]) -> Result<f64> {
     ))
 }
 
+/// Writes a distance with four decimal places.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -111,16 +114,16 @@ pub(crate) fn geodist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     Ok(())
 }
 
-/// The form of a command that searches.
+/// A command that searches an area. They differ in their syntax.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum SearchCommand {
     /// `GEORADIUS`: the centre and the radius follow the key.
     Radius,
     /// `GEORADIUSBYMEMBER`: a member and the radius follow the key.
     RadiusByMember,
-    /// `GEOSEARCH`: options say everything.
+    /// `GEOSEARCH`: the area is given as options.
     Search,
-    /// `GEOSEARCHSTORE`: the key for the result comes first, and options say everything else.
+    /// `GEOSEARCHSTORE`: the key for the result comes first, and the area is given as options.
     SearchStore,
 }
 
@@ -155,9 +158,14 @@ struct GeoMatch<'a> {
 }
 
 impl<'a, 'b> Search<'a, 'b> {
-    fn parse(store: &'a Store, form: Form, can_store: bool, args: &[&'b [u8]]) -> Result<Self> {
-        let (target, args) = match form {
-            Form::SearchStore => (Some(args[0]), &args[1..]),
+    fn parse(
+        store: &'a Store,
+        command: SearchCommand,
+        can_store: bool,
+        args: &[&'b [u8]],
+    ) -> Result<Self> {
+        let (target, args) = match command {
+            SearchCommand::SearchStore => (Some(args[0]), &args[1..]),
             _ => (None, args),
         };
         let mut search = Self {
@@ -165,22 +173,24 @@ impl<'a, 'b> Search<'a, 'b> {
             target,
             ..Self::default()
         };
-        let is_search = matches!(form, Form::Search | Form::SearchStore);
-        let mut args = match form {
-            Form::Radius => {
+
+        let is_search = matches!(command, SearchCommand::Search | SearchCommand::SearchStore);
+        let mut args = match command {
+            SearchCommand::Radius => {
                 search.parse_area(b"fromlonlat", &args[1..])?;
                 search.parse_area(b"byradius", &args[3..])?;
                 &args[5..]
             }
-            Form::RadiusByMember => {
+            SearchCommand::RadiusByMember => {
                 search.parse_area(b"frommember", &args[1..])?;
                 if search.set.is_some() {
                     search.parse_area(b"byradius", &args[2..])?;
                 }
                 &args[4..]
             }
-            Form::Search | Form::SearchStore => &args[1..],
+            SearchCommand::Search | SearchCommand::SearchStore => &args[1..],
         };
+
         while let Some((option, rest)) = args.split_first() {
             let mut used = if is_search {
                 search.parse_area(option, rest)?
@@ -188,24 +198,28 @@ impl<'a, 'b> Search<'a, 'b> {
                 0
             };
             let stores_distance = is(option, "storedist");
-            if form == Form::SearchStore && stores_distance {
+            if command == SearchCommand::SearchStore && stores_distance {
                 search.stores_distance = true;
             } else if can_store
                 && !is_search
                 && !rest.is_empty()
                 && (stores_distance || is(option, "store"))
             {
-                (search.target, search.stores_distance, used) = (Some(rest[0]), stores_distance, 1);
+                search.target = Some(rest[0]);
+                search.stores_distance = stores_distance;
+                used = 1;
             } else if used == 0 {
                 used = search.parse_option(option, rest)?;
             }
             args = &rest[used..];
         }
-        search.check(is_search.then_some(if target.is_some() {
-            "GEOSEARCHSTORE"
-        } else {
-            "GEOSEARCH"
-        }))?;
+
+        let name = match command {
+            SearchCommand::Search => Some("GEOSEARCH"),
+            SearchCommand::SearchStore => Some("GEOSEARCHSTORE"),
+            SearchCommand::Radius | SearchCommand::RadiusByMember => None,
+        };
+        search.check(name)?;
         Ok(search)
     }
 
@@ -244,7 +258,8 @@ impl<'a, 'b> Search<'a, 'b> {
                 2
             }
             ([width, height, arg, ..], None | Some(Shape::Box { .. })) if is(option, "bybox") => {
-                let (width, height) = (length(width, "width")?, length(height, "height")?);
+                let width = length(width, "width")?;
+                let height = length(height, "height")?;
                 if width < 0.0 || height < 0.0 {
                     return Err("ERR height or width cannot be negative".into());
                 }
@@ -269,8 +284,11 @@ impl<'a, 'b> Search<'a, 'b> {
             () if is(option, "asc") => self.order = Some(false),
             () if is(option, "desc") => self.order = Some(true),
             () if is(option, "count") && !rest.is_empty() => {
-                let count = Some(saturating(rest[0])?).filter(|count| *count > 0);
-                self.count = Some(count.ok_or("ERR COUNT must be > 0")?);
+                let count = saturating(rest[0])?;
+                if count == 0 {
+                    return Err("ERR COUNT must be > 0".into());
+                }
+                self.count = Some(count);
                 return Ok(1);
             }
             () => return Err(ErrorReply::SYNTAX),
@@ -278,7 +296,7 @@ impl<'a, 'b> Search<'a, 'b> {
         Ok(0)
     }
 
-    /// Fails if options are missing or conflict. `name` is that of a command whose options say everything.
+    /// Fails if options are missing or conflict. `name` is that of a command that takes the area as options.
     fn check(&self, name: Option<&str>) -> Result {
         let fail = |text: String| Err(format!("ERR {text}").into());
         if self.target.is_some() && (self.with_distance || self.with_hash || self.with_point) {
@@ -287,7 +305,9 @@ impl<'a, 'b> Search<'a, 'b> {
                 "{name} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
             ));
         }
-        if let Some(name) = name.filter(|_| self.centre.is_none() || self.shape.is_none()) {
+        if let Some(name) = name
+            && (self.centre.is_none() || self.shape.is_none())
+        {
             let options = if self.centre.is_none() {
                 "FROMMEMBER or FROMLONLAT"
             } else {
@@ -308,6 +328,7 @@ impl<'a, 'b> Search<'a, 'b> {
         let (Some(set), Some(centre), Some(shape)) = (self.set, self.centre, self.shape) else {
             return Vec::new();
         };
+
         let members = shape.scores(centre).into_iter().flat_map(|[from, until]| {
             set.range(set.count(|_, score| score < from)..set.count(|_, score| score < until))
         });
@@ -320,11 +341,13 @@ impl<'a, 'b> Search<'a, 'b> {
                 distance: shape.distance(centre, point)?,
             })
         });
+
         let max = self.count.unwrap_or(usize::MAX);
         let mut found: Vec<_> = found
             .take(if self.is_any { max } else { usize::MAX })
             .collect();
-        // A number of members means the closest ones.
+
+        // `COUNT` without `ANY` returns the closest members.
         let order = self
             .order
             .or((self.count.is_some() && !self.is_any).then_some(false));
@@ -346,6 +369,7 @@ impl<'a, 'b> Search<'a, 'b> {
         let found = self.run();
         let parts = [self.with_distance, self.with_hash, self.with_point];
         let parts = parts.into_iter().filter(|part| *part).count();
+
         out.array(found.len());
         for one in &found {
             if parts > 0 {
@@ -356,7 +380,7 @@ impl<'a, 'b> Search<'a, 'b> {
                 write_distance(one.distance / self.unit, out);
             }
             if self.with_hash {
-                #[expect(clippy::cast_possible_truncation, reason = "a place has 52 bits")]
+                #[expect(clippy::cast_possible_truncation, reason = "a geohash has 52 bits")]
                 out.integer(one.score as i64);
             }
             if self.with_point {
@@ -382,39 +406,38 @@ pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
 pub(crate) fn search(
     store: &mut Store,
     args: Args<'_>,
-    form: Form,
+    command: SearchCommand,
     out: &mut dyn Output,
 ) -> Result {
-    let search = Search::parse(store, form, true, args)?;
+    let search = Search::parse(store, command, true, args)?;
     let Some(target) = search.target else {
         search.write(out);
         return Ok(());
     };
+
     let found = search.run().into_iter().map(|one| {
-        (
-            one.member.to_vec(),
-            if search.stores_distance {
-                one.distance / search.unit
-            } else {
-                one.score
-            },
-        )
+        let value = if search.stores_distance {
+            one.distance / search.unit
+        } else {
+            one.score
+        };
+        (one.member.to_vec(), value)
     });
     let members: Vec<_> = found.collect();
-    let event = if form == Form::SearchStore {
+    let event = if command == SearchCommand::SearchStore {
         "geosearchstore"
     } else {
         "georadiusstore"
     };
-    keep_scores(store, target, &members, event, out)
+    store_scores(store, target, &members, event, out)
 }
 
 pub(crate) fn search_only(
     store: &Store,
     args: Args<'_>,
-    form: Form,
+    command: SearchCommand,
     out: &mut dyn Output,
 ) -> Result {
-    Search::parse(store, form, false, args)?.write(out);
+    Search::parse(store, command, false, args)?.write(out);
     Ok(())
 }

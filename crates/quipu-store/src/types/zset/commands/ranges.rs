@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{keep_scores, owned, remove};
+use super::{owned, remove, store_scores};
 use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, float, index_range, integer, reply,
     write_entries,
@@ -110,14 +110,12 @@ fn score(text: &[u8]) -> Option<ScoreBound> {
         .strip_prefix(b"(")
         .map_or((text, false), |number| (number, true));
     // Redis reads an empty text as 0.
-    Some((
-        if number.is_empty() {
-            0.0
-        } else {
-            float(number)?
-        },
-        is_excluded,
-    ))
+    let score = if number.is_empty() {
+        0.0
+    } else {
+        float(number)?
+    };
+    Some((score, is_excluded))
 }
 
 fn name(text: &[u8]) -> Option<NameBound<'_>> {
@@ -139,9 +137,9 @@ struct Query<'a> {
 }
 
 impl<'a> Query<'a> {
-    /// Parses the ends and the options. `form` is implied by the command: the order, and its direction.
-    fn parse(args: Args<'a>, form: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
-        let (mut by, mut is_reversed) = form.unwrap_or((By::Rank, false));
+    /// Parses the ends and the options. `implied` is the order and direction that the command's name implies.
+    fn parse(args: Args<'a>, implied: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
+        let (mut by, mut is_reversed) = implied.unwrap_or((By::Rank, false));
         let mut limit = (0, -1);
         let mut with_scores = false;
         let mut options = OptionParser(&args[2..]);
@@ -151,12 +149,17 @@ impl<'a> Query<'a> {
                 () if let Some([offset, count]) = options.values("limit", 2) => {
                     limit = (integer(offset)?, integer(count)?);
                 }
-                () if form.is_none() && !is_reversed && options.flag("rev") => is_reversed = true,
-                () if form.is_none() && by == By::Rank && options.flag("bylex") => by = By::Name,
-                () if form.is_none() && by == By::Rank && options.flag("byscore") => by = By::Score,
+                () if implied.is_none() && !is_reversed && options.flag("rev") => {
+                    is_reversed = true;
+                }
+                () if implied.is_none() && by == By::Rank && options.flag("bylex") => by = By::Name,
+                () if implied.is_none() && by == By::Rank && options.flag("byscore") => {
+                    by = By::Score;
+                }
                 () => return Err(ErrorReply::SYNTAX),
             }
         }
+
         if limit.1 != -1 && by == By::Rank {
             return Err(ErrorReply::new(
                 "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
@@ -167,6 +170,7 @@ impl<'a> Query<'a> {
                 "ERR syntax error, WITHSCORES not supported in combination with BYLEX".into(),
             );
         }
+
         let (from, until) = if is_reversed && by != By::Rank {
             (args[1], args[0])
         } else {
@@ -184,12 +188,10 @@ impl<'a> Query<'a> {
     fn ranks(&self, set: &SortedSet) -> Range<usize> {
         let Range { start, end } = self.ends.ranks(set, self.is_reversed);
         // A negative offset skips everything, and a negative count means no limit.
-        let skipped = if matches!(self.ends, Ends::Ranks(..)) {
-            0
-        } else {
-            count(self.limit.0)
-        }
-        .min(end - start);
+        let skipped = match self.ends {
+            Ends::Ranks(..) => 0,
+            _ => count(self.limit.0).min(end - start),
+        };
         let max = count(self.limit.1).min(end - start - skipped);
         if self.is_reversed {
             end - skipped - max..end - skipped
@@ -219,14 +221,14 @@ fn count(number: i64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
-/// Replies with a range. `form` is the order that the name of the command says.
+/// Replies with a range. `implied` is the order and direction that the command's name implies.
 pub(crate) fn range(
     store: &Store,
     args: Args<'_>,
-    form: Option<(By, bool)>,
+    implied: Option<(By, bool)>,
     out: &mut dyn Output,
 ) -> Result {
-    let query = Query::parse(&args[1..], form, false)?;
+    let query = Query::parse(&args[1..], implied, false)?;
     let empty = SortedSet::default();
     let set = store.part::<SortedSet>(args[0])?.unwrap_or(&empty);
     let ranks = query.ranks(set);
@@ -243,9 +245,10 @@ pub(crate) fn zrangestore(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     let query = Query::parse(&args[2..], None, true)?;
     let set = store.part::<SortedSet>(args[1])?;
     let members = set.map_or_else(Vec::new, |set| owned(query.members(set, query.ranks(set))));
-    keep_scores(store, args[0], &members, "zrangestore", out)
+    store_scores(store, args[0], &members, "zrangestore", out)
 }
 
+/// Replies with the number of members in a range.
 pub(crate) fn count_range(
     store: &mut Store,
     args: Args<'_>,
@@ -253,13 +256,9 @@ pub(crate) fn count_range(
     out: &mut dyn Output,
 ) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
-    races::note_counted(store, args[0]);
-    reply(
-        out,
-        store
-            .part::<SortedSet>(args[0])?
-            .map_or(0, |set| ends.ranks(set, false).len()),
-    )
+    races::record_counted(store, args[0]);
+    let set = store.part::<SortedSet>(args[0])?;
+    reply(out, set.map_or(0, |set| ends.ranks(set, false).len()))
 }
 
 pub(crate) fn remove_range(

@@ -5,7 +5,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{keep_scores, owned};
+use super::{owned, store_scores};
 use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, at_least, choice, float, integer, reply,
     unlimited, write_entries,
@@ -109,12 +109,12 @@ impl UnionOptions {
                 parsed.combine = choice(name, &functions).ok_or(ErrorReply::SYNTAX)?;
             } else if purpose == Purpose::Reply && options.flag("withscores") {
                 parsed.with_scores = true;
-            } else {
-                let limit = options
-                    .value("limit")
-                    .filter(|_| purpose == Purpose::Count)
-                    .ok_or(ErrorReply::SYNTAX)?;
+            } else if purpose == Purpose::Count
+                && let Some(limit) = options.value("limit")
+            {
                 parsed.limit = at_least(0, limit, "ERR LIMIT can't be negative")?;
+            } else {
+                return Err(ErrorReply::SYNTAX);
             }
         }
         Ok(parsed)
@@ -123,10 +123,10 @@ impl UnionOptions {
 
 /// Adds scores. Redis defines that opposite infinities add up to 0.
 fn sum(one: f64, other: f64) -> f64 {
-    number(one + other)
+    nan_to_zero(one + other)
 }
 
-const fn number(score: f64) -> f64 {
+const fn nan_to_zero(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
 }
 
@@ -154,6 +154,7 @@ fn combine<'a>(
         .map(|key| Operand::of(store, key))
         .collect::<Result<Vec<_>>>()?;
     let options = UnionOptions::parse(rest, keys.len(), operation, purpose)?;
+
     let mut sources: Vec<_> = sources
         .into_iter()
         .zip(options.weights.iter().copied())
@@ -162,13 +163,15 @@ fn combine<'a>(
         // The smallest first, as in Redis: the order of additions can change the last digit.
         sources.sort_by_key(|(source, _)| source.len());
     }
+
     let mut scores: BTreeMap<&[u8], f64> = BTreeMap::new();
     let weighted = |(source, weight): (Operand<'a>, f64)| {
         source
             .members()
-            .map(move |(member, score)| (member, number(score * weight)))
+            .map(move |(member, score)| (member, nan_to_zero(score * weight)))
     };
     let (first, others) = sources.split_first().ok_or(ErrorReply::SYNTAX)?;
+
     match operation {
         Operation::Union => {
             for (member, score) in sources.iter().copied().flat_map(weighted) {
@@ -182,7 +185,7 @@ fn combine<'a>(
             let common = weighted(*first).filter_map(|(member, score)| {
                 let mut more = others
                     .iter()
-                    .map(|(other, weight)| Some(number(other.score(member)? * weight)));
+                    .map(|(other, weight)| Some(nan_to_zero(other.score(member)? * weight)));
                 let score =
                     more.try_fold(score, |known, score| Some((options.combine)(known, score?)))?;
                 Some((member, score))
@@ -201,19 +204,22 @@ fn combine<'a>(
                     large.push(other);
                 }
             }
+
             let is_elsewhere = |member: &[u8]| {
                 removed.contains(member) || large.iter().any(|other| other.score(member).is_some())
             };
             scores.extend(weighted(*first).filter(|(member, _)| !is_elsewhere(member)));
         }
     }
+
     let mut members: Vec<_> = scores.into_iter().collect();
     // The members are already sorted by name.
     members.sort_by(|(_, one), (_, other)| one.partial_cmp(other).unwrap_or(Ordering::Equal));
     Ok((members, options))
 }
 
-pub(crate) fn answer(
+/// `ZUNION`, `ZINTER` and `ZDIFF`. `command` is the name for errors.
+pub(crate) fn reply_with_result(
     store: &Store,
     command: &str,
     args: Args<'_>,
@@ -226,7 +232,7 @@ pub(crate) fn answer(
 }
 
 /// `ZUNIONSTORE`, `ZINTERSTORE` and `ZDIFFSTORE`. `command` is the name for errors and for the event.
-pub(crate) fn keep(
+pub(crate) fn store_result(
     store: &mut Store,
     command: &'static str,
     args: Args<'_>,
@@ -234,7 +240,7 @@ pub(crate) fn keep(
     out: &mut dyn Output,
 ) -> Result {
     let (members, _) = combine(store, command, &args[1..], operation, Purpose::Store)?;
-    keep_scores(store, args[0], &owned(members), command, out)
+    store_scores(store, args[0], &owned(members), command, out)
 }
 
 pub(crate) fn zintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

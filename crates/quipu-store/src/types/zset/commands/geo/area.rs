@@ -24,7 +24,7 @@ const MAX_COORDINATES: [f64; 2] = [180.0, 85.051_128_78];
 const RADIUS: f64 = 6_372_797.560_856;
 
 /// Half the length of the equator on web maps, in metres.
-const HALF: f64 = 20_037_726.37;
+const HALF_EQUATOR: f64 = 20_037_726.37;
 
 /// A degree in radians.
 const DEGREE: f64 = PI / 180.0;
@@ -72,20 +72,20 @@ impl Point {
     /// Returns the point's geohash. It has the bits of a cell, but in a map that ends at the poles.
     pub(crate) fn name(self) -> [u8; 11] {
         let bits = self.cell([180.0, 90.0]);
-        let letter =
+        let char_at =
             |at| b"0123456789bcdefghjkmnpqrstuvwxyz"[(bits >> (47 - 5 * at) & 31) as usize];
-        // The last letter would need more bits.
-        std::array::from_fn(|at| if at < 10 { letter(at) } else { b'0' })
+        // The last character would need more bits.
+        std::array::from_fn(|at| if at < 10 { char_at(at) } else { b'0' })
     }
 
     /// Returns the number of the point's cell in the finest grid of a map with these limits.
     fn cell(self, max: [f64; 2]) -> u64 {
         let part =
             |at: usize| ((self.0[at] + max[at]) / (2.0 * max[at]) * f64::from(1 << BITS)) as u64;
-        number([part(0), part(1)])
+        interleave([part(0), part(1)])
     }
 
-    /// Returns the distance in metres along a great circle.
+    /// Returns the great-circle distance in metres, by the haversine formula.
     pub(crate) fn distance(self, other: Self) -> f64 {
         let [one, other] = [self, other].map(|point| point.0.map(|part| part * DEGREE));
         let half = |at: usize| sin((other[at] - one[at]) / 2.0);
@@ -99,7 +99,7 @@ impl Point {
 }
 
 /// Returns the number of a cell: the bits of its column and row, alternating.
-fn number([column, row]: [u64; 2]) -> u64 {
+fn interleave([column, row]: [u64; 2]) -> u64 {
     (0..32).fold(0, |all, bit| {
         all | (column >> bit & 1) << (2 * bit + 1) | (row >> bit & 1) << (2 * bit)
     })
@@ -175,8 +175,9 @@ impl Shape {
             Self::Box { width, height } => (width / 2.0).hypot(height / 2.0),
         };
         let mut bits = if radius == 0.0 { BITS + 4 } else { 0 };
-        while radius < HALF && bits < BITS + 4 {
-            (radius, bits) = (2.0 * radius, bits + 1);
+        while radius < HALF_EQUATOR && bits < BITS + 4 {
+            radius *= 2.0;
+            bits += 1;
         }
         let near_pole = u32::from(latitude.abs() > 66.0) + u32::from(latitude.abs() > 80.0);
         bits.saturating_sub(1 + near_pole).clamp(1, BITS)
@@ -225,10 +226,8 @@ impl Grid {
     /// says whether the map ends in the north and south.
     fn covers(&self, reach: [f64; 2], ends: bool) -> bool {
         let reaches = |at: usize, side: usize| self.edges[at][side] + self.size[at] >= reach[at];
-        let (first, last) = (
-            ends && self.cell[1] <= 1,
-            ends && self.cell[1] >= self.last() - 1,
-        );
+        let first = ends && self.cell[1] <= 1;
+        let last = ends && self.cell[1] >= self.last() - 1;
         let all = [
             reaches(0, 0),
             reaches(0, 1),
@@ -251,12 +250,13 @@ impl Grid {
             if is_reached && (0..=self.last()).contains(&row) {
                 // The last column is beside the first.
                 let column = (self.cell[0] + step[0]).rem_euclid(1 << self.bits);
-                let cell = number([column as u64, row as u64]);
+                let cell = interleave([column as u64, row as u64]);
                 if !found.contains(&cell) {
                     found.push(cell);
                 }
             }
         }
+
         let score = |cell: u64| (cell << (2 * (BITS - self.bits))) as f64;
         found
             .into_iter()

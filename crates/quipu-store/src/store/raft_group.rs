@@ -1,4 +1,4 @@
-//! The store's side of an elected home: the beginning of a chain, and what its applied entries say.
+//! The store's side of an elected home: starting a Raft group, and reading its applied entries.
 
 use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
 
@@ -8,19 +8,20 @@ use crate::protocol::Result;
 use crate::types::Change;
 use crate::types::chain::{Chain, ELECTED, Position, Term, Voter};
 
-/// The number of voters with which a chain begins. Its leader adds further ones.
+/// The number of voters with which a Raft group begins. Its leader adds further ones.
 const FIRST_VOTERS: usize = 3;
 
-/// The random bits in the id of a chain. The others have the epoch of the homes, which orders the chains.
+/// The random bits in the id of a Raft group. The others have the epoch of the homes, which orders the Raft groups.
 const RANDOM_BITS: u32 = 40;
 
-/// Makes the site `store` begin a chain, unless one is active. It must be the home of all keys, so that two
-/// sites cannot begin one at the same time.
-pub(crate) fn begin_chain(store: &mut Store) -> Result {
+/// Starts a Raft group at this site, unless one is active. The site must be the home of all keys, so
+/// that two sites cannot start one at the same time.
+pub(crate) fn bootstrap_raft_group(store: &mut Store) -> Result {
     store.require(ELECTIONS, "elected homes")?;
     if store.homes.chain().is_some() {
         return Ok(());
     }
+
     let me = store.id().node;
     if store
         .homes
@@ -32,6 +33,7 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
                 .into(),
         );
     }
+
     let voters: Vec<Voter> = store
         .peers
         .candidates()
@@ -52,6 +54,7 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
         )
         .into());
     }
+
     let number = store.homes.epoch() << RANDOM_BITS | store.rng.u64(..1 << RANDOM_BITS);
     let id = ReplicaId::new(NodeName::new(ELECTED), number);
     store.decide(&Change::Chain(Chain {
@@ -64,16 +67,16 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
 }
 
 /// Hands a prefix from this site to the elected home, which begins if necessary. Its mode stays. Returns false
-/// if no chain can begin here and now.
+/// if no Raft group can begin here and now.
 pub fn elect_home(store: &mut Store, prefix: &[u8]) -> bool {
-    let has_chain = begin_chain(store).is_ok();
-    if has_chain {
+    let has_group = bootstrap_raft_group(store).is_ok();
+    if has_group {
         store.set_home(prefix, ELECTED, false);
     }
-    has_chain
+    has_group
 }
 
-/// Returns true if the format and the linked sites allow a chain to begin.
+/// Returns true if the format and the linked sites allow a Raft group to begin.
 pub fn has_first_voters(store: &Store) -> bool {
     let voters = store
         .peers
@@ -85,72 +88,77 @@ pub fn has_first_voters(store: &Store) -> bool {
 
 /// Writes a leader's term, and new voters if there are any. This makes an entry without other changes.
 pub fn continue_chain(draft: &mut Store, term: Term, voters: Option<Vec<Voter>>) {
-    let Some(chain) = draft.homes.latest_chain().cloned() else {
+    let Some(group) = draft.homes.latest_raft_group().cloned() else {
         return;
     };
-    let voters = voters.unwrap_or(chain.voters);
+    let voters = voters.unwrap_or(group.voters);
     draft.decide(&Change::Chain(Chain {
-        revision: chain.revision + 1,
+        revision: group.revision + 1,
         term,
         voters,
-        ..chain
+        ..group
     }));
 }
 
-/// The latest applied entry of an active chain. Later entries have seen all of this, and have later times.
+/// The latest applied entry of an active Raft group. Later entries have seen all of this, and have later times.
 pub struct ChainReport {
     /// The entry's position.
     pub position: Position,
-    /// The chain's clock at the entry, rounded down.
+    /// The Raft group's clock at the entry, rounded down.
     pub time: u64,
 }
 
 impl ChainReport {
-    /// Returns the report of a store's chain, if one is active.
+    /// Returns the report of a store's Raft group, if one is active.
     pub fn of(store: &Store) -> Option<Self> {
-        let chain = store.homes.chain()?;
-        let (index, time) = store.history.find(chain.id).map_or((0, 0), |at| {
-            (store.history.known(at), store.history.clock(at))
-        });
+        let group = store.homes.chain()?;
+        let incarnation = store.history.find(group.id);
+        let index = incarnation.map_or(0, |at| store.history.known(at));
+        let time = incarnation.map_or(0, |at| store.history.clock(at));
         Some(Self {
             position: Position {
-                term: chain.term,
+                term: group.term,
                 index,
             },
             time,
         })
     }
 
-    /// Returns the changes that the entry has seen, with its own, if a chain is active.
+    /// Returns the changes that the entry has seen, with its own, if a Raft group is active.
     pub fn version(store: &Store) -> Option<VersionVector> {
         let history = &store.history;
         let mut version = VersionVector::default();
-        if let Some(chain) = history.find(store.homes.chain()?.id) {
-            for (at, id) in (0..).zip(history.ids()) {
-                let number = if at == chain {
-                    history.known(at)
-                } else {
-                    history.seen_of(chain, at)
-                };
-                if let Ok(number) = number.try_into() {
-                    version.join(&VersionVector::up_to(Dot::new(*id, number)));
-                }
+        let Some(group) = history.find(store.homes.chain()?.id) else {
+            return Some(version);
+        };
+
+        for (at, id) in (0..).zip(history.ids()) {
+            let number = if at == group {
+                history.known(at)
+            } else {
+                history.seen_of(group, at)
+            };
+            if let Ok(number) = number.try_into() {
+                version.join(&VersionVector::up_to(Dot::new(*id, number)));
             }
         }
         Some(version)
     }
 
-    /// Returns a chain with the position of its latest entry, even if it has ended. `None` if a later one exists.
+    /// Returns a Raft group with the position of its latest entry, even if it has ended. `None` if a later one exists.
     pub fn latest(store: &Store, id: ReplicaId) -> Option<(&Chain, Position)> {
-        let chain = store.homes.latest_chain().filter(|chain| chain.id == id)?;
+        let group = store
+            .homes
+            .latest_raft_group()
+            .filter(|group| group.id == id)?;
         let index = store
             .history
             .find(id)
             .map_or(0, |at| store.history.known(at));
         Some((
-            chain,
+            group,
             Position {
-                term: chain.term,
+                term: group.term,
                 index,
             },
         ))
