@@ -74,7 +74,7 @@ impl Sites {
             let server = Server::start(if is_first { "0" } else { "1" }, &args)?;
             if let Some(proxy) = proxy {
                 proxy.shape(round_trip_ms / 2, None);
-                proxy.lead_to(server.port);
+                proxy.set_target(server.port);
             }
             if is_first {
                 first = announced.unwrap_or_else(|| format!("127.0.0.1:{}", server.port));

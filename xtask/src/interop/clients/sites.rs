@@ -61,7 +61,7 @@ impl Cluster {
             };
             args.extend(["--announce".to_owned(), address(&proxy)]);
             let site = Site::start(&options.program, data, name, &args)?;
-            proxy.lead_to(site.port);
+            proxy.set_target(site.port);
 
             match cluster.sites.first() {
                 Some(home) => home.wait_for_link(&site)?,
