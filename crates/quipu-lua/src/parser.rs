@@ -41,6 +41,8 @@ pub(crate) struct Parser<'a> {
     ahead: Option<(Token, u32)>,
     scopes: Vec<Scope>,
     depth: usize,
+    /// The height, in operators and suffixes, of the tallest part that the current expression has so far.
+    height: usize,
     /// The work so far, in comparisons of names.
     work: usize,
 }
@@ -59,6 +61,7 @@ pub(crate) fn parse(source: &[u8]) -> Result<Function, SyntaxError> {
         ahead: None,
         scopes: vec![scope],
         depth: 0,
+        height: 0,
         work: 0,
     };
 

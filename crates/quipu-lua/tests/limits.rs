@@ -191,6 +191,31 @@ fn programs_that_need_too_much_are_stopped() {
     }
 }
 
+/// Each sequence is short and the nesting is shallow, but together they make a tree that would overflow the stack.
+#[test]
+fn nested_sequences_count_together() {
+    let mut machine = Machine::new(7);
+    for (open, step, close) in [
+        ("(", "+1", ")"),
+        ("(", ".x", ")"),
+        ("f(", "()", ")"),
+        ("(function() return ", " and x", " end)()"),
+    ] {
+        let level = step.repeat(400) + close;
+        let program = format!("return {}x{}", open.repeat(40), level.repeat(40));
+        let error = run(&mut machine, &program, SOME);
+        assert!(error.contains("too many syntax levels"), "{step}: {error}");
+    }
+
+    // Statements and arguments stand beside each other, so their heights do not add up.
+    let sum = format!("0{}", "+n".repeat(400));
+    let program = format!(
+        "local n, t = 1, {{}} {} return math.max({sum}, {sum}, {sum})",
+        "t.x = n ".repeat(2000)
+    );
+    assert_eq!(run(&mut machine, &program, SOME), "[400]");
+}
+
 /// Each program works for many steps in one call. The machine must pause between them, and give the right result.
 #[test]
 fn long_library_calls_pause() {

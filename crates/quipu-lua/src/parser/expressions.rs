@@ -7,8 +7,11 @@ use crate::ast::{Binary, Call, Expr, Field, Function, Local, Unary};
 use crate::lexer::Token;
 use crate::syntax_error::{Reason, SyntaxError};
 
-/// Maximum length of a sequence of operators or suffixes, such as `a + b + c` or `a.b.c`.
-const MAX_SEQUENCE: usize = 500;
+/// Maximum number of operators and suffixes on a path through the syntax tree.
+///
+/// The parser reads `a + b + c` or `a.b.c` in a loop, but each step adds a level to the tree, and the compiler
+/// recurses over those levels.
+const MAX_HEIGHT: usize = 1000;
 
 /// The precedence of unary operators.
 const UNARY_PRECEDENCE: u8 = 8;
@@ -59,19 +62,16 @@ impl Parser<'_> {
     /// Parses operators that bind more tightly than `limit`.
     fn binary(&mut self, limit: u8) -> Result<Expr, SyntaxError> {
         self.enter()?;
+        let sibling_height = std::mem::take(&mut self.height);
         let mut left = self.unary()?;
 
-        for length in 0.. {
-            let Token::Symbol(symbol) = self.token else {
-                break;
-            };
+        while let Token::Symbol(symbol) = self.token {
             let Some((operator, _, after)) =
                 operator(symbol).filter(|(_, before, _)| *before > limit)
             else {
                 break;
             };
 
-            self.check_length(length)?;
             self.advance()?;
             let line = self.line;
             let pair = Box::new((left, self.binary(after)?));
@@ -80,18 +80,21 @@ impl Parser<'_> {
                 Operator::Or => Expr::Or(pair),
                 Operator::Binary(binary) => Expr::Binary(binary, pair, line),
             };
+            self.add_level()?;
         }
 
+        self.height = self.height.max(sibling_height);
         self.depth -= 1;
         Ok(left)
     }
 
-    fn check_length(&self, length: usize) -> Result<(), SyntaxError> {
-        if length < MAX_SEQUENCE {
-            Ok(())
-        } else {
-            Err(self.lexer.error(Reason::TooDeep))
+    /// Counts a new node above all that the current expression has so far, or fails at the limit.
+    fn add_level(&mut self) -> Result<(), SyntaxError> {
+        self.height += 1;
+        if self.height > MAX_HEIGHT {
+            return Err(self.lexer.error(Reason::TooDeep));
         }
+        Ok(())
     }
 
     fn unary(&mut self) -> Result<Expr, SyntaxError> {
@@ -139,6 +142,7 @@ impl Parser<'_> {
 
     /// Parses a name or an expression in parentheses, with indexes and calls after it.
     pub(super) fn suffixed(&mut self) -> Result<Expr, SyntaxError> {
+        let sibling_height = std::mem::take(&mut self.height);
         let mut value = match &self.token {
             Token::Name(name) => {
                 let name = Rc::clone(name);
@@ -155,7 +159,7 @@ impl Parser<'_> {
             _ => return Err(self.lexer.error(Reason::UnexpectedSymbol)),
         };
 
-        for length in 0.. {
+        loop {
             let line = self.lexer.line;
             value = match &self.token {
                 Token::Symbol(".") => {
@@ -191,8 +195,10 @@ impl Parser<'_> {
                 }
                 _ => break,
             };
-            self.check_length(length)?;
+            self.add_level()?;
         }
+
+        self.height = self.height.max(sibling_height);
         Ok(value)
     }
 
