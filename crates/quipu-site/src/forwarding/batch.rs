@@ -21,7 +21,7 @@ const MAX_BATCH_BYTES: usize = 64 << 10;
 
 /// A request that the site has opened for a batch. The host wakes the link to the home, and reports the outcome.
 #[derive(Debug)]
-pub struct Request {
+pub struct SentRequest {
     /// The number in the request's [`Effect::Answer`](crate::Effect::Answer).
     pub number: u64,
     /// The commands.
@@ -32,7 +32,7 @@ pub struct Request {
 #[derive(Debug)]
 pub enum Cleanup {
     /// [Abandon](Site::abandon) the request, which has no outcome yet.
-    Cancel(Request),
+    Cancel(SentRequest),
     /// [Put back](Site::put_back) the elements in the recorded replies to a task.
     PutBack(Arc<Task>, Vec<u8>),
 }
@@ -179,7 +179,7 @@ impl Batches {
     }
 
     /// Sends the open batch, and opens one with a task that has no commands yet.
-    pub(super) fn open(&mut self, site: &mut Site, task: Task, now: Now) -> Option<Request> {
+    pub(super) fn open(&mut self, site: &mut Site, task: Task, now: Now) -> Option<SentRequest> {
         // A batch that follows a full one is likely to become full too.
         let capacity = self
             .open
@@ -253,7 +253,7 @@ impl Batches {
     }
 
     /// Submits the open batch to the site. If the site rejects it, the error is the batch's result.
-    pub(super) fn send(&mut self, site: &mut Site, now: Now) -> Option<Request> {
+    pub(super) fn send(&mut self, site: &mut Site, now: Now) -> Option<SentRequest> {
         let OpenBatch {
             mut task,
             slots,
@@ -276,7 +276,7 @@ impl Batches {
         let (status, request) = match number {
             Ok(number) => (
                 Status::InFlight(number),
-                Some(Request {
+                Some(SentRequest {
                     number,
                     task: Arc::clone(&task),
                 }),
@@ -348,7 +348,7 @@ impl Batches {
             .into_iter()
             .rev()
             .filter_map(|SentBatch { task, status, .. }| match status {
-                Status::InFlight(number) => Some(Cleanup::Cancel(Request { number, task })),
+                Status::InFlight(number) => Some(Cleanup::Cancel(SentRequest { number, task })),
                 Status::Ended(Ok(replies)) => Some(Cleanup::PutBack(task, replies)),
                 Status::Ended(Err(_)) => None,
             })

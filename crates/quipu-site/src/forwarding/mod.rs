@@ -28,8 +28,8 @@
 //! |---|---|---|
 //! | the next command is parsed | [`plan`](Forwarder::plan) | a [`Plan`]: run it here, forward it, or wait |
 //! | a later command is parsed | [`look_ahead`](Forwarder::look_ahead) | a [`Lookahead`] |
-//! | the command is admitted | [`open_batch`](Forwarder::open_batch), then a `push_` method | a [`Request`] for the previous batch |
-//! | the input is used up | [`flush`](Forwarder::flush) | a [`Request`] for the open batch |
+//! | the command is admitted | [`open_batch`](Forwarder::open_batch), then a `push_` method | a [`SentRequest`] for the previous batch |
+//! | the input is used up | [`flush`](Forwarder::flush) | a [`SentRequest`] for the open batch |
 //! | the site ends a request | [`on_outcome`](Forwarder::on_outcome) | none |
 //! | the output has room | [`take_result`](Forwarder::take_result) | a [`BatchResult`] with the replies to write |
 //! | the connection ends or is reset | [`abandon`](Forwarder::abandon) | a [`Cleanup`] for each batch |
@@ -60,10 +60,10 @@ use serde_bytes::ByteBuf;
 use crate::home::routing::Place;
 use crate::protocol::{Now, Outcome, Task};
 use crate::site::Site;
-pub use batch::{BatchResult, Cleanup, Delivery, Request, Step};
+pub use batch::{BatchResult, Cleanup, Delivery, SentRequest, Step};
 use batch::{Batches, Slot};
 pub use error::ForwardError;
-pub use route::{Context, Destination, Leader, QueuedCommand};
+pub use route::{Context, Destination, LeaderStatus, QueuedCommand};
 use route::{changes_functions, uses_script_cache};
 
 /// The first format whose releases run `SELECT`, `SCRIPT`, `PING` and `TIME` for other sites.
@@ -234,7 +234,7 @@ impl Forwarder {
         destination: Destination,
         task: Task,
         now: Now,
-    ) -> Result<Option<Request>, ForwardError> {
+    ) -> Result<Option<SentRequest>, ForwardError> {
         match destination {
             Destination::Nowhere(error) => return Err(error),
             Destination::Same => assert!(
@@ -317,7 +317,7 @@ impl Forwarder {
         queue: Vec<QueuedCommand>,
         is_muted: bool,
         now: Now,
-    ) -> Option<Request> {
+    ) -> Option<SentRequest> {
         let runs_session_commands = site.store.format() >= SESSION_COMMANDS;
         let database = cx.database.to_string();
         let mut has_switched = false;
@@ -382,7 +382,7 @@ impl Forwarder {
     }
 
     /// Sends the open batch, if there is one. The site is that of [`Self::range`].
-    pub fn flush(&mut self, site: &mut Site, now: Now) -> Option<Request> {
+    pub fn flush(&mut self, site: &mut Site, now: Now) -> Option<SentRequest> {
         self.unflushed = 0;
         self.batches.send(site, now)
     }

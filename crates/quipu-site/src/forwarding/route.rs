@@ -30,12 +30,12 @@ pub struct Context<'a> {
     /// The stored names of the watched keys. Only `EXEC` needs them.
     pub watched: &'a [&'a [u8]],
     /// The leader of the elected home. Only Pub/Sub commands need it.
-    pub leader: Leader,
+    pub leader: LeaderStatus,
 }
 
 /// The state of the elected home's leader, as seen from this site.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Leader {
+pub enum LeaderStatus {
     /// The leader is this site, or is linked to it.
     Linked,
     /// No leader is linked, but an election is likely to end soon.
@@ -151,7 +151,7 @@ impl Context<'_> {
 
     /// Returns true for a subscription that the elected home must confirm, while its voters elect a leader.
     pub(super) fn awaits_leader(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> bool {
-        if self.leader != Leader::Awaited {
+        if self.leader != LeaderStatus::Awaited {
             return false;
         }
         let kind = match command.name {
@@ -195,7 +195,7 @@ impl Context<'_> {
     /// subscribers, so the site then answers itself.
     fn place_of_count(&self, site: &Site, args: &[&[u8]]) -> Place {
         let is_linked = |home: &str| match home {
-            ELECTED => self.leader == Leader::Linked,
+            ELECTED => self.leader == LeaderStatus::Linked,
             fixed => site.is_reachable(fixed),
         };
 

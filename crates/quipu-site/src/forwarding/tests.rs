@@ -65,7 +65,7 @@ impl Connection {
     }
 
     /// Plans a command and opens a batch for it.
-    fn open(&mut self, line: &str) -> Result<Option<Request>, ForwardError> {
+    fn open(&mut self, line: &str) -> Result<Option<SentRequest>, ForwardError> {
         let Plan::Forward(destination) = self.plan(line) else {
             panic!("{line} is not forwarded");
         };
@@ -83,7 +83,7 @@ impl Connection {
     }
 
     /// Adds a command to a batch. Returns the request of the previous batch, if that had to end.
-    fn push(&mut self, line: &str) -> Option<Request> {
+    fn push(&mut self, line: &str) -> Option<SentRequest> {
         let mut request = None;
         if self.forwarder.has_room(self.cx.database) {
             assert_eq!(self.plan(line), FOLLOWS);
@@ -110,7 +110,7 @@ impl Connection {
         self.flush()
     }
 
-    fn send_transaction(&mut self, lines: &[&str]) -> Request {
+    fn send_transaction(&mut self, lines: &[&str]) -> SentRequest {
         let queue = || -> Vec<QueuedCommand> {
             let owned = |(command, args): (_, Vec<&[u8]>)| {
                 (command, args.into_iter().map(Vec::from).collect())

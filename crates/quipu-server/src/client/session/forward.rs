@@ -4,8 +4,8 @@
 //! replies.
 
 use quipu_site::forwarding::{
-    BatchResult, Cleanup, Context, Delivery, Destination, ForwardError, Forwarder, Leader,
-    Lookahead, Plan, Request, Step, Wait,
+    BatchResult, Cleanup, Context, Delivery, Destination, ForwardError, Forwarder, LeaderStatus,
+    Lookahead, Plan, SentRequest, Step, Wait,
 };
 use quipu_site::{Outcome, Task};
 use quipu_store::{CommandSpec, Output, elements_of, flag, play, split_replies};
@@ -252,8 +252,8 @@ impl Session {
     }
 
     /// Makes the shard send a new request, and wake this client at its outcome.
-    fn register(&self, shard: &mut Shard, request: Option<Request>) {
-        if let Some(Request { number, task }) = request {
+    fn register(&self, shard: &mut Shard, request: Option<SentRequest>) {
+        if let Some(SentRequest { number, task }) = request {
             shard.requests.forward(number, &self.client, &task);
             shard.send_request(number);
         }
@@ -457,12 +457,12 @@ impl Session {
     }
 }
 
-fn leader_of(shard: &Shard) -> Leader {
+fn leader_of(shard: &Shard) -> LeaderStatus {
     if shard.election.linked_leader().is_some() {
-        Leader::Linked
+        LeaderStatus::Linked
     } else if shard.election.awaits_leader() {
-        Leader::Awaited
+        LeaderStatus::Awaited
     } else {
-        Leader::Absent
+        LeaderStatus::Absent
     }
 }
