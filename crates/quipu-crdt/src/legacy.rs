@@ -91,9 +91,29 @@ impl<'de> Visitor<'de> for &mut Positions {
     }
 }
 
+/// The reason why a position of c777c60 cannot be converted.
+#[derive(Debug, PartialEq, Eq)]
+enum InvalidLegacyPosition {
+    TooLong,
+    TrailingZero,
+    RankOutOfRange,
+    IndexOutOfRange,
+}
+
+impl fmt::Display for InvalidLegacyPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::TooLong => "a path is too long",
+            Self::TrailingZero => "the digits of a rank end in 0",
+            Self::RankOutOfRange => "a rank is out of range",
+            Self::IndexOutOfRange => "an item is too far from the first of its run",
+        })
+    }
+}
+
 impl Positions {
     /// Converts a path of c777c60 to its difference from the one before.
-    fn relative(&mut self, places: Vec<Place>) -> Result<Written, &'static str> {
+    fn relative(&mut self, places: Vec<Place>) -> Result<Written, InvalidLegacyPosition> {
         let mut path = Vec::new();
         for place in places {
             place.convert(&mut path)?;
@@ -107,7 +127,7 @@ impl Positions {
             .count();
 
         let written = Written(
-            u32::try_from(shared).map_err(|_| "a path is too long")?,
+            u32::try_from(shared).map_err(|_| InvalidLegacyPosition::TooLong)?,
             path[shared..].into(),
         );
         self.before = Some(path);
@@ -140,7 +160,7 @@ impl<'de> Visitor<'de> for FirstVisitor {
     fn visit_u64<E: Error>(self, number: u64) -> Result<First, E> {
         u32::try_from(number)
             .map(First::Number)
-            .map_err(|_| E::custom("a path is too long"))
+            .map_err(|_| E::custom(InvalidLegacyPosition::TooLong))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<First, A::Error> {
@@ -187,13 +207,15 @@ impl Place {
     /// in the same way.
     ///
     /// An even rank has no more digits. An odd one continues in the next place.
-    fn convert(self, path: &mut Vec<WrittenPlace>) -> Result<(), &'static str> {
+    fn convert(self, path: &mut Vec<WrittenPlace>) -> Result<(), InvalidLegacyPosition> {
         let Self(whole, digits, run, index) = self;
         if digits.last() == Some(&0) {
-            return Err("the digits of a rank end in 0");
+            return Err(InvalidLegacyPosition::TrailingZero);
         }
 
-        let mut rank = whole.checked_mul(2).ok_or("a rank is out of range")?;
+        let mut rank = whole
+            .checked_mul(2)
+            .ok_or(InvalidLegacyPosition::RankOutOfRange)?;
         for chunk in digits.chunks(7) {
             path.push((Some((rank + 1, between_ranks())), 0, 0));
             let mut bytes = [0; 8];
@@ -210,7 +232,7 @@ impl Place {
         };
         let way = steps
             .checked_mul(4)
-            .ok_or("an item is too far from the first of its run")?
+            .ok_or(InvalidLegacyPosition::IndexOutOfRange)?
             + sides;
         path.push((Some((rank, run)), way, steps));
         Ok(())

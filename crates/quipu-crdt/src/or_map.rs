@@ -412,14 +412,32 @@ pub(crate) mod wire {
         }
     }
 
+    /// The reason why a decoded entry cannot be part of any replica's map.
+    #[derive(Debug)]
+    pub(crate) enum InvalidEntry {
+        DuplicateKey,
+        EmptyValue,
+        DuplicateDot,
+    }
+
+    impl fmt::Display for InvalidEntry {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str(match self {
+                Self::DuplicateKey => "a key occurs twice",
+                Self::EmptyValue => "a key has an empty value",
+                Self::DuplicateDot => "a change is alive under two keys",
+            })
+        }
+    }
+
     impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
-        /// Adds a decoded entry, or returns the reason why no replica has such a map.
-        pub(crate) fn admit(&mut self, key: K, value: S) -> Result<(), &'static str> {
+        /// Validates a decoded entry and adds it.
+        pub(crate) fn admit(&mut self, key: K, value: S) -> Result<(), InvalidEntry> {
             if self.entries.get(&key).is_some() {
-                return Err("a key occurs twice");
+                return Err(InvalidEntry::DuplicateKey);
             }
             if value.is_empty() {
-                return Err("a key has an empty value");
+                return Err(InvalidEntry::EmptyValue);
             }
 
             let dots = value.dots();
@@ -427,7 +445,7 @@ pub(crate) mod wire {
                 .ranges()
                 .all(|span| self.index.insert_new(span, key.clone()));
             if !dots_are_new {
-                return Err("a change is alive under two keys");
+                return Err(InvalidEntry::DuplicateDot);
             }
 
             self.entries.insert(key, value);

@@ -12,7 +12,7 @@ use quipu_node::Value;
 use serde::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::message::{describe_json_error, parse_body};
+use crate::message::{BodyError, decode_body};
 use crate::value::has_long_integer;
 
 /// A message whose body is not parsed yet. Other fields of the line are skipped.
@@ -40,14 +40,13 @@ pub(crate) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    /// Reads a body, or returns an explanation of what is wrong with it.
-    pub(crate) fn parse(text: &'a str) -> Result<Self, String> {
-        let mut body: Self =
-            serde_json::from_str(text).map_err(|error| describe_json_error(&error))?;
+    /// Reads a body.
+    pub(crate) fn parse(text: &'a str) -> Result<Self, BodyError> {
+        let mut body: Self = serde_json::from_str(text).map_err(|error| BodyError::json(&error))?;
 
         // `serde_json` has rounded long integers, so take the values from the slower, exact parser.
         if has_long_integer(text) {
-            let exact = parse_body(text)?;
+            let exact = decode_body(text)?;
             for (key, value) in &mut body.others {
                 value.clone_from(&exact[&*key.0]);
             }
@@ -64,7 +63,7 @@ impl<'a> Fields<'a> {
         Self::salvage(body, "msg_id")
     }
 
-    /// The last integer under `key` of a body that [`Fields::parse`] refused.
+    /// The last integer under `key` of a body that [`Fields::parse`] rejected.
     pub(crate) fn salvage(body: &str, key: &'static str) -> Option<i64> {
         serde_json::Deserializer::from_str(body)
             .deserialize_map(SalvageVisitor { key })

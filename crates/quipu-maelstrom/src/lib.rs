@@ -61,7 +61,7 @@
 //! 4. The node starts a coroutine, which asks `seq-kv` for the sum. The RPC becomes `Effect::Ask`. The runtime writes
 //!    it to stdout as a `read` message and remembers it.
 //! 5. The answer arrives as a line and becomes `Event::Answer`. The coroutine asks for a compare-and-swap to the
-//!    increased sum. After a refusal it reads the sum again.
+//!    increased sum. After a rejection it reads the sum again.
 //! 6. When `cas_ok` arrives, the coroutine ends and the node pushes `Effect::Reply`. The runtime checks the deadline
 //!    and prints `add_ok`.
 //!
@@ -86,8 +86,8 @@ mod value;
 
 pub use codes::{ERROR_CODES, code_of, kind_of_code, name_of};
 pub use message::{
-    Body, LineError, Message, RawMessage, body_text, parse_body, parse_line, parse_raw_line,
-    write_raw_line,
+    Body, BodyError, LineError, Message, RawMessage, body_text, decode_body, parse_body,
+    parse_line, parse_raw_line, write_raw_line,
 };
 pub use quipu_node::nodes::{Call, PerRequest};
 pub use quipu_node::{

@@ -153,7 +153,9 @@ mod tests {
     use quipu_node::{Reply, Request};
 
     use super::*;
-    use crate::{body_text, check_reply, decode_request, encode_reply, encode_request, parse_body};
+    use crate::{
+        body_text, check_reply, decode_body, decode_request, encode_reply, encode_request,
+    };
 
     fn up_to(offset: u64) -> LogOffsets {
         LogOffsets::from([("a".into(), offset)])
@@ -245,7 +247,7 @@ mod tests {
             encode_reply(&reply, 3, &mut bytes).expect("JSON can hold it");
             assert_eq!(String::from_utf8_lossy(&bytes), written);
             assert_eq!(
-                check_reply(shape, &parse_body(written).expect("an object")),
+                check_reply(shape, &decode_body(written).expect("an object")),
                 Ok(reply)
             );
         }
@@ -257,7 +259,7 @@ mod tests {
             r#"{"type":"list_committed_offsets_ok","in_reply_to":3,"offsets":{"a":2,"b":-1}}"#;
         let reply = check_reply(
             ReplyShape::ListCommittedOffsets,
-            &parse_body(body).expect("an object"),
+            &decode_body(body).expect("an object"),
         );
         assert_eq!(reply, Ok(Reply::Log(LogReply::CommittedOffsets(up_to(2)))));
     }
@@ -278,7 +280,7 @@ mod tests {
                 r#"{"type":"list_committed_offsets_ok","in_reply_to":3,"offsets":{"a":-2}}"#,
             ),
         ] {
-            let reply = check_reply(shape, &parse_body(body).expect("an object"))
+            let reply = check_reply(shape, &decode_body(body).expect("an object"))
                 .expect("of the documented form");
             let mut bytes = Vec::new();
             encode_reply(&reply, 3, &mut bytes).expect("JSON can hold it");

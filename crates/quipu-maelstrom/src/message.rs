@@ -17,15 +17,60 @@ use crate::value::{from_json, to_json};
 /// The fields of a body.
 pub type Body = BTreeMap<Arc<str>, Value>;
 
+/// The reason why a text is not the body of a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum BodyError {
+    /// The JSON parser rejected the text.
+    Json {
+        /// The parser's error message, without a position.
+        message: String,
+    },
+    /// The text is JSON, but not an object.
+    NotAnObject {
+        /// The type of the value, such as `an array`.
+        found: &'static str,
+    },
+}
+
+impl BodyError {
+    pub(crate) fn json(error: &serde_json::Error) -> Self {
+        Self::Json {
+            message: describe_json_error(error),
+        }
+    }
+}
+
+impl fmt::Display for BodyError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Json { message } => f.write_str(message),
+            Self::NotAnObject { found } => write!(f, "{found} instead of an object"),
+        }
+    }
+}
+
+impl std::error::Error for BodyError {}
+
 /// Reads the body of a message.
 ///
 /// # Errors
-/// Returns the JSON parser's message, or the type of a value that is not an object.
-pub fn parse_body(text: &str) -> Result<Body, String> {
-    match from_json(text).map_err(|error| describe_json_error(&error))? {
+/// Fails if the text is not a JSON object.
+pub fn decode_body(text: &str) -> Result<Body, BodyError> {
+    match from_json(text).map_err(|error| BodyError::json(&error))? {
         Value::Map(fields) => Ok(Arc::unwrap_or_clone(fields)),
-        other => Err(format!("{} instead of an object", type_name(&other))),
+        other => Err(BodyError::NotAnObject {
+            found: type_name(&other),
+        }),
     }
+}
+
+/// Like [`decode_body`], but returns the error as text.
+///
+/// # Errors
+/// Returns the message of the [`BodyError`].
+pub fn parse_body(text: &str) -> Result<Body, String> {
+    decode_body(text).map_err(|error| error.to_string())
 }
 
 /// A body as compact JSON.
@@ -234,7 +279,7 @@ fn type_name(value: &Value) -> &'static str {
 }
 
 /// The parser's error message without the position that it appends, whose line number is always 1.
-pub(crate) fn describe_json_error(error: &serde_json::Error) -> String {
+fn describe_json_error(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let why = text.split(" at line ").next().unwrap_or(&text);
     // Lines are checked before their strings are decoded, so the escape itself is complete.

@@ -57,10 +57,10 @@ pub fn in_reply_to(body: &str) -> Option<i64> {
     Fields::salvage(body, "in_reply_to")
 }
 
-/// A reply whose body does not have the documented form.
+/// A reply whose body does not have the documented shape.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MalformedReply {
-    /// The documented form.
+    /// The documented shape.
     pub expected: String,
     /// The actual body, as compact JSON.
     pub got: String,
@@ -94,7 +94,13 @@ pub fn check_reply(shape: ReplyShape, body: &Body) -> Result<Reply, MalformedRep
     };
 
     match body.get("type") {
-        Some(Value::Text(got)) if &**got == "error" => return error_reply(body).map_err(malformed),
+        Some(Value::Text(got)) if &**got == "error" => {
+            return match body.get("code") {
+                Some(code) if is_integer(code) => Ok(error_reply(code, body)),
+                Some(_) => Err(malformed("`code` of the error is not an integer".into())),
+                None => Err(malformed("`code` of the error is missing".into())),
+            };
+        }
         Some(Value::Text(got)) if &**got == shape.kind() => {}
         Some(other) => {
             let got = to_json(other);
@@ -147,12 +153,8 @@ fn is_integer(value: &Value) -> bool {
     matches!(value, Value::Int(_) | Value::BigInt(_))
 }
 
-fn error_reply(body: &Body) -> Result<Reply, String> {
-    let code = match body.get("code") {
-        Some(code) if is_integer(code) => code,
-        Some(_) => return Err("`code` of the error is not an integer".into()),
-        None => return Err("`code` of the error is missing".into()),
-    };
+/// Converts the body of an error, whose `code` is an integer.
+fn error_reply(code: &Value, body: &Body) -> Reply {
     let text = body
         .get("text")
         .and_then(Value::as_text)
@@ -160,8 +162,9 @@ fn error_reply(body: &Body) -> Result<Reply, String> {
     let known = code
         .as_int()
         .and_then(|code| kind_of_code(i64::try_from(code).ok()?));
-    Ok(match known {
+
+    match known {
         Some(kind) => Reply::error(kind, text),
         None => Reply::error(ErrorKind::Crash, format!("code {code}: {text}")),
-    })
+    }
 }

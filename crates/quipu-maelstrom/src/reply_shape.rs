@@ -1,4 +1,4 @@
-//! The documented forms of replies: type, fields, and the content of each field.
+//! The documented shapes of replies: type, fields, and the content of each field.
 //!
 //! Each reply has one match arm in [`ReplyShape::schema`], one in [`parts`] for encoding, and one in
 //! [`ReplyShape::reply`] for decoding.
@@ -13,7 +13,7 @@ use crate::codes::code_of;
 use crate::logs;
 use crate::reply::is_reserved;
 
-/// The form that the reply to a request must have.
+/// The shape that the reply to a request must have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReplyShape {
     /// `init_ok`, the only reply whose other keys are not checked.
@@ -126,7 +126,7 @@ impl ReplyShape {
         self.schema().1
     }
 
-    /// The reply with this content: the value of its only field, or a map of its fields. `None` if it has another form.
+    /// The reply with this content: the value of its only field, or a map of its fields. `None` if it has another shape.
     ///
     /// It is the reverse of [`reply_fields`], for reading recorded histories.
     pub fn of_content(self, content: &Value) -> Option<Reply> {
@@ -195,7 +195,7 @@ impl ReplyShape {
         })
     }
 
-    /// The reply in its general form, for offsets that [`LogReply`] cannot hold.
+    /// The reply in its general shape, for offsets that [`LogReply`] cannot hold.
     fn custom(self, values: &[&Value]) -> Reply {
         let fields = self
             .fields()

@@ -60,16 +60,16 @@ pub fn decode_request(body: &str) -> Incoming {
             msg_id: fields.msg_id,
             request: parse_request(fields),
         },
-        Err(why) => Incoming {
+        Err(error) => Incoming {
             msg_id: Fields::salvage_msg_id(body),
-            request: Err(MalformedRequest(why)),
+            request: Err(MalformedRequest(error.to_string())),
         },
     }
 }
 
 /// Reads the body of an `init`, and its message number.
 pub fn decode_init(body: &str) -> Result<(i64, Init), MalformedRequest> {
-    let mut fields = Fields::parse(body).map_err(MalformedRequest)?;
+    let mut fields = Fields::parse(body).map_err(|error| MalformedRequest(error.to_string()))?;
     let msg_id = fields
         .msg_id
         .ok_or_else(|| malformed("`init` needs an integer `msg_id`"))?;

@@ -50,14 +50,17 @@ pub(crate) fn kv_fields(request: &KvRequest) -> Vec<(&'static str, Value)> {
 /// Reads a service's answer and the number of its request. Returns `None` if the body has no such number.
 ///
 /// Errors 20 and 22 have types of their own. Any other definite error is [`KvError::Refused`], because the operation
-/// did not happen; any other indefinite one is [`KvError::Unknown`]. A body of another form is
+/// did not happen; any other indefinite one is [`KvError::Unknown`]. A body of another shape is
 /// [`KvError::Malformed`].
 pub fn decode_answer(body: &str) -> Option<(i64, Result<Answer, KvError>)> {
     match Fields::parse(body) {
         Ok(mut fields) => Some((fields.in_reply_to?, parse_answer(&mut fields))),
-        Err(why) => {
+        Err(error) => {
             let in_reply_to = Fields::salvage(body, "in_reply_to")?;
-            Some((in_reply_to, Err(KvError::Malformed(why.into()))))
+            Some((
+                in_reply_to,
+                Err(KvError::Malformed(error.to_string().into())),
+            ))
         }
     }
 }

@@ -184,7 +184,9 @@ mod transaction;
 mod value;
 
 pub use coroutine::{Coroutines, Line, Talks};
-pub use gossip::{Gossip, GossipSettings, GossipState, Overlay, Receipt, Replicated};
+pub use gossip::{
+    Gossip, GossipSettings, GossipState, Overlay, Receipt, Replicated, UnknownOverlay,
+};
 pub use host::{NodeHost, OpenQuestions, PendingRpcs, Seat};
 pub use kv::{Answer, Clock, Kv, KvClient, KvError, KvRequest, Oracle, Service, all};
 pub use logs::{LogMessages, LogOffsets, LogReply, LogRequest};
@@ -195,5 +197,5 @@ pub use node::{
 };
 pub use rng::Rng;
 pub use time::Time;
-pub use transaction::{MicroKind, MicroOperation};
+pub use transaction::{MicroKind, MicroOperation, NotAnOperation};
 pub use value::Value;

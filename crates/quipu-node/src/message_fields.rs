@@ -1,9 +1,10 @@
-//! The wire form of [`PeerMessage`]: all fields that any message has, read in one pass.
+//! The wire format of [`PeerMessage`]: all fields that any message has, read in one pass.
 //!
 //! A format may give a map's fields in any order, with the type last. Serde would buffer the fields until the type is
 //! known, and its buffer does not support 128-bit integers. That is unnecessary here, because a field has the same
 //! meaning in every type.
 
+use std::fmt;
 use std::sync::Arc;
 
 use quipu_crdt::ReplicaId;
@@ -50,9 +51,9 @@ enum Kind {
 }
 
 impl TryFrom<PeerFields> for PeerMessage {
-    type Error = String;
+    type Error = MissingField;
 
-    fn try_from(fields: PeerFields) -> Result<Self, String> {
+    fn try_from(fields: PeerFields) -> Result<Self, MissingField> {
         let PeerFields { receipt, pull, .. } = fields;
         Ok(match fields.kind {
             Kind::GossipDelta => Self::GossipDelta {
@@ -99,6 +100,16 @@ impl TryFrom<PeerFields> for PeerMessage {
     }
 }
 
-fn required<T>(field: Option<T>, name: &str) -> Result<T, String> {
-    field.ok_or_else(|| format!("missing field `{name}`"))
+/// A message lacks a field that its type requires.
+#[derive(Debug)]
+pub(crate) struct MissingField(&'static str);
+
+impl fmt::Display for MissingField {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "missing field `{}`", self.0)
+    }
+}
+
+fn required<T>(field: Option<T>, name: &'static str) -> Result<T, MissingField> {
+    field.ok_or(MissingField(name))
 }

@@ -1,5 +1,6 @@
 //! The operations of a transaction.
 
+use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -53,7 +54,7 @@ impl MicroOperation {
             .as_list()?
             .iter()
             .cloned()
-            .map(|operation| Self::try_from(operation).ok())
+            .map(|operation| Self::from_value(operation).ok())
             .collect()
     }
 
@@ -79,10 +80,12 @@ impl From<MicroOperation> for Value {
     }
 }
 
-impl TryFrom<Value> for MicroOperation {
-    type Error = String;
-
-    fn try_from(value: Value) -> Result<Self, String> {
+impl MicroOperation {
+    /// Parses a list such as `["r", 1, null]`.
+    ///
+    /// # Errors
+    /// Fails unless the value is a list of a known kind, a key and a value.
+    pub fn from_value(value: Value) -> Result<Self, NotAnOperation> {
         let kind_of = |name: &Value| {
             let kinds = [MicroKind::Read, MicroKind::Write, MicroKind::Append];
             kinds
@@ -99,6 +102,33 @@ impl TryFrom<Value> for MicroOperation {
                 value: value.clone(),
             });
         }
-        Err(format!("{value} is not an operation like [\"r\", 1, null]"))
+        Err(NotAnOperation { value })
     }
 }
+
+impl TryFrom<Value> for MicroOperation {
+    type Error = String;
+
+    /// Like [`MicroOperation::from_value`], but returns the error as text.
+    fn try_from(value: Value) -> Result<Self, String> {
+        Self::from_value(value).map_err(|error| error.to_string())
+    }
+}
+
+/// The error of [`MicroOperation::from_value`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NotAnOperation {
+    value: Value,
+}
+
+impl fmt::Display for NotAnOperation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} is not an operation like [\"r\", 1, null]",
+            self.value
+        )
+    }
+}
+
+impl std::error::Error for NotAnOperation {}

@@ -8,6 +8,7 @@ use quipu_node::Rng;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::Endpoint;
+use crate::error::UnknownName;
 
 /// A fault, or the end of one.
 ///
@@ -94,13 +95,13 @@ impl fmt::Display for PartitionKind {
 }
 
 impl FromStr for PartitionKind {
-    type Err = String;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, String> {
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
         let mut kinds = Self::MAELSTROM.into_iter().chain([Self::OneWay]);
-        kinds.find(|kind| kind.name() == name).ok_or_else(|| {
-            format!("`{name}` is not a kind of partition: one, majority, minority-third, majorities-ring or one-way")
-        })
+        kinds
+            .find(|kind| kind.name() == name)
+            .ok_or_else(|| UnknownName::PartitionKind(name.into()))
     }
 }
 

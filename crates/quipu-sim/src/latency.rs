@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use quipu_node::Rng;
 
+use crate::error::UnknownName;
+
 /// The latency of a link that has no client at either end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Latency {
@@ -62,15 +64,13 @@ impl fmt::Display for Distribution {
 }
 
 impl FromStr for Distribution {
-    type Err = String;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, String> {
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
         [Self::Constant, Self::Uniform, Self::Exponential]
             .into_iter()
             .find(|distribution| distribution.to_string() == name)
-            .ok_or_else(|| {
-                format!("`{name}` is not a latency distribution: constant, uniform or exponential")
-            })
+            .ok_or_else(|| UnknownName::Distribution(name.into()))
     }
 }
 

@@ -73,12 +73,14 @@
 //!   may be. `services/versions.rs` models Maelstrom's store, `services/adversary.rs` gives the least helpful answer
 //!   that sequential consistency allows, and `services/replicas.rs` is `lww-kv`.
 //! - `trace.rs`: the events of a run, for reports and diagrams. `message.rs`: the content of messages.
+//! - `error.rs`: the error for an unknown name of a setting.
 //!
 //! # Limits
 //! Clients, workloads and checkers belong to the caller. Bandwidth, message size and Byzantine nodes are not simulated.
 
 mod disk;
 mod endpoint;
+mod error;
 mod faults;
 mod inbox;
 mod latency;
@@ -90,6 +92,7 @@ mod trace;
 mod world;
 
 pub use endpoint::{Endpoint, NoSuchEndpoint};
+pub use error::UnknownName;
 pub use faults::{Fault, Partition, PartitionKind};
 pub use latency::{Distribution, Latency};
 pub use message::Message;

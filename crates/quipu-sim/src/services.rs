@@ -23,6 +23,7 @@ use std::str::FromStr;
 use quipu_node::{Answer, KvError, KvRequest, Rng, Service, Value};
 
 use crate::endpoint::Endpoint;
+use crate::error::UnknownName;
 use adversary::Adversary;
 use evaluate::{evaluate, key_of};
 use replicas::Replicas;
@@ -53,15 +54,13 @@ impl fmt::Display for SeqKvModel {
 }
 
 impl FromStr for SeqKvModel {
-    type Err = String;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, String> {
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
         [Self::Maelstrom, Self::Strict, Self::Adversary]
             .into_iter()
             .find(|model| model.to_string() == name)
-            .ok_or_else(|| {
-                format!("`{name}` is not a model of seq-kv: maelstrom, strict or adversary")
-            })
+            .ok_or_else(|| UnknownName::SeqKvModel(name.into()))
     }
 }
 

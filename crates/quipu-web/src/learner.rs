@@ -15,7 +15,7 @@ use quipu_harness::history::Workload;
 use quipu_harness::world::MakeNode;
 use quipu_lessons::grade::Subject;
 use quipu_maelstrom::{
-    Body, ReplyShape, check_reply, decode_kv_request, encode_request, name_of, parse_body, to_json,
+    Body, ReplyShape, check_reply, decode_body, decode_kv_request, encode_request, name_of, to_json,
 };
 use quipu_node::{
     Answer, Cx, Event, KvError, KvRequest, Node, NodeId, PeerMessage, Record, Reply, ReplyTo,
@@ -276,7 +276,7 @@ pub fn send(to: u32, body: &str) {
 /// Answers a request of a node. The error describes the difference from the documented shape.
 #[wasm_bindgen]
 pub fn reply(node: u32, request: u32, body: &str) -> Result<(), JsError> {
-    let body = parse_body(body).map_err(|error| JsError::new(&error))?;
+    let body = decode_body(body).map_err(|error| JsError::new(&error.to_string()))?;
     STEP.with_borrow_mut(|step| {
         let Some((_, shape)) = step.open.get(&(node, request)) else {
             return Ok(());
@@ -339,7 +339,7 @@ fn unchecked_reply(mut body: Body) -> Reply {
 pub fn ask(service: &str, body: &str) -> Result<(), JsError> {
     let service = Service::from_name(service)
         .ok_or_else(|| JsError::new(&format!("There is no service `{service}`.")))?;
-    let body = parse_body(body).map_err(|error| JsError::new(&error))?;
+    let body = decode_body(body).map_err(|error| JsError::new(&error.to_string()))?;
     let request = decode_kv_request(service, &body);
     let request = request
         .ok_or_else(|| JsError::new(&format!("`{service}` does not serve this request.")))?;

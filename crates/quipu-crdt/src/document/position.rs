@@ -394,6 +394,7 @@ impl Drop for Path {
 #[cfg(feature = "serde")]
 pub(super) mod wire {
     use alloc::vec::Vec;
+    use core::fmt;
 
     use serde::Serialize;
 
@@ -409,6 +410,28 @@ pub(super) mod wire {
     /// The rank and name of the run, unless they are those of the position before; the way, as four times its
     /// steps and a bit for each side; and the number.
     pub(crate) type WrittenPlace = (Option<(i64, Dot)>, u64, u64);
+
+    /// The reason why an encoded position is invalid.
+    #[derive(Debug, PartialEq, Eq)]
+    pub(crate) enum InvalidPosition {
+        MissingPrefix,
+        MissingRun,
+        InvalidWay,
+        RankOutOfRange,
+        Empty,
+    }
+
+    impl fmt::Display for InvalidPosition {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str(match self {
+                Self::MissingPrefix => "a position continues places that do not exist",
+                Self::MissingRun => "a place has no run",
+                Self::InvalidWay => "a way has sides without steps",
+                Self::RankOutOfRange => "a rank is out of range",
+                Self::Empty => "a position has no places",
+            })
+        }
+    }
 
     impl Position {
         /// Encodes this position relative to the one before it.
@@ -426,16 +449,16 @@ pub(super) mod wire {
             Written(common, written.collect())
         }
 
-        /// Decodes a position relative to the one before it, or returns the reason why it is invalid.
+        /// Decodes a position relative to the one before it.
         pub(in super::super) fn read(
             written: Written,
             before: Option<&Self>,
-        ) -> Result<Self, &'static str> {
+        ) -> Result<Self, InvalidPosition> {
             let Written(common, places) = written;
             let mut path = match before {
                 _ if common == 0 => None,
                 Some(before) if before.depth() >= common => Some(before.beginning(common).clone()),
-                _ => return Err("a position continues places that do not exist"),
+                _ => return Err(InvalidPosition::MissingPrefix),
             };
 
             let mut beside = before
@@ -443,11 +466,11 @@ pub(super) mod wire {
                 .map(Place::of_run);
 
             for (run, way, number) in places {
-                let (rank, run) = run.or(beside.take()).ok_or("a place has no run")?;
+                let (rank, run) = run.or(beside.take()).ok_or(InvalidPosition::MissingRun)?;
                 beside = None;
-                let way = Way::read(way).ok_or("a way has sides without steps")?;
+                let way = Way::read(way).ok_or(InvalidPosition::InvalidWay)?;
                 if !(-RANK_MAX..=RANK_MAX).contains(&rank) {
-                    return Err("a rank is out of range");
+                    return Err(InvalidPosition::RankOutOfRange);
                 }
                 path = Some(Self::new(
                     path,
@@ -459,7 +482,7 @@ pub(super) mod wire {
                     },
                 ));
             }
-            path.ok_or("a position has no places")
+            path.ok_or(InvalidPosition::Empty)
         }
     }
 

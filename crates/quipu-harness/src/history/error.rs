@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quipu_maelstrom::{MalformedReply, ReplyShape};
+use quipu_maelstrom::{BodyError, MalformedReply, ReplyShape};
 use quipu_node::Reply;
 
 use super::Mistake;
@@ -16,8 +16,8 @@ pub enum ReplyError {
     /// The body of a node's reply cannot be parsed.
     #[error("cannot be read: {reason}: {body}")]
     Unreadable {
-        /// The message of the JSON parser.
-        reason: String,
+        /// The defect of the body.
+        reason: BodyError,
         /// The body.
         body: String,
     },

@@ -23,8 +23,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use quipu_maelstrom::{
-        Body, ERROR_CODES, ReplyShape, body_text, check_reply, decode_init, decode_kv_request,
-        decode_request, encode_answer, encode_request, parse_body, parse_line,
+        Body, ERROR_CODES, ReplyShape, body_text, check_reply, decode_body, decode_init,
+        decode_kv_request, decode_request, encode_answer, encode_request, parse_line,
     };
     use quipu_node::{Reply, Request, Rng, Service};
     use quipu_sim::{Endpoint, Intent, SeqKvModel, Services};
@@ -41,7 +41,7 @@ mod tests {
 
     /// The requests of a section, each with its reply.
     fn exchanges(name: &str) -> Vec<(Body, Body)> {
-        let bodies = |mark| examples(name, mark).map(|text| parse_body(text).unwrap());
+        let bodies = |mark| examples(name, mark).map(|text| decode_body(text).unwrap());
         assert_eq!(bodies("> ").count(), bodies("< ").count(), "{name}");
         bodies("> ").zip(bodies("< ")).collect()
     }
@@ -133,7 +133,7 @@ mod tests {
         decode_init(&body_text(body("> "))).unwrap();
         check_reply(ReplyShape::Init, &body("< ")).unwrap();
 
-        let error = parse_body(examples("errors", "< ").next().unwrap()).unwrap();
+        let error = decode_body(examples("errors", "< ").next().unwrap()).unwrap();
         assert!(matches!(
             check_reply(ReplyShape::Add, &error),
             Ok(Reply::Error { .. })

@@ -1,12 +1,12 @@
 //! Short descriptions of messages, for diagrams and stories.
 
-use quipu_maelstrom::{Body, decode_answer, decode_kv_request, parse_body};
+use quipu_maelstrom::{Body, decode_answer, decode_body, decode_kv_request};
 use quipu_node::{MicroOperation, Value};
 use quipu_sim::Endpoint;
 
 /// A short description of a message: `add 3`, `cas total 5 -> 7`, `gossip {known: [1, 2]}`.
 pub(crate) fn label(from: Endpoint, to: Endpoint, body: &str) -> String {
-    let fields = parse_body(body).unwrap_or_default();
+    let fields = decode_body(body).unwrap_or_default();
     if let Endpoint::Service(service) = to
         && let Some(request) = decode_kv_request(service, &fields)
     {

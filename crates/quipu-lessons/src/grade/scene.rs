@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quipu_harness::history::{Bodies, MistakeKind, SeqKv};
 use quipu_harness::world::World;
-use quipu_maelstrom::{ReplyShape, decode_request, encode_request, parse_body};
+use quipu_maelstrom::{ReplyShape, decode_body, decode_request, encode_request};
 use quipu_node::{REPLY_WITHIN, Request, Time, Value};
 use quipu_sim::{Endpoint, Fault, Latency, NetworkConfig, Partition, TraceEvent, TraceKind};
 use serde_json::Value as Json;
@@ -320,7 +320,7 @@ fn duration(millis: f64) -> Duration {
 /// Converts a body to a request that keeps all its fields.
 fn request_of(body: &Json) -> Request {
     let text = body.to_string();
-    let mut fields = parse_body(&text).unwrap_or_default();
+    let mut fields = decode_body(&text).unwrap_or_default();
     let is_complete = |request: &Request| {
         let encoded = encode_request(request, 0);
         fields.keys().all(|name| encoded.contains_key(name))

@@ -10,6 +10,7 @@
 //!
 //! Left out: a limit on the length of a line. The process that started the node is trusted.
 
+mod error;
 mod input;
 mod lock_step;
 mod records;

@@ -6,6 +6,7 @@
 //! effect that waited for it has happened, and it is dropped. A broken frame before an intact one is corruption, and
 //! is reported as an error.
 
+use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -40,9 +41,9 @@ impl RecordFile {
             Err(error) => return Err(with_path(&path, "cannot be read", &error)),
         };
 
-        let (records, intact_len) = read(&bytes).map_err(|damage| {
+        let (records, intact_len) = read(&bytes).map_err(|error| {
             let text = format!(
-                "{} {damage}. Replace it by an intact copy, or remove it to start the node without records",
+                "{} {error}. Replace it by an intact copy, or remove it to start the node without records",
                 path.display()
             );
             io::Error::new(ErrorKind::InvalidData, text)
@@ -112,30 +113,52 @@ fn checksum(body: &[u8]) -> u64 {
     xxh3_64(body) ^ xxh3_64(&body.len().to_le_bytes())
 }
 
-/// Returns the records in a file and the length of its intact part, or a description of the corruption.
-fn read(bytes: &[u8]) -> Result<(Vec<Record>, usize), String> {
+/// The reason why a file cannot be read. Its message follows the file's path.
+#[derive(Debug)]
+enum FormatError {
+    /// The file does not begin with [`FIRST_LINE`].
+    UnknownFormat,
+    /// A frame has a valid checksum, but its body is not a list of records.
+    InvalidFrame { at: usize },
+    /// A broken frame is followed by an intact one.
+    CorruptFrame { at: usize, next_intact: usize },
+}
+
+impl fmt::Display for FormatError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::UnknownFormat => f.write_str("is not a record file of this version"),
+            Self::InvalidFrame { at } => write!(f, "is damaged at byte {at}"),
+            Self::CorruptFrame { at, next_intact } => write!(
+                f,
+                "is damaged at byte {at}, but intact again from byte {next_intact}"
+            ),
+        }
+    }
+}
+
+/// Returns the records in a file and the length of its intact part.
+fn read(bytes: &[u8]) -> Result<(Vec<Record>, usize), FormatError> {
     if !bytes.starts_with(FIRST_LINE) {
         // The very first write may have been interrupted.
         let is_cut_off = FIRST_LINE.starts_with(bytes);
         return if is_cut_off {
             Ok((Vec::new(), 0))
         } else {
-            Err("is not a record file of this version".into())
+            Err(FormatError::UnknownFormat)
         };
     }
 
     let mut records = Vec::new();
     let mut at = FIRST_LINE.len();
     while let Some(body) = body_at(bytes, at) {
-        records.extend(parse_records(body).ok_or_else(|| format!("is damaged at byte {at}"))?);
+        records.extend(parse_records(body).ok_or(FormatError::InvalidFrame { at })?);
         at += HEADER_BYTES + body.len();
     }
 
     // An intact frame further on shows that the broken one is not an interrupted write.
     match (at + 1..bytes.len()).find(|later| body_at(bytes, *later).is_some()) {
-        Some(later) => Err(format!(
-            "is damaged at byte {at}, but intact again from byte {later}"
-        )),
+        Some(next_intact) => Err(FormatError::CorruptFrame { at, next_intact }),
         None => Ok((records, at)),
     }
 }

@@ -14,7 +14,7 @@
 //! with the process.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::{Display, Write as _};
+use std::fmt::Write as _;
 use std::sync::Arc;
 
 use quipu_node::{
@@ -22,6 +22,7 @@ use quipu_node::{
     REPLY_WITHIN, Record, Reply, ReplyTo, Rng, Service, Time, Timer,
 };
 
+use super::error::{InputError, OutputError, Rejection};
 use crate::fields::{Frame, is_json};
 use crate::reply::encode_reply;
 use crate::request::{Init, decode_init, decode_request};
@@ -84,7 +85,7 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
             .unwrap_or_default()
     }
 
-    /// Tells the node that all records taken so far are durable. In response, it may persist further ones.
+    /// Notifies the node that all records taken so far are durable. In response, it may persist further ones.
     pub fn synced(&mut self, now: Time) {
         if let Some(running) = &mut self.running {
             running.events.push_back(Event::Durable {
@@ -98,9 +99,9 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
     pub fn line(&mut self, arrived: Time, now: Time, line: &[u8]) {
         self.advance(now);
         self.lines += 1;
-        if let Err(why) = self.handle_line(arrived, now, line) {
+        if let Err(error) = self.handle_line(arrived, now, line) {
             // Writing to a string cannot fail.
-            let _ = writeln!(self.log, "input line {}: {why}", self.lines);
+            let _ = writeln!(self.log, "input line {}: {error}", self.lines);
         }
     }
 
@@ -135,15 +136,14 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
         &mut self.log
     }
 
-    fn handle_line(&mut self, arrived: Time, now: Time, line: &[u8]) -> Result<(), String> {
-        let text = std::str::from_utf8(line).map_err(|error| format!("not UTF-8: {error}"))?;
+    fn handle_line(&mut self, arrived: Time, now: Time, line: &[u8]) -> Result<(), InputError> {
+        let text = std::str::from_utf8(line).map_err(InputError::NotUtf8)?;
         let frame = serde_json::from_str::<Frame<'_>>(text).map_err(|error| {
-            let what = if is_json(text) {
-                "not a message"
+            if is_json(text) {
+                InputError::NotAMessage(error)
             } else {
-                "not JSON"
-            };
-            format!("{what}: {error}")
+                InputError::NotJson(error)
+            }
         })?;
 
         match &mut self.running {
@@ -155,16 +155,16 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
     }
 
     /// Handles a message that arrives before the node exists. Only `init` is accepted.
-    fn init(&mut self, frame: &Frame<'_>) -> Result<(), String> {
+    fn init(&mut self, frame: &Frame<'_>) -> Result<(), InputError> {
         let body = frame.body.get();
         let incoming = decode_request(body);
         if !matches!(&incoming.request, Ok(request) if request.kind() == "init") {
-            return Err("came before `init`: ignored".into());
+            return Err(InputError::BeforeInit);
         }
 
         match decode_init(body) {
             Ok((msg_id, init)) => {
-                let make = self.make.take().ok_or("a second `init`")?;
+                let make = self.make.take().ok_or(InputError::InitAfterFailure)?;
                 let mut running = Running::new(make, init, self.seed, self.mix_name);
                 running.keeps_records = self.keeps_records;
 
@@ -183,7 +183,7 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
                         encode_reply(&malformed.to_reply(), msg_id, out)
                     })?;
                 }
-                Err(malformed.to_string())
+                Err(InputError::MalformedInit(malformed))
             }
         }
     }
@@ -278,7 +278,7 @@ impl Running {
         frame: &Frame<'_>,
         out: &mut Vec<u8>,
         log: &mut String,
-    ) -> Result<(), String> {
+    ) -> Result<(), InputError> {
         let event = self.decode_event(arrived, now, frame, out)?;
         if !self.started {
             self.started = true;
@@ -298,14 +298,18 @@ impl Running {
         now: Time,
         frame: &Frame<'_>,
         out: &mut Vec<u8>,
-    ) -> Result<Option<Event>, String> {
+    ) -> Result<Option<Event>, InputError> {
         let src = &*frame.src.0;
         let body = frame.body.get();
+        let reject = |reason| InputError::Rejected {
+            src: src.into(),
+            reason,
+        };
 
         // The sender determines the kind of message: a peer, a service, or else a client.
         if let Some(from) = self.peers.get(src) {
-            let message = serde_json::from_str(body);
-            let message = message.map_err(|error| format!("from {src}: {error}"))?;
+            let message = serde_json::from_str(body)
+                .map_err(|error| reject(Rejection::MalformedPeerMessage(error)))?;
             return Ok(Some(Event::Peer {
                 from: from.clone(),
                 message,
@@ -313,8 +317,8 @@ impl Running {
         }
 
         if Service::from_name(src).is_some() {
-            let (msg_id, result) = decode_answer(body)
-                .ok_or_else(|| format!("from {src}: not an answer to anything"))?;
+            let (msg_id, result) =
+                decode_answer(body).ok_or_else(|| reject(Rejection::NotAnAnswer))?;
             let question = QuestionId(msg_id.wrapping_sub(self.rpc_base).cast_unsigned());
             // An RPC that is not open was answered before, has expired, or belongs to an earlier process.
             if !self.rpcs.remove(question) {
@@ -326,18 +330,16 @@ impl Running {
         let incoming = decode_request(body);
         let msg_id = incoming
             .msg_id
-            .ok_or_else(|| format!("from {src}: a request without `msg_id`"))?;
+            .ok_or_else(|| reject(Rejection::MissingMsgId))?;
         let deadline = arrived + REPLY_WITHIN;
         if deadline < now {
-            return Err(format!(
-                "from {src}: request {msg_id} waited too long, not carried out"
-            ));
+            return Err(reject(Rejection::Expired { msg_id }));
         }
 
         match incoming.request {
             Ok(request) if request.kind() == "init" => {
                 self.write_reply(src, msg_id, &Reply::not_served(&request), out)?;
-                Err(format!("from {src}: a second `init`"))
+                Err(reject(Rejection::SecondInit))
             }
             Ok(request) => {
                 let from = ReplyTo {
@@ -349,7 +351,7 @@ impl Running {
             }
             Err(malformed) => {
                 self.write_reply(src, msg_id, &malformed.to_reply(), out)?;
-                Err(format!("from {src}: {malformed}"))
+                Err(reject(Rejection::MalformedRequest(malformed)))
             }
         }
     }
@@ -389,8 +391,8 @@ impl Running {
 
             let persisted = self.persisted;
             for effect in effects.drain(..) {
-                if let Err(why) = self.apply_effect(now, effect, out) {
-                    let _ = writeln!(log, "not written: {why}");
+                if let Err(error) = self.apply_effect(now, effect, out) {
+                    let _ = writeln!(log, "not written: {error}");
                 }
             }
             self.effects = effects;
@@ -404,7 +406,12 @@ impl Running {
         }
     }
 
-    fn apply_effect(&mut self, now: Time, effect: Effect, out: &mut Vec<u8>) -> Result<(), String> {
+    fn apply_effect(
+        &mut self,
+        now: Time,
+        effect: Effect,
+        out: &mut Vec<u8>,
+    ) -> Result<(), OutputError> {
         match effect {
             Effect::Persist(record) => {
                 self.persisted += 1;
@@ -414,7 +421,7 @@ impl Running {
             }
             Effect::Send { to, message } => {
                 if !self.peers.contains_key(to.as_str()) {
-                    return Err(format!("message to {to}, which is no node of this cluster"));
+                    return Err(OutputError::UnknownNode(to));
                 }
                 write_line(out, &self.prefix, to.as_str(), |out| {
                     serde_json::to_writer(out, &message)
@@ -422,10 +429,10 @@ impl Running {
             }
             Effect::Reply { to, reply } => {
                 if to.deadline < now {
-                    return Err(format!(
-                        "reply to request {} of {}: too late",
-                        to.msg_id, to.client
-                    ));
+                    return Err(OutputError::LateReply {
+                        client: to.client.to_string(),
+                        msg_id: to.msg_id,
+                    });
                 }
                 self.write_reply(&to.client, to.msg_id, &reply, out)?;
             }
@@ -455,7 +462,7 @@ impl Running {
         msg_id: i64,
         reply: &Reply,
         out: &mut Vec<u8>,
-    ) -> Result<(), String> {
+    ) -> Result<(), OutputError> {
         write_line(out, &self.prefix, client, |out| {
             encode_reply(reply, msg_id, out)
         })
@@ -468,26 +475,27 @@ fn line_prefix(name: &str) -> Vec<u8> {
 }
 
 /// Appends one message, or nothing if its body cannot be written.
-fn write_line<E: Display>(
+fn write_line(
     out: &mut Vec<u8>,
     prefix: &[u8],
     dest: &str,
-    body: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
-) -> Result<(), String> {
+    body: impl FnOnce(&mut Vec<u8>) -> serde_json::Result<()>,
+) -> Result<(), OutputError> {
     let before = out.len();
     out.extend_from_slice(prefix);
-    let written = serde_json::to_writer(&mut *out, dest)
-        .map_err(|error| error.to_string())
-        .and_then(|()| {
-            out.extend_from_slice(b",\"body\":");
-            body(out).map_err(|error| error.to_string())
-        });
+    let written = serde_json::to_writer(&mut *out, dest).and_then(|()| {
+        out.extend_from_slice(b",\"body\":");
+        body(out)
+    });
 
     match written {
         Ok(()) => out.extend_from_slice(b"}\n"),
         Err(_) => out.truncate(before),
     }
-    written.map_err(|error| format!("message to {dest}: {error}"))
+    written.map_err(|error| OutputError::Encode {
+        dest: dest.into(),
+        error,
+    })
 }
 
 /// Derives a different seed for each name, with FNV-1a.

@@ -302,7 +302,11 @@ fn peers_speak_through_their_own_messages_and_strangers_are_never_written_to() {
         world.written(),
         [json!({"src":"n1","dest":"n2","body":{"type":"custom","content":{"seen":3}}})]
     );
-    assert!(world.log().contains("n9, which is no node of this cluster"));
+    assert!(
+        world
+            .log()
+            .contains("n9, which is not a node of this cluster")
+    );
     let content = Value::List([Value::from(1_i64), Value::from(2_i64)].into());
     let expected = Event::Peer {
         from: NodeId::new("n0"),

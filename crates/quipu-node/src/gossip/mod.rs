@@ -37,7 +37,7 @@ mod wire;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use settings::{GossipSettings, Overlay};
+pub use settings::{GossipSettings, Overlay, UnknownOverlay};
 pub use wire::{GossipState, Receipt, Replicated};
 
 use crate::alarm::Alarm;

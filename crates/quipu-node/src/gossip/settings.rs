@@ -106,20 +106,47 @@ impl fmt::Display for Overlay {
     }
 }
 
-impl FromStr for Overlay {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Self, String> {
+impl Overlay {
+    /// Parses `star`, `given`, or `tree` followed by the number of branches.
+    ///
+    /// # Errors
+    /// Fails for any other name, and for a tree without branches.
+    pub fn from_name(name: &str) -> Result<Self, UnknownOverlay> {
         match (name, name.strip_prefix("tree").map(str::parse::<usize>)) {
             ("star", _) => Ok(Self::Star),
             ("given", _) => Ok(Self::Given),
             (_, Some(Ok(branches))) if branches > 0 => Ok(Self::Tree(branches)),
-            _ => Err(format!(
-                "there is no overlay `{name}`; there are: star, given, tree2, tree3, ..."
-            )),
+            _ => Err(UnknownOverlay { name: name.into() }),
         }
     }
 }
+
+impl FromStr for Overlay {
+    type Err = String;
+
+    /// Like [`Overlay::from_name`], but returns the error as text.
+    fn from_str(name: &str) -> Result<Self, String> {
+        Self::from_name(name).map_err(|error| error.to_string())
+    }
+}
+
+/// The error of [`Overlay::from_name`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnknownOverlay {
+    name: String,
+}
+
+impl fmt::Display for UnknownOverlay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "there is no overlay `{}`; there are: star, given, tree2, tree3, ...",
+            self.name
+        )
+    }
+}
+
+impl std::error::Error for UnknownOverlay {}
 
 #[cfg(test)]
 mod tests {

@@ -160,25 +160,35 @@ impl FromStr for Remedy {
 
 /// The error for an unknown name. It lists the known ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UnknownName(String);
+pub struct UnknownName {
+    /// The kind of thing that was looked up.
+    what: &'static str,
+    name: String,
+    known: Vec<&'static str>,
+}
 
 impl UnknownName {
     pub(super) fn new(
-        what: &str,
+        what: &'static str,
         name: &str,
         known: impl IntoIterator<Item = &'static str>,
     ) -> Self {
-        let known: Vec<_> = known.into_iter().collect();
-        Self(format!(
-            "there is no {what} `{name}`; there are: {}",
-            known.join(", ")
-        ))
+        Self {
+            what,
+            name: name.into(),
+            known: known.into_iter().collect(),
+        }
     }
 }
 
 impl fmt::Display for UnknownName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        let Self { what, name, known } = self;
+        write!(
+            f,
+            "there is no {what} `{name}`; there are: {}",
+            known.join(", ")
+        )
     }
 }
 

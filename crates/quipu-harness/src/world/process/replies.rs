@@ -1,6 +1,6 @@
 //! Matches replies with the requests of clients, and reports those that match none.
 
-use quipu_maelstrom::{Body, ReplyShape, check_reply, in_reply_to, parse_body};
+use quipu_maelstrom::{Body, ReplyShape, check_reply, decode_body, in_reply_to};
 use quipu_node::{Reply, Time, Value};
 use quipu_sim::{Endpoint, Envelope};
 
@@ -19,7 +19,7 @@ impl ProcessWorld {
         envelope: &Envelope<Payload>,
     ) {
         let text = &envelope.payload.body;
-        let body = parse_body(text);
+        let body = decode_body(text);
         let Some(open) = self.clients.take(client, in_reply_to(text)) else {
             return self.on_unmatched_reply(client, envelope, &body.unwrap_or_default());
         };

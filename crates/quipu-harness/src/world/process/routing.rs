@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use quipu_maelstrom::{
-    Body, LineError, body_text, decode_kv_request, encode_answer, parse_body, parse_raw_line,
+    Body, LineError, body_text, decode_body, decode_kv_request, encode_answer, parse_raw_line,
     write_raw_line,
 };
 use quipu_node::{Service, Time, Value};
@@ -170,7 +170,7 @@ impl ProcessWorld {
             let has_left = client.is_some_and(|client| self.clients.has_left(client));
             let is_init_ok =
                 |body: Body| body.get("type").and_then(Value::as_text) == Some("init_ok");
-            if has_left && parse_body(body).is_ok_and(is_init_ok) {
+            if has_left && decode_body(body).is_ok_and(is_init_ok) {
                 let detail = format!(
                     "{dest} already had its init_ok; if a library answers init, your handler must not reply too"
                 );
@@ -287,7 +287,7 @@ impl ProcessWorld {
 
     fn deliver_to_service(&mut self, now: Time, service: Service, envelope: &Envelope<Payload>) {
         let text = &envelope.payload.body;
-        let body = parse_body(text);
+        let body = decode_body(text);
         let request = body
             .as_ref()
             .ok()
