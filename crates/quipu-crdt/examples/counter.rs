@@ -70,11 +70,11 @@ impl Service {
 
     /// Writes a delta to the disk, and only then joins it.
     fn take(&mut self, delta: &PnCounter) {
-        let news = delta.difference(&self.counter);
-        if news.is_bottom() {
+        let missing = delta.difference(&self.counter);
+        if missing.is_bottom() {
             return;
         }
-        let line = serde_json::to_string(&news).expect("counters have a JSON form") + "\n";
+        let line = serde_json::to_string(&missing).expect("counters have a JSON form") + "\n";
         if let Err(error) = self
             .log
             .write_all(line.as_bytes())
@@ -83,7 +83,7 @@ impl Service {
             eprintln!("cannot write the log: {error}");
             process::exit(1);
         }
-        self.counter.join(&news);
+        self.counter.join(&missing);
     }
 }
 

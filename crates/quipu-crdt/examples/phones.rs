@@ -31,31 +31,31 @@ struct Phone<'a> {
     name: &'a str,
     id: ReplicaId,
     cart: Causal<Cart<String>>,
-    /// The folder that all phones share: a memory card, or any service that copies files.
-    folder: &'a Path,
+    /// The directory that all phones share: a memory card, or any service that copies files.
+    directory: &'a Path,
 }
 
 impl<'a> Phone<'a> {
-    fn new(name: &'a str, folder: &'a Path) -> Self {
+    fn new(name: &'a str, directory: &'a Path) -> Self {
         Self {
             name,
             id: ReplicaId::new(NodeName::new(name), 1),
             cart: Causal::default(),
-            folder,
+            directory,
         }
     }
 
     /// Writes the cart into this phone's own file.
     fn save(&self) -> Result<(), Box<dyn Error>> {
         Ok(fs::write(
-            self.folder.join(self.name),
+            self.directory.join(self.name),
             wire::encode(&self.cart),
         )?)
     }
 
     /// Joins all files that are there. Files that are old, or known already, change nothing.
     fn load(&mut self) -> Result<(), Box<dyn Error>> {
-        for file in fs::read_dir(self.folder)? {
+        for file in fs::read_dir(self.directory)? {
             self.cart.join(&wire::decode(&fs::read(file?.path())?)?);
         }
         Ok(())
@@ -72,9 +72,9 @@ impl<'a> Phone<'a> {
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let [mut anna, mut ben, mut cleo] =
-        ["anna", "ben", "cleo"].map(|name| Phone::new(name, folder.path()));
+        ["anna", "ben", "cleo"].map(|name| Phone::new(name, directory.path()));
 
     anna.cart.add(anna.id, "tea".into(), 2)?;
     anna.cart.add(anna.id, "milk".into(), 1)?;

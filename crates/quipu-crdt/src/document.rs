@@ -21,7 +21,7 @@ use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Wr
 
 /// A JSON-like document of objects, lists, counters and scalars. The state is `Causal<Document>`.
 ///
-/// The root is an object. A path leads to a place in it; [`path!`](crate::path) makes one. Setting a place
+/// The root is an object. A path leads to a location in it; [`path!`](crate::path) makes one. Setting a location
 /// replaces everything that its author had seen there.
 ///
 /// ```
@@ -53,27 +53,27 @@ use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Wr
 /// | Alice removes `a`, Bob sets `a.x` | `a = {x}`, without the other fields |
 /// | Alice sets `a = 1`, Bob sets `a.x` | a conflict of `{x}` and 1 |
 /// | both increment the counter `a.n` by 1 | `n + 2` |
-/// | both insert several items at one place of a list | the items of one, then those of the other |
+/// | both insert several items at one index of a list | the items of one, then those of the other |
 ///
-/// *Rule:* a place holds the assignments, fields, items and steps that no assignment or removal had seen,
-/// neither of the place itself nor of a place around it.
+/// *Rule:* a location holds the assignments, fields, items and steps that no assignment or removal had seen,
+/// neither of the location itself nor of a location around it.
 ///
 /// # Reading
 /// [`Document::get`] returns a plain [`Json`] value, in which conflicts are visible. [`Json::resolved`] takes
 /// the first value of each conflict, which is the same at all replicas.
 ///
 /// # Cost
-/// For a place at depth d in containers of n entries, a change takes O(d log n) and the size of the value. In
+/// For a location at depth d in containers of n entries, a change takes O(d log n) and the size of the value. In
 /// a list, finding the index takes O(n). [`Document::items`] iterates over a list in O(n). A list of n items
 /// takes O(n) memory, in whatever order it was filled. Removed values take no memory.
 ///
 /// The delta of an insertion has the same size in a list of any length, also if many people insert at one
-/// place in turn. It grows in one case: if people insert several items each into the middle of what another one
+/// index in turn. It grows in one case: if people insert several items each into the middle of what another one
 /// has just inserted, it contains a name for each of these groups.
 ///
 /// # Limits
-/// A document has at most [`Document::DEPTH_MAX`] levels, so that recursion cannot overflow the stack. Items
-/// cannot be moved: remove and insert them. Two counters that are created at one place at the same time
+/// A document has at most [`Document::MAX_DEPTH`] levels, so that recursion cannot overflow the stack. Items
+/// cannot be moved: remove and insert them. Two counters that are created at one location at the same time
 /// become one, and their first values add up. If a second replica continues a run of list items, a third one
 /// may insert its items in between at the same time. For text that is edited by character, use a
 /// [`Text`](crate::Text).
@@ -116,7 +116,7 @@ pub enum DocumentError {
     NotACounter,
     /// The value contains a conflict, or a counter whose first value does not fit into 64 bits.
     NotWritable,
-    /// The change would make the document deeper than [`Document::DEPTH_MAX`].
+    /// The change would make the document deeper than [`Document::MAX_DEPTH`].
     TooDeep,
     /// The path is empty, or does not begin with a key: the root is always an object.
     NotInRoot,
@@ -124,9 +124,12 @@ pub enum DocumentError {
 
 impl Document {
     /// The maximum number of steps of a path, and of levels of a document.
-    pub const DEPTH_MAX: usize = 32;
+    pub const MAX_DEPTH: usize = 32;
 
-    /// Sets a place and returns the delta. The last key may be new; the rest of the path must exist.
+    /// The older name of [`Self::MAX_DEPTH`].
+    pub const DEPTH_MAX: usize = Self::MAX_DEPTH;
+
+    /// Sets a location and returns the delta. The last key may be new; the rest of the path must exist.
     ///
     /// # Errors
     /// A [`DocumentError`] that says why; then nothing is changed.
@@ -202,7 +205,7 @@ impl Document {
         })
     }
 
-    /// The plain value of a place, conflicts included, or `None` if the place does not exist. An empty path
+    /// The plain value of a location, conflicts included, or `None` if the location does not exist. An empty path
     /// stands for the whole document.
     #[inline]
     pub fn get(&self, path: &[Step<'_>]) -> Option<Json> {
@@ -257,7 +260,7 @@ impl Document {
         creates: bool,
         change: &mut Change<'_>,
     ) -> Result<Self, DocumentError> {
-        if path.len() > Self::DEPTH_MAX {
+        if path.len() > Self::MAX_DEPTH {
             return Err(DocumentError::TooDeep);
         }
 
@@ -279,7 +282,7 @@ fn check(writer: &Writer<'_>, depth: usize, value: &Json) -> Result<(), Document
 /// The number of dots that a value takes: one for each value in it, and one for the first step of a counter.
 #[inline]
 fn changes_of(depth: usize, value: &Json) -> Result<u64, DocumentError> {
-    if depth > Document::DEPTH_MAX {
+    if depth > Document::MAX_DEPTH {
         return Err(DocumentError::TooDeep);
     }
     let add = |sum: u64, value| Ok(sum.saturating_add(changes_of(depth + 1, value)?));
@@ -295,7 +298,7 @@ fn changes_of(depth: usize, value: &Json) -> Result<u64, DocumentError> {
 }
 
 impl Causal<Document> {
-    /// Sets a place in the name of `replica`, which must be the caller's own id, and returns the delta.
+    /// Sets a location in the name of `replica`, which must be the caller's own id, and returns the delta.
     ///
     /// # Errors
     /// As for [`Document::set`].

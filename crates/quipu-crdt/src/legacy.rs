@@ -19,7 +19,7 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::document::wire::{Written, WrittenPlace};
+use crate::document::wire::{Written, WrittenSegment};
 use crate::encoding;
 use crate::text::{Anchor, Bias};
 use crate::untrusted_vec::UntrustedVec;
@@ -36,13 +36,13 @@ pub(crate) const fn number(kind: crate::wire::Kind) -> Option<u8> {
 
 /// Reads the positions of a list in order, in either format.
 ///
-/// The current format begins with the number of places shared with the previous position, which is 0 for the
-/// first. The format of c777c60 is the list of all places, which is never empty. So the first number of a list
+/// The current format begins with the number of segments shared with the previous position, which is 0 for the
+/// first. The format of c777c60 is the list of all segments, which is never empty. So the first number of a list
 /// tells them apart where the serializer does not.
 #[derive(Default)]
 pub(crate) struct Positions {
-    /// The places of the previous position, if the list is in the legacy format.
-    before: Option<Vec<WrittenPlace>>,
+    /// The segments of the previous position, if the list is in the legacy format.
+    before: Option<Vec<WrittenSegment>>,
     has_begun: bool,
 }
 
@@ -59,7 +59,7 @@ impl<'de> Visitor<'de> for &mut Positions {
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(
-            "a position: the number of places shared with the one before, and the other places",
+            "a position: the number of segments shared with the one before, and the other segments",
         )
     }
 
@@ -69,25 +69,25 @@ impl<'de> Visitor<'de> for &mut Positions {
             .ok_or_else(|| A::Error::invalid_length(0, &self))?;
         let is_first = !core::mem::replace(&mut self.has_begun, true);
 
-        let places = match first {
+        let segments = match first {
             First::Number(shared) if self.before.is_none() && (shared == 0 || !is_first) => {
-                let places: Option<UntrustedVec<WrittenPlace>> = seq.next_element()?;
-                let UntrustedVec(places) =
-                    places.ok_or_else(|| A::Error::invalid_length(1, &self))?;
-                return Ok(Written(shared, places));
+                let segments: Option<UntrustedVec<WrittenSegment>> = seq.next_element()?;
+                let UntrustedVec(segments) =
+                    segments.ok_or_else(|| A::Error::invalid_length(1, &self))?;
+                return Ok(Written(shared, segments));
             }
             First::Number(len) => seq
-                .next_element_seed(Places(len as usize))?
+                .next_element_seed(Segments(len as usize))?
                 .unwrap_or_default(),
-            First::Place(first) => {
-                let mut places = Vec::from([first]);
-                while let Some(place) = seq.next_element()? {
-                    places.push(place);
+            First::Segment(first) => {
+                let mut segments = Vec::from([first]);
+                while let Some(segment) = seq.next_element()? {
+                    segments.push(segment);
                 }
-                places
+                segments
             }
         };
-        self.relative(places).map_err(A::Error::custom)
+        self.relative(segments).map_err(A::Error::custom)
     }
 }
 
@@ -113,10 +113,10 @@ impl fmt::Display for InvalidLegacyPosition {
 
 impl Positions {
     /// Converts a path of c777c60 to its difference from the one before.
-    fn relative(&mut self, places: Vec<Place>) -> Result<Written, InvalidLegacyPosition> {
+    fn relative(&mut self, segments: Vec<Segment>) -> Result<Written, InvalidLegacyPosition> {
         let mut path = Vec::new();
-        for place in places {
-            place.convert(&mut path)?;
+        for segment in segments {
+            segment.convert(&mut path)?;
         }
 
         let before = self.before.take().unwrap_or_default();
@@ -139,7 +139,7 @@ impl Positions {
 enum First {
     Number(u32),
     /// Of c777c60, in a format that shows lists.
-    Place(Place),
+    Segment(Segment),
 }
 
 impl<'de> Deserialize<'de> for First {
@@ -154,7 +154,7 @@ impl<'de> Visitor<'de> for FirstVisitor {
     type Value = First;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a number of places")
+        f.write_str("a number of segments")
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<First, E> {
@@ -164,50 +164,50 @@ impl<'de> Visitor<'de> for FirstVisitor {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<First, A::Error> {
-        Place::deserialize(SeqAccessDeserializer::new(seq)).map(First::Place)
+        Segment::deserialize(SeqAccessDeserializer::new(seq)).map(First::Segment)
     }
 }
 
-/// Reads this many places.
-struct Places(usize);
+/// Reads this many segments.
+struct Segments(usize);
 
-impl<'de> DeserializeSeed<'de> for Places {
-    type Value = Vec<Place>;
+impl<'de> DeserializeSeed<'de> for Segments {
+    type Value = Vec<Segment>;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Vec<Place>, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Vec<Segment>, D::Error> {
         deserializer.deserialize_tuple(self.0, self)
     }
 }
 
-impl<'de> Visitor<'de> for Places {
-    type Value = Vec<Place>;
+impl<'de> Visitor<'de> for Segments {
+    type Value = Vec<Segment>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} places", self.0)
+        write!(f, "{} segments", self.0)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<Vec<Place>, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<Vec<Segment>, A::Error> {
         UntrustedVec::deserialize(SeqAccessDeserializer::new(seq))
-            .map(|UntrustedVec(places)| places)
+            .map(|UntrustedVec(segments)| segments)
     }
 }
 
-/// A place of c777c60: its rank, a whole number and digits after the point to the base 256; the run; and the item's
+/// A segment of c777c60: its rank, a whole number and digits after the point to the base 256; the run; and the item's
 /// number in the run, which is negative in front of the first.
 #[derive(Deserialize)]
-struct Place(
+struct Segment(
     i64,
     #[serde(deserialize_with = "crate::untrusted_vec::list")] Vec<u8>,
     Dot,
     i64,
 );
 
-impl Place {
-    /// Appends places that sort like this one. The result depends on nothing else, so all replicas convert a position
+impl Segment {
+    /// Appends segments that sort like this one. The result depends on nothing else, so all replicas convert a position
     /// in the same way.
     ///
-    /// An even rank has no more digits. An odd one continues in the next place.
-    fn convert(self, path: &mut Vec<WrittenPlace>) -> Result<(), InvalidLegacyPosition> {
+    /// An even rank has no more digits. An odd one continues in the next segment.
+    fn convert(self, path: &mut Vec<WrittenSegment>) -> Result<(), InvalidLegacyPosition> {
         let Self(whole, digits, run, index) = self;
         if digits.last() == Some(&0) {
             return Err(InvalidLegacyPosition::TrailingZero);
@@ -239,7 +239,7 @@ impl Place {
     }
 }
 
-/// The run of places that only hold the digits of a rank.
+/// The run of segments that only hold the digits of a rank.
 fn between_ranks() -> Dot {
     Dot::new(ReplicaId::new(NodeName::new(""), 0), NonZeroU64::MIN)
 }
@@ -270,7 +270,7 @@ impl<'de> Deserialize<'de> for DotOrRow {
     }
 }
 
-/// The anchor with these parts. c777c60 has no `before`: its anchors stay at the place of their character if that is
+/// The anchor with these parts. c777c60 has no `before`: its anchors stay at the position of their character if that is
 /// deleted, and so do anchors that have the character itself there.
 fn anchor(character: Option<Dot>, bias: Bias, before: Option<Neighbour>) -> Anchor {
     let before = match before {

@@ -26,16 +26,19 @@ const DIGITS: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
 /// 2^-75; the hash gives no protection against somebody who chooses names. Do not give nodes names that begin
 /// with `~`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct NodeName([u8; Self::BYTES_MAX]);
+pub struct NodeName([u8; Self::MAX_BYTES]);
 
 impl NodeName {
     /// The length up to which a name is stored unchanged, in bytes of UTF-8.
-    pub const BYTES_MAX: usize = 16;
+    pub const MAX_BYTES: usize = 16;
 
-    /// Creates a name from `name`: the text itself up to [`NodeName::BYTES_MAX`] bytes, otherwise `~` and 15
+    /// The older name of [`Self::MAX_BYTES`].
+    pub const BYTES_MAX: usize = Self::MAX_BYTES;
+
+    /// Creates a name from `name`: the text itself up to [`NodeName::MAX_BYTES`] bytes, otherwise `~` and 15
     /// digits of its hash. The text of a name, [`NodeName::as_str`], gives the same name again.
     pub fn new(name: &str) -> Self {
-        let mut bytes = [0; Self::BYTES_MAX];
+        let mut bytes = [0; Self::MAX_BYTES];
         match bytes.get_mut(..name.len()) {
             // A zero byte would be read as the end of a shorter name.
             Some(kept) if !name.as_bytes().contains(&0) => kept.copy_from_slice(name.as_bytes()),
@@ -68,7 +71,7 @@ impl NodeName {
             .0
             .iter()
             .position(|byte| *byte == 0)
-            .unwrap_or(Self::BYTES_MAX);
+            .unwrap_or(Self::MAX_BYTES);
         core::str::from_utf8(&self.0[..end]).expect("made of a whole `str`, or of ASCII digits")
     }
 }
@@ -91,13 +94,13 @@ impl PartialOrd for NodeName {
 }
 
 /// `~` and 75 bits of the 128-bit FNV-1a hash, 5 per digit.
-fn hashed(name: &str) -> [u8; NodeName::BYTES_MAX] {
+fn hashed(name: &str) -> [u8; NodeName::MAX_BYTES] {
     let mut hash = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d_u128;
     for byte in name.bytes() {
         hash = (hash ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b);
     }
 
-    let mut bytes = [b'~'; NodeName::BYTES_MAX];
+    let mut bytes = [b'~'; NodeName::MAX_BYTES];
     for digit in &mut bytes[1..] {
         *digit = DIGITS[(hash % 32) as usize];
         hash /= 32;

@@ -21,7 +21,7 @@
 //! then         the state, as serde and postcard write it
 //! ```
 //!
-//! Versions have odd numbers. An even first byte begins the short form of a change of a text
+//! Versions have odd numbers. An even first byte begins the short encoding of a change of a text
 //! ([`Text::encode_short`]).
 //!
 //! Bytes of another version or another type are an error. The types of elements, such as numbers and text,
@@ -137,7 +137,7 @@ pub trait Encoded: Serialize + DeserializeOwned {
         Vec::new()
     }
 
-    /// Decodes bytes that do not begin with [`VERSION`]. Only [`Text`] has such a form.
+    /// Decodes bytes that do not begin with [`VERSION`]. Only [`Text`] has such an encoding.
     #[doc(hidden)]
     fn decode_other(bytes: &[u8]) -> Result<Self, DecodeError> {
         Err(DecodeError::Version { found: bytes[0] })

@@ -1,4 +1,4 @@
-//! The binary form: its bytes, its size, and rejected inputs.
+//! The binary encoding: its bytes, its size, and rejected inputs.
 
 use quipu_crdt::{Dot, GCounter, GSet, Lattice, NodeName, PnCounter, ReplicaId, VersionVector};
 use serde::Serialize;
@@ -21,7 +21,7 @@ fn comes_back<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(
 }
 
 #[test]
-fn states_are_name_life_and_number() {
+fn states_are_name_incarnation_and_number() {
     let n0 = ReplicaId::new(NodeName::new("n0"), 0x1f);
     comes_back(&n0, b"\x02n0\x1f");
     comes_back(&ReplicaId::new(NodeName::new(""), 0), b"\x00\x00");

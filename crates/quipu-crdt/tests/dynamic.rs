@@ -74,31 +74,31 @@ fn every_recorded_state_is_decoded_joined_and_synchronized() {
         for bytes in states {
             let state = AnyState::decode(&bytes).unwrap();
             assert_eq!(state.encode(), bytes);
-            let (news, since) = (
-                all.news(&state).unwrap(),
+            let (missing, since) = (
+                all.delta_from(&state).unwrap(),
                 state.since(&all.version()).unwrap(),
             );
-            let (mut by_news, mut by_version) = (all.clone(), all.clone());
-            assert_eq!(all.join(&state).unwrap(), news.is_some());
-            by_news.merge(&news.unwrap_or_else(|| all.empty()));
+            let (mut by_delta, mut by_version) = (all.clone(), all.clone());
+            assert_eq!(all.join(&state).unwrap(), missing.is_some());
+            by_delta.merge(&missing.unwrap_or_else(|| all.empty()));
             by_version.merge(&since);
-            assert_eq!([&by_news, &by_version], [&all, &all]);
+            assert_eq!([&by_delta, &by_version], [&all, &all]);
             value(&all);
         }
     }
 }
 
 #[test]
-fn damaged_bytes_are_an_error_or_a_state() {
+fn corrupt_bytes_are_an_error_or_a_state() {
     let mut random = fastrand::Rng::with_seed(1);
     for states in recorded() {
         let state = AnyState::decode(states.last().unwrap()).unwrap();
         let bytes = named([("a", &state), ("b", &counted("bob"))]).encode();
         assert!((0..bytes.len()).all(|length| AnyState::decode(&bytes[..length]).is_err()));
         for _ in 0..500 {
-            let mut damaged = bytes.clone();
-            damaged[random.usize(..bytes.len())] ^= 1 << random.u8(..8);
-            if let Ok(mut state) = AnyState::decode(&damaged) {
+            let mut corrupted = bytes.clone();
+            corrupted[random.usize(..bytes.len())] ^= 1 << random.u8(..8);
+            if let Ok(mut state) = AnyState::decode(&corrupted) {
                 value(&state);
                 state.drop_deleted_text();
                 assert_eq!(AnyState::decode(&state.encode()), Ok(state));
@@ -143,7 +143,10 @@ fn a_peer_gets_the_parts_that_it_lacks() {
         note.since(&peer.version()).unwrap(),
         named([("likes", &likes)])
     );
-    assert_eq!(peer.news(&note).unwrap(), Some(named([("likes", &likes)])));
+    assert_eq!(
+        peer.delta_from(&note).unwrap(),
+        Some(named([("likes", &likes)]))
+    );
     assert_eq!([peer.join(&note), peer.join(&note)], [Ok(true), Ok(false)]);
     assert_eq!(peer.to_json(0), r#"{"likes":1,"title":"Tea"}"#);
 }

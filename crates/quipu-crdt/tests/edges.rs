@@ -90,7 +90,7 @@ fn a_key_under_the_last_dot_there_is_can_be_removed_after_a_join() {
 }
 
 #[test]
-fn a_change_that_needs_more_dots_than_there_are_is_told_so_before() {
+fn a_change_that_needs_too_many_dots_fails_up_front() {
     let n0 = replica("n0");
     let mut seen = CausalContext::of(Dot::new(n0, NonZeroU64::new(u64::MAX - 3).expect("not 0")));
     let mut writer = Writer::new(&mut seen, n0);
@@ -104,7 +104,7 @@ fn a_change_that_needs_more_dots_than_there_are_is_told_so_before() {
 }
 
 #[test]
-fn a_version_vector_tells_before_after_and_concurrent() {
+fn a_version_vector_distinguishes_before_after_and_concurrent() {
     let (n0, n1) = (replica("n0"), replica("n1"));
     let (mut here, mut there) = (VersionVector::default(), VersionVector::default());
     let first = here.next_dot(n0).expect("fits");

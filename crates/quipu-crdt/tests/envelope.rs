@@ -1,4 +1,4 @@
-//! The bytes around a state: each refusal says what is wrong, and where.
+//! The bytes around a state: each error says what is wrong, and where.
 
 use quipu_crdt::wire::{DecodeError, Kind, decode, decode_at_most, encode};
 use quipu_crdt::{
@@ -37,12 +37,12 @@ fn a_version_travels_as_a_state_does() {
     );
     assert!(
         decode::<Causal<OrSet<u8>>>(&encode(&before)).is_err(),
-        "a version is no state"
+        "a version is not a state"
     );
 }
 
 #[test]
-fn a_refusal_says_what_is_there_and_at_which_byte() {
+fn an_error_names_the_content_and_its_byte_offset() {
     let refused = |bytes: &[u8]| decode::<GCounter>(bytes).expect_err("no state");
     let with = |at: usize, byte: u8| {
         let mut bytes = BYTES;
@@ -158,9 +158,9 @@ fn tuples_travel_in_one_message() {
 
     here.0.remove(me, "tea");
     let version = decode(&encode(&there.version())).expect("comes back");
-    let news = here.since(&version);
-    assert!(news.1.is_bottom() && news.2.is_bottom());
-    there.join(&news);
+    let missing = here.since(&version);
+    assert!(missing.1.is_bottom() && missing.2.is_bottom());
+    there.join(&missing);
     assert_eq!((there.0.quantity("tea"), &there), (0, &here));
     assert!(here.since(&there.version()).is_bottom());
 }

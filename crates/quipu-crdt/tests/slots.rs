@@ -55,8 +55,8 @@ fn joined(ours: &Model, theirs: &Model) -> Model {
 }
 
 fn models() -> impl Strategy<Value = (Model, Model)> {
-    let model = |count: usize, most: u16| {
-        proptest::collection::vec((0..most, 0_u64..4, 0_u64..4), 0..count).prop_map(|slots| {
+    let model = |count: usize, max: u16| {
+        proptest::collection::vec((0..max, 0_u64..4, 0_u64..4), 0..count).prop_map(|slots| {
             let slots = slots
                 .into_iter()
                 .filter(|(_, added, taken)| added + taken > 0);
@@ -90,11 +90,11 @@ proptest! {
         let both = joined(&ours, &theirs);
         assert_is(&a.clone().joined(&b), &both);
         assert_eq!(a.clone().joined(&b), b.clone().joined(&a));
-        let news: Model =
+        let missing: Model =
             ours.iter().filter(|(id, tally)| both_above(**tally, theirs.get(*id))).map(|(id, t)| (*id, *t)).collect();
-        assert_is(&a.difference(&b), &news);
+        assert_is(&a.difference(&b), &missing);
         assert_eq!(a.includes(&b), both == ours);
-        assert_eq!(b.includes(&a), news.is_empty());
+        assert_eq!(b.includes(&a), missing.is_empty());
         assert_eq!(a == b, ours == theirs);
     }
 

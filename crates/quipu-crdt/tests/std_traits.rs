@@ -30,7 +30,7 @@ fn hash(value: &impl Hash) -> u64 {
 }
 
 /// Each row has one value that was made in two ways. No two rows have the same value.
-fn assert_told_apart<T: Clone + Eq + Hash + Debug>(rows: &[[T; 2]]) {
+fn assert_distinct<T: Clone + Eq + Hash + Debug>(rows: &[[T; 2]]) {
     for (row, [one, again]) in rows.iter().enumerate() {
         assert_eq!(one, again);
         assert_eq!(&T::clone(one), one);
@@ -45,13 +45,13 @@ fn assert_told_apart<T: Clone + Eq + Hash + Debug>(rows: &[[T; 2]]) {
 #[test]
 fn equal_states_hash_alike_and_others_do_not() {
     let amount = Amount::<Eur>::from_minor;
-    assert_told_apart(&[1, -1, 0].map(|minor| [amount(minor), amount(minor)]));
+    assert_distinct(&[1, -1, 0].map(|minor| [amount(minor), amount(minor)]));
 
     let float = |value| Float::new(value).expect("finite");
-    assert_told_apart(&[0.0, -0.0, 1.5, -1.5].map(|value| [float(value), float(value)]));
+    assert_distinct(&[0.0, -0.0, 1.5, -1.5].map(|value| [float(value), float(value)]));
 
     // The sketch is a short list, a table, or all registers.
-    assert_told_apart(&[0, 1, 2, 60, 61, 1000, 2000].map(|count| {
+    assert_distinct(&[0, 1, 2, 60, 61, 1000, 2000].map(|count| {
         let [mut up, mut down] = [HyperLogLog::<11>::default(), HyperLogLog::default()];
         (0..count).for_each(|element| _ = up.add_number(element));
         (0..count)
@@ -60,7 +60,7 @@ fn equal_states_hash_alike_and_others_do_not() {
         [up, down]
     }));
 
-    assert_told_apart(&[3, -3, 0].map(|minor| {
+    assert_distinct(&[3, -3, 0].map(|minor| {
         let [mut once, mut twice] = [AmountCounter::<Eur>::default(), AmountCounter::default()];
         once.add(alice(), amount(2 * minor)).expect("fits");
         twice.add(alice(), amount(minor)).expect("fits");
@@ -73,7 +73,7 @@ fn equal_states_hash_alike_and_others_do_not() {
         let deltas = steps.map(|step| state.add(alice(), step).expect("fits"));
         [state, deltas[1].clone().joined(&deltas[0])].map(|state| state.store().clone())
     };
-    assert_told_apart(&[
+    assert_distinct(&[
         counted([1, 1]),
         counted([1, 2]),
         counted([2, 1]),
@@ -89,7 +89,7 @@ fn equal_states_hash_alike_and_others_do_not() {
         });
         [state, deltas[1].clone().joined(&deltas[0])].map(|state| state.store().clone())
     };
-    assert_told_apart(&[mapped(0), mapped(1), mapped(2)]);
+    assert_distinct(&[mapped(0), mapped(1), mapped(2)]);
 
     let marked = |added: u8, removed: u8| {
         let mut state = Causal::<RwSet<u8>>::default();
@@ -99,7 +99,7 @@ fn equal_states_hash_alike_and_others_do_not() {
         ];
         [state, deltas[1].clone().joined(&deltas[0])].map(|state| state.store().clone())
     };
-    assert_told_apart(&[marked(1, 2), marked(2, 1), marked(1, 1), marked(2, 2)]);
+    assert_distinct(&[marked(1, 2), marked(2, 1), marked(1, 1), marked(2, 2)]);
 }
 
 #[test]

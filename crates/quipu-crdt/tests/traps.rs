@@ -54,7 +54,7 @@ fn a_merge_keeps_nothing_that_was_removed_on_the_other_side() {
 /// rust-crdt, issues 33 and 35: the merge of maps used a clock that its first key had already advanced, so
 /// that further new keys looked removed.
 #[test]
-fn a_map_join_judges_every_key_by_the_contexts_before_the_join() {
+fn a_map_join_checks_every_key_against_the_contexts_before_the_join() {
     let alice = replica("alice");
     let mut at_alice = Counters::default();
     for key in ["a", "b", "c"] {
@@ -185,7 +185,7 @@ fn a_write_leaves_the_siblings_that_its_writer_has_not_read() {
 /// crdt-kit 0.5.1: the delta between two equal states, which has no changes, erased the register to which it
 /// was applied.
 #[test]
-fn a_delta_without_news_changes_nothing() {
+fn a_delta_without_new_changes_has_no_effect() {
     let alice = replica("alice");
     let mut register = Causal::<MvRegister<u8>>::default();
     register.write(alice, 1).expect("fits");
@@ -255,24 +255,29 @@ fn a_value_is_tagged_with_its_own_dots_only() {
 /// reason.
 #[test]
 fn equal_ids_after_a_crash_lose_what_a_new_incarnation_keeps() {
-    let [first_life, second_life] = [1, 2].map(|life| ReplicaId::new(NodeName::new("alice"), life));
+    let [first_incarnation, second_incarnation] =
+        [1, 2].map(|incarnation| ReplicaId::new(NodeName::new("alice"), incarnation));
     let mut at_bob = Causal::<OrSet<&str>>::default();
     at_bob.join(
         &Causal::<OrSet<&str>>::default()
-            .add(first_life, "milk")
+            .add(first_incarnation, "milk")
             .expect("fits"),
     );
 
     // Alice has lost everything. Her next change has an id that stands for something else elsewhere.
-    let mut same_life = Causal::<OrSet<&str>>::default();
-    let reused = same_life.add(first_life, "bread").expect("fits");
+    let mut same_incarnation = Causal::<OrSet<&str>>::default();
+    let reused = same_incarnation
+        .add(first_incarnation, "bread")
+        .expect("fits");
     assert_eq!(
         at_bob.clone().joined(&reused).value(),
         [&"milk"],
         "the loss"
     );
 
-    let mut new_life = Causal::<OrSet<&str>>::default();
-    let fresh = new_life.add(second_life, "bread").expect("fits");
+    let mut new_incarnation = Causal::<OrSet<&str>>::default();
+    let fresh = new_incarnation
+        .add(second_incarnation, "bread")
+        .expect("fits");
     assert_eq!(at_bob.joined(&fresh).value(), [&"bread", &"milk"]);
 }

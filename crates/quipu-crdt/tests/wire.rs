@@ -1,4 +1,4 @@
-//! The encoded forms: their content, round trips, and rejected inputs.
+//! The encodings: their content, round trips, and rejected inputs.
 
 use std::num::NonZeroU64;
 
@@ -61,7 +61,7 @@ fn what_no_replica_writes_is_refused() {
 }
 
 #[test]
-fn ranges_out_of_place_are_refused() {
+fn misplaced_ranges_are_rejected() {
     for (ranges, is_context) in [
         ("[[1,3],[5,5]]", true),
         ("[[18446744073709551615,18446744073709551615]]", true),

@@ -107,7 +107,7 @@ pub fn assert_exhausted<S: Subject>(name: &str, bounds: Bounds) -> Census {
     }
 }
 
-/// Writes past the output capture of the test runner, so that passing tests show their figures too.
+/// Writes past the output capture of the test runner, so that passing tests show their statistics too.
 fn print_uncaptured(line: &str) {
     // A failed write to stderr does not matter.
     let _ = writeln!(std::io::stderr(), "{line}");

@@ -67,13 +67,13 @@ struct Made {
     covered: Knowledge,
 }
 
-const REPLICAS_MAX: usize = 3;
+const MAX_REPLICAS: usize = 3;
 
 /// The number of the set of operations made, and the state of each replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Global {
     done: u32,
-    locals: [LocalId; REPLICAS_MAX],
+    locals: [LocalId; MAX_REPLICAS],
 }
 
 #[derive(Clone, Copy)]
@@ -109,7 +109,7 @@ struct Search {
     edits: BTreeMap<(LocalId, usize), MadeId>,
     deliveries: BTreeMap<(LocalId, MadeId), LocalId>,
     /// Triples of states that were joined in all orders.
-    triples: BTreeSet<[LocalId; REPLICAS_MAX]>,
+    triples: BTreeSet<[LocalId; MAX_REPLICAS]>,
     /// The global states in the order of their first visit.
     visits: Vec<Visit>,
     seen: BTreeSet<Global>,
@@ -148,7 +148,7 @@ impl Search {
     fn run(&mut self) -> Result<(), Stop> {
         let mut first = Global {
             done: 0,
-            locals: [0; REPLICAS_MAX],
+            locals: [0; MAX_REPLICAS],
         };
         for node in 0..self.bounds.replicas {
             let replica = Replica::first(node);
@@ -498,13 +498,13 @@ impl Search {
                 .iter()
                 .map(|made| ids[all.partition_point(|other| other < made)])
                 .collect();
-            let told = operation.delta.is_some();
+            let has_delta = operation.delta.is_some();
             let operation = self.alphabet[operation.choice].clone();
             ids.push(history.push(Record {
                 replica: author.replica,
                 operation,
                 seen,
-                told,
+                told: has_delta,
             }));
         }
         (history, all)

@@ -3,7 +3,7 @@
 //! `cargo run --release -p quipu-maelstrom --example throughput [-- REQUESTS]`
 //!
 //! The program starts itself as a child process with a node that answers from local state. It sends adds and reads in
-//! equal parts and counts the answers. It prints medians of five runs, and the child's processor time. From that
+//! equal parts and counts the answers. It prints medians of five runs, and the child's CPU time. From that
 //! follows the throughput of a core that does nothing else; in this measurement, the writer and the reader share it.
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -40,7 +40,7 @@ impl Node for LocalCounter {
 struct Measured {
     init: Duration,
     wall: Duration,
-    processor: Option<Duration>,
+    cpu: Option<Duration>,
 }
 
 fn main() -> ExitCode {
@@ -67,12 +67,12 @@ fn report(requests: usize, runs: &[Measured]) {
         wall.as_secs_f64(),
         rate(requests, wall)
     );
-    if runs.iter().all(|run| run.processor.is_some()) {
-        let processor = median(runs.iter().filter_map(|run| run.processor));
-        let per_core = rate(requests, processor);
+    if runs.iter().all(|run| run.cpu.is_some()) {
+        let cpu = median(runs.iter().filter_map(|run| run.cpu));
+        let per_core = rate(requests, cpu);
         println!(
-            "processor time    {:.2} s, {per_core:.0} a second and core",
-            processor.as_secs_f64()
+            "CPU time          {:.2} s, {per_core:.0} a second and core",
+            cpu.as_secs_f64()
         );
     }
 }
@@ -114,9 +114,9 @@ fn measure(input: &[u8], requests: usize) -> Measured {
     let (mut child, mut answers) = start();
     let init = started.elapsed();
     let mut stdin = child.stdin.take().expect("stdin is a pipe");
-    let before = processor_time(&child);
+    let before = cpu_time(&child);
     let started = Instant::now();
-    let processor = thread::scope(|scope| {
+    let cpu = thread::scope(|scope| {
         scope.spawn(move || {
             stdin
                 .write_all(input)
@@ -134,17 +134,13 @@ fn measure(input: &[u8], requests: usize) -> Measured {
                 .filter(|byte| **byte == b'\n')
                 .count();
         }
-        processor_time(&child)
+        cpu_time(&child)
             .zip(before)
             .map(|(after, before)| after.saturating_sub(before))
     });
     let wall = started.elapsed();
     child.wait().expect("the node ends with its input");
-    Measured {
-        init,
-        wall,
-        processor,
-    }
+    Measured { init, wall, cpu }
 }
 
 fn start() -> (Child, BufReader<ChildStdout>) {
@@ -169,8 +165,8 @@ fn start() -> (Child, BufReader<ChildStdout>) {
     (child, answers)
 }
 
-/// The processor time of all threads of a process so far, if the operating system provides it.
-fn processor_time(child: &Child) -> Option<Duration> {
+/// The CPU time of all threads of a process so far, if the operating system provides it.
+fn cpu_time(child: &Child) -> Option<Duration> {
     let tasks = std::fs::read_dir(format!("/proc/{}/task", child.id())).ok()?;
     let nanos = tasks.map(|task| {
         let text = std::fs::read_to_string(task.ok()?.path().join("schedstat")).ok()?;

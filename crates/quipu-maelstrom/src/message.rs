@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_line_is_said_precisely() {
+    fn an_invalid_line_has_a_precise_error() {
         let cases = [
             ("", "an empty line"),
             (" \r", "an empty line"),

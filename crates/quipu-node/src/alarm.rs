@@ -45,13 +45,13 @@ mod tests {
             nodes,
             boot: 1,
         };
-        let (mut rng, mut questions, mut effects) = (Rng::new(1), 0, Vec::new());
-        let (rng, questions) = (&mut rng, &mut questions);
+        let (mut rng, mut rpc_count, mut effects) = (Rng::new(1), 0, Vec::new());
+        let (rng, rpc_count) = (&mut rng, &mut rpc_count);
         let mut cx = Cx {
             now: Time::ZERO,
             identity: &identity,
             rng,
-            questions,
+            rpc_count,
             effects: &mut effects,
         };
         for due in dues {

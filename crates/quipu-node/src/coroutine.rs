@@ -150,7 +150,7 @@ impl<T> Talks<T> {
                 });
                 assert!(
                     coroutine.line.is_waiting(),
-                    "a talk awaited something that is not its line"
+                    "a coroutine awaited something that is not its line"
                 );
                 self.open.insert(id, coroutine);
                 None
@@ -233,8 +233,8 @@ impl Line {
         }
     }
 
-    /// Turns the coroutine's RPCs into effects, and passes their numbers to `on_question`.
-    fn dispatch(&self, cx: &mut Cx<'_>, mut on_question: impl FnMut(QuestionId)) {
+    /// Turns the coroutine's RPCs into effects, and passes their numbers to `on_rpc`.
+    fn dispatch(&self, cx: &mut Cx<'_>, mut on_rpc: impl FnMut(QuestionId)) {
         let mut exchange = self.lock();
         for (ticket, outgoing) in std::mem::take(&mut exchange.outgoing) {
             let question = match outgoing {
@@ -244,7 +244,7 @@ impl Line {
                     timeout,
                 } => cx.ask(service, request, timeout),
                 Outgoing::Pause(after) => {
-                    let question = cx.next_question();
+                    let question = cx.next_rpc_id();
                     cx.effects.push(Effect::SetTimer {
                         after,
                         timer: Timer::Talk(question),
@@ -254,7 +254,7 @@ impl Line {
             };
 
             exchange.open.insert(question, ticket);
-            on_question(question);
+            on_rpc(question);
         }
     }
 

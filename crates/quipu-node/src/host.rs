@@ -20,7 +20,7 @@ pub struct Seat {
     node: Box<dyn Node>,
     identity: Identity,
     rng: Rng,
-    questions: u64,
+    rpc_count: u64,
 }
 
 impl Seat {
@@ -30,7 +30,7 @@ impl Seat {
             node,
             identity,
             rng,
-            questions: 0,
+            rpc_count: 0,
         }
     }
 
@@ -40,7 +40,7 @@ impl Seat {
             now,
             identity: &self.identity,
             rng: &mut self.rng,
-            questions: &mut self.questions,
+            rpc_count: &mut self.rpc_count,
             effects,
         };
         self.node.step(&mut cx, event);
@@ -65,32 +65,32 @@ pub struct OpenQuestions {
 
 impl OpenQuestions {
     /// Opens an RPC until `deadline`.
-    pub fn insert(&mut self, question: QuestionId, deadline: Time) {
-        self.deadlines.insert(question, deadline);
-        self.by_deadline.insert((deadline, question));
+    pub fn insert(&mut self, rpc: QuestionId, deadline: Time) {
+        self.deadlines.insert(rpc, deadline);
+        self.by_deadline.insert((deadline, rpc));
     }
 
     /// Closes an RPC. Returns false if it was not open: the answer is a duplicate, late, or was never asked for.
-    pub fn remove(&mut self, question: QuestionId) -> bool {
-        match self.deadlines.remove(&question) {
-            Some(deadline) => self.by_deadline.remove(&(deadline, question)),
+    pub fn remove(&mut self, rpc: QuestionId) -> bool {
+        match self.deadlines.remove(&rpc) {
+            Some(deadline) => self.by_deadline.remove(&(deadline, rpc)),
             None => false,
         }
     }
 
     /// Returns true if the RPC has neither been answered nor expired.
-    pub fn is_open(&self, question: QuestionId) -> bool {
-        self.deadlines.contains_key(&question)
+    pub fn is_open(&self, rpc: QuestionId) -> bool {
+        self.deadlines.contains_key(&rpc)
     }
 
     /// Closes and returns the next RPC whose deadline has passed at `now`.
     pub fn pop_expired(&mut self, now: Time) -> Option<QuestionId> {
-        let &(deadline, question) = self.by_deadline.first()?;
+        let &(deadline, rpc) = self.by_deadline.first()?;
         if deadline > now {
             return None;
         }
-        self.remove(question);
-        Some(question)
+        self.remove(rpc);
+        Some(rpc)
     }
 
     /// The earliest deadline of all open RPCs.

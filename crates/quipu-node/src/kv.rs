@@ -330,7 +330,7 @@ impl KvClient {
     }
 
     /// Limits the client to a deadline. No wait goes beyond it, and later calls fail at once with [`KvError::Refused`].
-    /// So every loop that ends on a refusal ends by the deadline.
+    /// So every loop that ends on a rejection ends by the deadline.
     pub const fn until(mut self, deadline: Time) -> Self {
         self.deadline = Some(deadline);
         self

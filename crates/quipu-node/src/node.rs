@@ -206,7 +206,7 @@ pub struct Cx<'a> {
     pub(crate) now: Time,
     pub(crate) identity: &'a Identity,
     pub(crate) rng: &'a mut Rng,
-    pub(crate) questions: &'a mut u64,
+    pub(crate) rpc_count: &'a mut u64,
     pub(crate) effects: &'a mut Vec<Effect>,
 }
 
@@ -231,7 +231,7 @@ impl Cx<'_> {
 
     /// Sends an RPC to a service. The answer comes as [`Event::Answer`] with the returned number.
     pub fn ask(&mut self, service: Service, request: KvRequest, timeout: Duration) -> QuestionId {
-        let question = self.next_question();
+        let question = self.next_rpc_id();
         self.effects.push(Effect::Ask {
             question,
             service,
@@ -279,8 +279,8 @@ impl Cx<'_> {
         self.identity.boot
     }
 
-    pub(crate) fn next_question(&mut self) -> QuestionId {
-        *self.questions += 1;
-        QuestionId(*self.questions)
+    pub(crate) fn next_rpc_id(&mut self) -> QuestionId {
+        *self.rpc_count += 1;
+        QuestionId(*self.rpc_count)
     }
 }

@@ -49,18 +49,18 @@ fn a_minority_third_is_fewer_than_a_third_and_of_three_nodes_none() {
 }
 
 #[test]
-fn in_a_ring_each_node_hears_a_majority_and_no_two_the_same() {
+fn in_a_ring_each_node_receives_from_a_different_majority() {
     for node_count in 3..=25 {
         let majority = usize::from(node_count) / 2 + 1;
         for partition in each_kind(node_count, PartitionKind::MajoritiesRing).take(20) {
-            let mut heard = BTreeSet::new();
+            let mut seen = BTreeSet::new();
             for node in 0..node_count {
                 let deaf = &partition.blocked[&node];
                 assert!(!deaf.contains(&node), "every node hears itself");
                 assert_eq!(usize::from(node_count) - deaf.len(), majority);
-                heard.insert(deaf.clone());
+                seen.insert(deaf.clone());
             }
-            assert_eq!(heard.len(), usize::from(node_count));
+            assert_eq!(seen.len(), usize::from(node_count));
         }
     }
 }
@@ -108,7 +108,7 @@ fn kinds_are_drawn_evenly_and_one_way_only_by_name() {
 }
 
 #[test]
-fn faults_are_told_in_words() {
+fn faults_have_readable_descriptions() {
     let ring = Partition {
         kind: PartitionKind::MajoritiesRing,
         blocked: ring(&[0, 1, 2]),

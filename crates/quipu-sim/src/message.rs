@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quipu_node::{Answer, KvError, KvRequest, PeerMessage, QuestionId, Reply, Request};
+use quipu_node::{Answer, KvError, KvRequest, PeerMessage, Reply, Request, RpcId};
 
 /// The content of a message.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,7 +26,7 @@ pub enum Message {
     /// A node's RPC to a service.
     Ask {
         /// The node's number for it.
-        question: QuestionId,
+        question: RpcId,
         /// The incarnation of the node: the number of its crashes so far.
         incarnation: u32,
         /// The RPC.
@@ -35,7 +35,7 @@ pub enum Message {
     /// The service's answer.
     Answer {
         /// The number of the RPC.
-        question: QuestionId,
+        question: RpcId,
         /// The incarnation of the node that asked.
         incarnation: u32,
         /// The answer.

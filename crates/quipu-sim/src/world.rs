@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_node::{
-    Effect, Event, KvError, KvRequest, Node, NodeId, PeerMessage, QuestionId, Reply, ReplyTo,
-    Request, Rng, Service, Time,
+    Effect, Event, KvError, KvRequest, Node, NodeId, PeerMessage, Reply, ReplyTo, Request, Rng,
+    RpcId, Service, Time,
 };
 
 use crate::disk::Disk;
@@ -577,7 +577,7 @@ impl Sim {
         id: u64,
         node: u16,
         service: Service,
-        question: QuestionId,
+        question: RpcId,
         incarnation: u32,
         request: &KvRequest,
     ) {

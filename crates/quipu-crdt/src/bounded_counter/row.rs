@@ -115,7 +115,7 @@ mod tests {
         let mut cases = 0;
         for shape in shapes {
             for code in 0..7_u64.pow(6) {
-                let number = |place: u32| code / 7_u64.pow(place) % 7;
+                let number = |digit: u32| code / 7_u64.pow(digit) % 7;
                 let [a, b, c] = [0, 2, 4].map(|at| shape(number(at), number(at + 1), [n1, n2]));
                 laws(&a, &b, &c);
                 cases += 1;

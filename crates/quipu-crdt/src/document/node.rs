@@ -1,4 +1,4 @@
-//! The node at one place of a document: everything that was written there and not yet replaced.
+//! The node at one location of a document: everything that was written there and not yet replaced.
 //!
 //! A node holds values of all kinds side by side, because replicas may write different kinds at the same
 //! time. The marks say which kinds were written. Fields, items and steps are the contents of the containers.
@@ -25,7 +25,7 @@ pub(super) type Inner = (
 /// The depth up to which positions do not share memory, because it would not pay off.
 const DEEP: u32 = 4;
 
-/// The values at one place.
+/// The values at one location.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Node {
     pub(super) marks: DotFun<Mark>,

@@ -1,10 +1,10 @@
 //! The identifier of a list item. It sorts between those of its neighbours and needs no trace of removed
 //! items.
 //!
-//! A position is a path of places. The items that one replica inserts next to its own form one **run**. A
-//! place has the rank of a run among its neighbours, the name of the run (the dot of its first item), and a
+//! A position is a path of segments. The items that one replica inserts next to its own form one **run**. A
+//! segment has the rank of a run among its neighbours, the name of the run (the dot of its first item), and a
 //! [`Way`] within the run. An item that does not fit into a run beside it starts a new one, between two runs
-//! or below its left neighbour. Positions are sorted as lists of places; a path comes before those that it
+//! or below its left neighbour. Positions are sorted as lists of segments; a path comes before those that it
 //! begins.
 //!
 //! ```text
@@ -13,21 +13,21 @@
 //! carol puts Z at the end    Z = (256, carol:1, -)
 //! ```
 //!
-//! *Interleaving.* Concurrent runs at one place get the same rank and are sorted as wholes, by their names.
+//! *Interleaving.* Concurrent runs at one index get the same rank and are sorted as wholes, by their names.
 //! So items of two replicas never alternate, typed forwards or backwards. If a **second** replica continues a
 //! run at its front or end, it starts a new run with a rank further out, and a concurrent run of a third
 //! replica may end up between the two.
 //!
-//! *Cost.* A run stays in one place while its author inserts forwards, backwards, or inwards (each item
+//! *Cost.* A run stays in one segment while its author inserts forwards, backwards, or inwards (each item
 //! between the last two). Other items get runs of their own between their neighbours. [`room`] chooses the
 //! ranks so that the gap between two runs lasts for thousands of insertions with a pattern. Without a pattern,
-//! each insertion takes one or two bits of the gap. When it is used up, the next run goes one place deeper.
+//! each insertion takes one or two bits of the gap. When it is used up, the next run goes one segment deeper.
 //!
 //! Paths with a common beginning share it in memory and on the wire, so a list of n items takes O(n) at any
 //! depth. Two positions at depth d are compared in O(log d). Only a delta has to contain the whole path of its
 //! item.
 //!
-//! *Limit.* An item in the middle of another replica's run goes one place deeper. This cannot be avoided: two
+//! *Limit.* An item in the middle of another replica's run goes one segment deeper. This cannot be avoided: two
 //! replicas may start runs in one gap at the same time, and their items must not be mixed. So all items of a
 //! run share its name, and whatever is between two of them needs this name, too. If n runs are each inserted
 //! into the middle of the one before, the last path has n names.
@@ -49,19 +49,19 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::Dot;
 
 /// The maximum number of steps in a run. It leaves room for two bits beside the number.
-const STEPS_MAX: u64 = (1 << 62) - 1;
+const MAX_STEPS: u64 = (1 << 62) - 1;
 
 /// The largest rank. All ranks are far from the limits of their type, so that distances between them fit.
-const RANK_MAX: i64 = 1 << 62;
+const MAX_RANK: i64 = 1 << 62;
 
 /// The position of an item in its list.
 #[derive(Clone)]
 pub(crate) struct Position(Arc<Path>);
 
-/// A path of places, linked from its end.
+/// A path of segments, linked from its end.
 struct Path {
-    last: Place,
-    /// The path without the last place, if there is more than one.
+    last: Segment,
+    /// The path without the last segment, if there is more than one.
     rest: Option<Position>,
     /// A much shorter beginning of the path. Its depth depends only on the path's own depth.
     leap: Option<Position>,
@@ -70,14 +70,14 @@ struct Path {
     digest: u128,
 }
 
-/// One step of a path: a run among its neighbours, and a place in the run.
+/// One step of a path: a run among its neighbours, and an offset in the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Place {
+pub(super) struct Segment {
     rank: i64,
     run: Dot,
     way: Way,
     /// The number of changes of the run's replica since the first one of the run. It distinguishes two items
-    /// that were inserted at the same place, one after the other was removed. The first item of a run has
+    /// that were inserted at the same index, one after the other was removed. The first item of a run has
     /// the hint for [`room`] instead.
     number: u64,
 }
@@ -120,14 +120,14 @@ impl Position {
 
     /// True if this item is a run by itself, and another replica inserted its neighbour `other` later. The
     /// next item then starts a new run. If it continued this one, a third replica that inserts between the two
-    /// would have to go a place deeper.
+    /// would have to go a segment deeper.
     fn is_answered_by(&self, other: Option<&Self>) -> bool {
         let last = self.0.last;
         let depth = self.0.depth - 1;
         let is_newer =
-            |other: &Place| other.run.replica != last.run.replica && room::is_newer(other, &last);
+            |other: &Segment| other.run.replica != last.run.replica && room::is_newer(other, &last);
         other.is_some_and(|other| {
-            other.place(depth).is_some_and(is_newer) && self.common(other) == depth
+            other.segment(depth).is_some_and(is_newer) && self.common(other) == depth
         })
     }
 
@@ -141,7 +141,7 @@ impl Position {
 
         Some(Self::new(
             self.0.rest.clone(),
-            Place {
+            Segment {
                 way: last.way.then(side)?,
                 number,
                 ..last
@@ -154,12 +154,12 @@ impl Position {
         let common = left
             .zip(right)
             .map_or(0, |(left, right)| left.common(right));
-        let place_in = |path: Option<&Self>, depth| path?.place(depth).copied();
+        let segment_in = |path: Option<&Self>, depth| path?.segment(depth).copied();
 
         // The first depth, from this one on, at which there is room after everything that hangs below `left`.
         let after = |depth: u32| {
             (depth..).find_map(|depth| {
-                let found = match place_in(left, depth) {
+                let found = match segment_in(left, depth) {
                     Some(last) => room::after(&last, depth)?,
                     None => (0, 0),
                 };
@@ -167,7 +167,7 @@ impl Position {
             })
         };
 
-        let (depth, (rank, number)) = match (place_in(left, common), place_in(right, common)) {
+        let (depth, (rank, number)) = match (segment_in(left, common), segment_in(right, common)) {
             (None, Some(next)) => (common, room::before(&next, common)?),
             (Some(last), Some(next)) => match room::between(&last, &next) {
                 Some(found) => (common, found),
@@ -176,7 +176,7 @@ impl Position {
             (_, None) => after(common)?,
         };
 
-        // The places above that depth are those of a neighbour.
+        // The segments above that depth are those of a neighbour.
         let around = left.filter(|left| left.0.depth >= depth).or(right);
         let rest = match around {
             Some(path) if depth > 0 => Some(path.beginning(depth).clone()),
@@ -184,7 +184,7 @@ impl Position {
         };
         Some(Self::new(
             rest,
-            Place {
+            Segment {
                 rank,
                 run: dot,
                 way: Way::default(),
@@ -193,8 +193,8 @@ impl Position {
         ))
     }
 
-    /// The path `rest` with one more place.
-    fn new(rest: Option<Self>, last: Place) -> Self {
+    /// The path `rest` with one more segment.
+    fn new(rest: Option<Self>, last: Segment) -> Self {
         let depth = |path: Option<&Self>| path.map_or(0, |path| path.0.depth);
 
         // Two consecutive leaps of equal length combine into one, so `beginning` takes O(log d) steps.
@@ -216,7 +216,7 @@ impl Position {
         }))
     }
 
-    /// The first `depth` places. The path must have as many, and `depth` must be at least 1.
+    /// The first `depth` segments. The path must have as many, and `depth` must be at least 1.
     fn beginning(&self, depth: u32) -> &Self {
         let mut path = self;
         while path.0.depth > depth {
@@ -229,12 +229,12 @@ impl Position {
         path
     }
 
-    /// The place after the first `depth` ones.
-    fn place(&self, depth: u32) -> Option<&Place> {
+    /// The segment after the first `depth` ones.
+    fn segment(&self, depth: u32) -> Option<&Segment> {
         (depth < self.0.depth).then(|| &self.beginning(depth + 1).0.last)
     }
 
-    /// The number of places with which both paths begin.
+    /// The number of segments with which both paths begin.
     pub(super) fn common(&self, other: &Self) -> u32 {
         let depth = self.0.depth.min(other.0.depth);
         let mut one = self.beginning(depth);
@@ -255,20 +255,20 @@ impl Position {
         }
     }
 
-    /// All places, from the first.
-    pub(super) fn places(&self) -> Vec<Place> {
+    /// All segments, from the first.
+    pub(super) fn segments(&self) -> Vec<Segment> {
         let paths = core::iter::successors(Some(self), |path| path.0.rest.as_ref());
-        let mut places: Vec<Place> = paths.map(|path| path.0.last).collect();
-        places.reverse();
-        places
+        let mut segments: Vec<Segment> = paths.map(|path| path.0.last).collect();
+        segments.reverse();
+        segments
     }
 
     /// An equal position that shares the memory of its common beginning with `other`.
     pub(super) fn sharing(&self, other: &Self) -> Self {
         let common = self.common(other);
         let rest = (common > 0).then(|| other.beginning(common).clone());
-        let more = self.places().into_iter().skip(common as usize);
-        more.fold(rest, |rest, place| Some(Self::new(rest, place)))
+        let more = self.segments().into_iter().skip(common as usize);
+        more.fold(rest, |rest, segment| Some(Self::new(rest, segment)))
             .unwrap_or_else(|| self.clone())
     }
 
@@ -277,8 +277,8 @@ impl Position {
     }
 }
 
-impl Place {
-    /// The digest of a path that ends in this place. `rest` is the digest of the path before it.
+impl Segment {
+    /// The digest of a path that ends in this segment. `rest` is the digest of the path before it.
     fn digest(&self, rest: u128) -> u128 {
         let sides =
             u64::from(self.way.odd == Side::Right) << 1 | u64::from(self.way.even == Side::Right);
@@ -303,7 +303,7 @@ impl Way {
     fn then(self, side: Side) -> Option<Self> {
         let steps = self.steps + 1;
         match self.steps {
-            STEPS_MAX => None,
+            MAX_STEPS => None,
             0 => Some(Self {
                 steps,
                 odd: side,
@@ -351,7 +351,7 @@ impl Ord for Position {
             return Ordering::Equal;
         }
         let common = self.common(other);
-        self.place(common).cmp(&other.place(common))
+        self.segment(common).cmp(&other.segment(common))
     }
 }
 
@@ -377,7 +377,7 @@ impl Hash for Position {
 
 impl fmt::Debug for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.places()).finish()
+        f.debug_list().entries(self.segments()).finish()
     }
 }
 
@@ -398,18 +398,18 @@ pub(super) mod wire {
 
     use serde::Serialize;
 
-    use super::{Place, Position, RANK_MAX, STEPS_MAX, Side, Way};
+    use super::{MAX_RANK, MAX_STEPS, Position, Segment, Side, Way};
     use crate::Dot;
 
-    /// A position as its difference from the one before it in the list: the number of places with which both
-    /// begin, and the remaining places.
+    /// A position as its difference from the one before it in the list: the number of segments with which both
+    /// begin, and the remaining segments.
     #[derive(Debug, Serialize)]
     #[cfg_attr(test, derive(serde::Deserialize))]
-    pub(crate) struct Written(pub(crate) u32, pub(crate) Vec<WrittenPlace>);
+    pub(crate) struct Written(pub(crate) u32, pub(crate) Vec<WrittenSegment>);
 
     /// The rank and name of the run, unless they are those of the position before; the way, as four times its
     /// steps and a bit for each side; and the number.
-    pub(crate) type WrittenPlace = (Option<(i64, Dot)>, u64, u64);
+    pub(crate) type WrittenSegment = (Option<(i64, Dot)>, u64, u64);
 
     /// The reason why an encoded position is invalid.
     #[derive(Debug, PartialEq, Eq)]
@@ -424,11 +424,11 @@ pub(super) mod wire {
     impl fmt::Display for InvalidPosition {
         fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             f.write_str(match self {
-                Self::MissingPrefix => "a position continues places that do not exist",
-                Self::MissingRun => "a place has no run",
+                Self::MissingPrefix => "a position continues segments that do not exist",
+                Self::MissingRun => "a segment has no run",
                 Self::InvalidWay => "a way has sides without steps",
                 Self::RankOutOfRange => "a rank is out of range",
-                Self::Empty => "a position has no places",
+                Self::Empty => "a position has no segments",
             })
         }
     }
@@ -438,13 +438,13 @@ pub(super) mod wire {
         pub(in super::super) fn written(&self, before: Option<&Self>) -> Written {
             let common = before.map_or(0, |before| before.common(self));
             let mut beside = before
-                .and_then(|before| before.place(common))
-                .map(Place::of_run);
+                .and_then(|before| before.segment(common))
+                .map(Segment::of_run);
 
-            let places = self.places().into_iter().skip(common as usize);
-            let written = places.map(|place| {
-                let run = Some(place.of_run()).filter(|run| beside.take() != Some(*run));
-                (run, place.way.written(), place.number)
+            let segments = self.segments().into_iter().skip(common as usize);
+            let written = segments.map(|segment| {
+                let run = Some(segment.of_run()).filter(|run| beside.take() != Some(*run));
+                (run, segment.way.written(), segment.number)
             });
             Written(common, written.collect())
         }
@@ -454,7 +454,7 @@ pub(super) mod wire {
             written: Written,
             before: Option<&Self>,
         ) -> Result<Self, InvalidPosition> {
-            let Written(common, places) = written;
+            let Written(common, segments) = written;
             let mut path = match before {
                 _ if common == 0 => None,
                 Some(before) if before.depth() >= common => Some(before.beginning(common).clone()),
@@ -462,19 +462,19 @@ pub(super) mod wire {
             };
 
             let mut beside = before
-                .and_then(|before| before.place(common))
-                .map(Place::of_run);
+                .and_then(|before| before.segment(common))
+                .map(Segment::of_run);
 
-            for (run, way, number) in places {
+            for (run, way, number) in segments {
                 let (rank, run) = run.or(beside.take()).ok_or(InvalidPosition::MissingRun)?;
                 beside = None;
                 let way = Way::read(way).ok_or(InvalidPosition::InvalidWay)?;
-                if !(-RANK_MAX..=RANK_MAX).contains(&rank) {
+                if !(-MAX_RANK..=MAX_RANK).contains(&rank) {
                     return Err(InvalidPosition::RankOutOfRange);
                 }
                 path = Some(Self::new(
                     path,
-                    Place {
+                    Segment {
                         rank,
                         run,
                         way,
@@ -486,7 +486,7 @@ pub(super) mod wire {
         }
     }
 
-    impl Place {
+    impl Segment {
         fn of_run(&self) -> (i64, Dot) {
             (self.rank, self.run)
         }
@@ -516,7 +516,7 @@ pub(super) mod wire {
             // A side that no step uses must have its default, so that each way has one encoding.
             let odd_is_valid = way.steps >= 1 || way.odd == Side::Left;
             let even_is_valid = way.steps >= 2 || way.even == Side::Left;
-            (way.steps <= STEPS_MAX && odd_is_valid && even_is_valid).then_some(way)
+            (way.steps <= MAX_STEPS && odd_is_valid && even_is_valid).then_some(way)
         }
     }
 }

@@ -9,7 +9,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::node::{Inner, Node};
-pub(crate) use super::position::wire::{Written, WrittenPlace};
+pub(crate) use super::position::wire::{Written, WrittenSegment};
 use super::{Document, Position};
 use crate::legacy::Positions;
 use crate::or_map::wire::MapSeed;
@@ -35,7 +35,7 @@ impl Serialize for Document {
 }
 
 impl<'de> Deserialize<'de> for Document {
-    /// Rejects documents that no replica writes, and documents deeper than [`Document::DEPTH_MAX`].
+    /// Rejects documents that no replica writes, and documents deeper than [`Document::MAX_DEPTH`].
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let seed = MapSeed {
             value: NodeSeed { depth: 1 },
@@ -96,8 +96,8 @@ impl<'de> DeserializeSeed<'de> for NodeSeed {
     type Value = Node;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Node, D::Error> {
-        if self.depth > Document::DEPTH_MAX {
-            let message = format_args!("a document more than {} levels deep", Document::DEPTH_MAX);
+        if self.depth > Document::MAX_DEPTH {
+            let message = format_args!("a document more than {} levels deep", Document::MAX_DEPTH);
             return Err(D::Error::custom(message));
         }
         deserializer.deserialize_map(self)

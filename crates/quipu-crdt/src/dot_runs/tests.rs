@@ -53,7 +53,7 @@ fn spans_of(model: &Model) -> Vec<(Span, u8)> {
 fn model_of<'a>(parts: impl IntoIterator<Item = (Span, &'a u8)>) -> Model {
     let mut model = Model::new();
     for (span, key) in parts {
-        assert!(span.1 <= span.2, "{span:?} is no span");
+        assert!(span.1 <= span.2, "{span:?} is not a span");
         dots_of(span)
             .for_each(|dot| assert_eq!(model.insert(dot, *key), None, "{dot:?} occurs twice"));
     }

@@ -53,7 +53,7 @@ const DECODERS: &[Decoder] = decoders! {
 type Map<V> = Causal<OrMap<String, V>>;
 
 /// The maximum number of open orders that are compared with each other, which takes quadratic time.
-const COMPARED_ORDERS_MAX: usize = 256;
+const MAX_COMPARED_ORDERS: usize = 256;
 
 /// Decodes a state of the class that the bytes name.
 pub(super) fn decode(bytes: &[u8]) -> Result<Box<dyn Erased>, AnyError> {
@@ -200,7 +200,7 @@ fn cart(cart: &Cart<String>) -> Json {
             .iter()
             .filter(|(other, theirs)| *other != id && order.overlaps(theirs));
         let overlaps = others.map(|(other, _)| other.to_string());
-        let overlaps = if orders.len() <= COMPARED_ORDERS_MAX {
+        let overlaps = if orders.len() <= MAX_COMPARED_ORDERS {
             overlaps.collect()
         } else {
             Json::Null

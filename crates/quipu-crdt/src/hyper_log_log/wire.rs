@@ -35,12 +35,12 @@ struct Read<const PRECISION: u8, const KEY: u64> {
     _precision: Precision<PRECISION>,
     #[serde(rename = "key")]
     _key: Key<KEY>,
-    registers: Form<PRECISION>,
+    registers: EncodedRegisters<PRECISION>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Form<const PRECISION: u8> {
+enum EncodedRegisters<const PRECISION: u8> {
     Listed(Listed<PRECISION>),
     All(All<PRECISION>),
 }
@@ -68,8 +68,8 @@ impl<'de, const PRECISION: u8, const KEY: u64> Deserialize<'de> for HyperLogLog<
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let read = Read::<PRECISION, KEY>::deserialize(deserializer)?;
         let registers = match read.registers {
-            Form::Listed(Listed(list)) => Registers::Listed(list),
-            Form::All(All(all)) => Registers::All(all),
+            EncodedRegisters::Listed(Listed(list)) => Registers::Listed(list),
+            EncodedRegisters::All(All(all)) => Registers::All(all),
         };
         Ok(Self { registers })
     }

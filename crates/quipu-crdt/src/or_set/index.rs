@@ -117,7 +117,7 @@ impl Index {
     ) {
         let each_has_one_dot = self.elements == self.locations.len();
 
-        // All locations are looked up before the first is removed, so that the processor can overlap the memory
+        // All locations are looked up before the first is removed, so that the CPU can overlap the memory
         // accesses.
         let found = leaving
             .entries()

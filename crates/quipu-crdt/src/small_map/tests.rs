@@ -1,4 +1,4 @@
-//! Compares the map with a `BTreeMap`, on random changes around the number of entries at which the form
+//! Compares the map with a `BTreeMap`, on random changes around the number of entries at which the representation
 //! changes.
 
 use alloc::collections::BTreeMap;
@@ -14,7 +14,7 @@ fn hash_of<T: Hash>(value: &T) -> u64 {
 }
 
 #[test]
-fn in_either_form_it_is_what_a_tree_map_is() {
+fn both_representations_match_a_tree_map() {
     for seed in 0..200 {
         let mut rng = Rng::with_seed(seed);
         let (mut small, mut tree) = (SmallMap::default(), BTreeMap::new());
@@ -43,7 +43,7 @@ fn in_either_form_it_is_what_a_tree_map_is() {
                 (tree.len(), tree.get(&key)),
                 "seed {seed}"
             );
-            // The same entries, inserted into an empty map, may have the other form.
+            // The same entries, inserted into an empty map, may have the other representation.
             let mut again = SmallMap::default();
             for (key, value) in &tree {
                 again.insert(*key, *value);

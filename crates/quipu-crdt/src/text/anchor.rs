@@ -56,8 +56,8 @@ pub struct Anchor {
 
 impl Sequence {
     pub(super) fn anchor(&self, at: Offset, bias: Bias) -> Result<Anchor, TextError> {
-        let (gap, place) = self.gap_at(at)?;
-        let chars = place.start.chars + gap.offset as usize;
+        let (gap, cursor) = self.gap_at(at)?;
+        let chars = cursor.start.chars + gap.offset as usize;
         let (character, before) = match bias {
             Bias::Left => (self.visible(chars), self.visible(chars.saturating_sub(1))),
             Bias::Right => (self.visible(chars + 1), None),
@@ -91,7 +91,7 @@ impl Sequence {
         };
 
         let (start, size) = self.around(character)?;
-        let place = match (size, anchor.bias, anchor.before) {
+        let position = match (size, anchor.bias, anchor.before) {
             (Some(size), Bias::Left, _) => start.plus(size),
             (None, Bias::Left, None) => Measure::default(),
             (None, Bias::Left, Some(before)) => match self.around(before) {
@@ -100,7 +100,7 @@ impl Sequence {
             },
             (_, Bias::Right, _) => start,
         };
-        Some(place.in_unit(unit))
+        Some(position.in_unit(unit))
     }
 
     /// The size of the visible text before a character, and the character's own size if it is visible.
@@ -114,7 +114,7 @@ impl Sequence {
             leaf,
             index,
             offset,
-        } = self.place_of(local)?;
+        } = self.gap_before(local)?;
 
         let span = self.tree.span(leaf, index);
         let start = self.start_of(leaf, index);

@@ -321,7 +321,7 @@ impl Snippet {
     /// A text of one ASCII character.
     #[inline]
     pub(super) fn of_byte(byte: u8) -> Self {
-        // Bytes that are written one by one and read together would stall the processor.
+        // Bytes that are written one by one and read together would stall the CPU.
         Self::Inline(Inline((u128::from(byte) | 1 << (8 * INLINE)).to_le_bytes()))
     }
 

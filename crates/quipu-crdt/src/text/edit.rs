@@ -160,7 +160,7 @@ impl Sequence {
         at: Offset,
         text: &str,
     ) -> Result<Option<Inserted>, TextError> {
-        let (gap, place) = self.gap_at(at)?;
+        let (gap, cursor) = self.gap_at(at)?;
         if text.len() > Span::MAX_BYTES {
             return Err(TextError::TooLong { bytes: text.len() });
         }
@@ -184,7 +184,7 @@ impl Sequence {
         let left = self.before(gap);
         let right = self.after(gap);
         let span = self.write(id, left, right, text, size);
-        self.put_at(gap, place.start, span);
+        self.put_at(gap, cursor.start, span);
         Ok(Some(Inserted {
             id,
             chars: narrow(size.chars),
@@ -201,8 +201,8 @@ impl Sequence {
             {
                 return Ok(count);
             }
-            let (gap, place) = this.gap_at(at)?;
-            Ok(place.start.chars + gap.offset as usize)
+            let (gap, cursor) = this.gap_at(at)?;
+            Ok(cursor.start.chars + gap.offset as usize)
         };
         let start = chars(self, range.start)?;
         let end = chars(self, range.end)?;
@@ -216,18 +216,18 @@ impl Sequence {
         let rest = self.tree.total().chars - (end - start);
         let mut deleted = Deleted::new();
         while let left @ 1.. = self.tree.total().chars - rest {
-            let place = self.find(Unit::Chars, start + 1);
-            let span = self.tree.span(place.leaf, place.index);
-            let from = narrow(start - place.start.chars);
+            let cursor = self.find(Unit::Chars, start + 1);
+            let span = self.tree.span(cursor.leaf, cursor.index);
+            let from = narrow(start - cursor.start.chars);
             // Whole spans are deleted together. A part of a span needs a split.
             if from == 0 && span.chars as usize <= left {
-                let index = self.hide_all(place.leaf, place.index, left, &mut deleted);
-                self.cursor = Cursor { index, ..place };
+                let index = self.hide_all(cursor.leaf, cursor.index, left, &mut deleted);
+                self.cursor = Cursor { index, ..cursor };
                 continue;
             }
             let count = (span.chars - from).min(narrow(left.min(span.chars as usize)));
             add(&mut deleted, (span.at(from), count));
-            self.hide(place, from, from + count);
+            self.hide(cursor, from, from + count);
         }
         Ok(deleted)
     }
@@ -339,8 +339,8 @@ impl Sequence {
 
     /// Deletes the characters `from..to` of a visible span, and returns their size.
     #[inline]
-    pub(super) fn hide(&mut self, place: Cursor, from: u32, to: u32) -> Measure {
-        let Cursor { leaf, index, start } = place;
+    pub(super) fn hide(&mut self, cursor: Cursor, from: u32, to: u32) -> Measure {
+        let Cursor { leaf, index, start } = cursor;
         // Copying a span that has just changed is slow.
         let span = self.tree.span(leaf, index);
         let before = self.measure(span, from);

@@ -103,7 +103,7 @@ pub struct Reverted<K = ()> {
 const STEP_PAUSE_MS: u64 = 500;
 
 /// The maximum number of steps that can be undone.
-const STEPS_MAX: usize = 100;
+const MAX_STEPS: usize = 100;
 
 impl<K: Clone + PartialEq> History<K> {
     /// Creates an empty history for the edits of `replica`, which must be the caller's own id.
@@ -149,7 +149,7 @@ impl<K: Clone + PartialEq> History<K> {
             _ => {
                 let mut step = UndoStep::new(selection);
                 step.record(self.replica, text, delta);
-                if undo.len() == STEPS_MAX {
+                if undo.len() == MAX_STEPS {
                     undo.pop_front();
                 }
                 undo.push_back((key, step));

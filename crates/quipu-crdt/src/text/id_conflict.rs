@@ -56,12 +56,12 @@ impl Sequence {
     fn known(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
         let count = end - id.seq;
         let replica = self.replicas.find(id.replica)?;
-        if let Some(place) = self.place_of(Local {
+        if let Some(gap) = self.gap_before(Local {
             replica,
             seq: id.seq,
         }) {
-            let span = self.tree.span(place.leaf, place.index);
-            let mut part = self.part(span, place.offset);
+            let span = self.tree.span(gap.leaf, gap.index);
+            let mut part = self.part(span, gap.offset);
             if part.chars > count {
                 part = part.split(count).0;
             }

@@ -1,4 +1,4 @@
-//! Remote changes: a run gets its place (see [`super::order`]), or waits for the text on which it builds.
+//! Remote changes: a run gets its position (see [`super::order`]), or waits for the text on which it builds.
 
 use alloc::vec::Vec;
 
@@ -21,7 +21,7 @@ impl Sequence {
 
         let mut seq = start;
         while seq < end {
-            let Some(gap) = self.place_of(Local {
+            let Some(gap) = self.gap_before(Local {
                 replica: number,
                 seq,
             }) else {
@@ -42,12 +42,12 @@ impl Sequence {
             if !span.deleted {
                 let start = self.start_of(gap.leaf, gap.index);
                 let at = start.plus(self.measure(&span, gap.offset));
-                let place = Cursor {
+                let cursor = Cursor {
                     leaf: gap.leaf,
                     index: gap.index,
                     start,
                 };
-                let gone = self.hide(place, gap.offset, until - span.id.seq);
+                let gone = self.hide(cursor, gap.offset, until - span.id.seq);
                 log.deleted(at, gone);
             }
             seq = until;
@@ -87,9 +87,9 @@ impl Sequence {
     pub(super) fn take_unknown(&mut self, run: &Run, log: &mut Log) {
         match self.origins(run) {
             Ok(origins) if self.pending.is_empty() && run.chars <= MAX_CHARS => {
-                return self.place_piece(run, origins, false, log);
+                return self.integrate_piece(run, origins, false, log);
             }
-            Ok(_) => self.place(run, log),
+            Ok(_) => self.integrate_run(run, log),
             Err(missing) => {
                 // A replica that has lost its own characters may learn of them here. It must not reuse their
                 // numbers.
@@ -105,19 +105,19 @@ impl Sequence {
             }
         }
 
-        // Each run that gets its place may release further runs.
+        // Each run that gets its position may release further runs.
         let mut ready = self.pending.release(run.id.replica, run.id.seq, run.end());
         while let Some(run) = ready.pop() {
             if let Err(missing) = self.origins(&run) {
                 self.pending.keep(run, missing);
             } else {
-                self.place(&run, log);
+                self.integrate_run(&run, log);
                 ready.extend(self.pending.release(run.id.replica, run.id.seq, run.end()));
             }
         }
     }
 
-    /// The origins of a run and the gap right after the left one, or the first origin that has no place yet.
+    /// The origins of a run and the gap right after the left one, or the first origin that has no position yet.
     #[inline]
     fn origins(&self, run: &Run) -> Result<Origins, Id> {
         let mut left = Local::EDGE;
@@ -132,7 +132,7 @@ impl Sequence {
                 replica: self.replicas.find(id.replica).ok_or(id)?,
                 seq: id.seq,
             };
-            gap = self.place_of(left).ok_or(id)?;
+            gap = self.gap_before(left).ok_or(id)?;
             gap.offset += 1;
         }
 
@@ -149,21 +149,21 @@ impl Sequence {
         Ok(Origins { left, right, gap })
     }
 
-    /// Inserts a run whose origins have places, in pieces that are completely deleted or not at all.
-    fn place(&mut self, run: &Run, log: &mut Log) {
+    /// Inserts a run whose origins have positions, in pieces that are completely deleted or not at all.
+    fn integrate_run(&mut self, run: &Run, log: &mut Log) {
         let mut from = 0;
         while from < run.chars {
-            let most = run.end().min((run.id.seq + from).saturating_add(MAX_CHARS));
+            let max_end = run.end().min((run.id.seq + from).saturating_add(MAX_CHARS));
             let (deleted, until) = if self.pending.is_empty() {
-                (false, most)
+                (false, max_end)
             } else {
-                self.pending.deleted_at(run.id.plus(from), most)
+                self.pending.deleted_at(run.id.plus(from), max_end)
             };
 
             let to = until - run.id.seq;
             let piece = run.slice(from, to);
             if let Ok(origins) = self.origins(&piece) {
-                self.place_piece(&piece, origins, deleted, log);
+                self.integrate_piece(&piece, origins, deleted, log);
             }
             if deleted {
                 let replica = run.id.replica;
@@ -179,7 +179,7 @@ impl Sequence {
     }
 
     /// Inserts one piece between its origins, and logs the insertion if it is visible.
-    fn place_piece(&mut self, run: &Run, origins: Origins, deleted: bool, log: &mut Log) {
+    fn integrate_piece(&mut self, run: &Run, origins: Origins, deleted: bool, log: &mut Log) {
         let Origins {
             left,
             right,

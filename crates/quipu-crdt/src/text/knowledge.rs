@@ -184,7 +184,7 @@ impl Sequence {
                     replica,
                     seq: id.seq,
                 });
-            if !is_deleted && local.is_some_and(|local| self.place_of(local).is_some()) {
+            if !is_deleted && local.is_some_and(|local| self.gap_before(local).is_some()) {
                 count += (until - id.seq) as usize;
             }
             id.seq = until;

@@ -5,8 +5,8 @@
 //! order of all characters (`FugueMax`), so replicas that know the same characters show the same text.
 //!
 //! *Two replicas under one id* give the same number to two characters. Only one of the two is kept, by a rule
-//! that compares their content and place. So all replicas still end with one text, which can be encoded and
-//! decoded. But the other characters are lost, and if both replicas typed at one place, their characters are
+//! that compares their content and position. So all replicas still end with one text, which can be encoded and
+//! decoded. But the other characters are lost, and if both replicas typed at one position, their characters are
 //! mixed. [`Text::since`] does not repair such a difference; joining whole states or [`Lattice::difference`]
 //! does.
 //!
@@ -55,7 +55,7 @@ use knowledge::Parts;
 use sequence::{Log, Sequence};
 use whole::Whole;
 
-/// A text that many people edit at once. What one person types in one place is never mixed with what another
+/// A text that many people edit at once. What one person types at one position is never mixed with what another
 /// types there.
 ///
 /// ```
@@ -97,7 +97,7 @@ use whole::Whole;
 /// compared, so two equal texts may have different encodings.
 ///
 /// # Cost
-/// Characters that were typed one after another form a run. Typed text has at most a tenth as many runs as
+/// Characters that were typed one after another make up a run. Typed text has at most a tenth as many runs as
 /// characters. For r runs, an edit takes O(log r). Joining n runs of another replica takes O(n log r), and
 /// comparing whole states O(r log r). A run takes about 70 bytes of memory and its text. On the wire a typed
 /// character takes about 10 bytes and the name of its replica. A whole history takes up to 3 bytes for each
@@ -222,7 +222,7 @@ impl Text {
         self.read().has_gaps()
     }
 
-    /// The number of runs that were passed so far to find the places of others, for tests of how costs grow.
+    /// The number of runs that were passed so far to find the positions of others, for tests of how costs grow.
     #[doc(hidden)]
     pub fn runs_passed(&self) -> u64 {
         self.read().passed

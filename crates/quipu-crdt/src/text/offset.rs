@@ -132,7 +132,7 @@ impl fmt::Display for TextError {
             Self::InsideCharacter { offset } => {
                 padded!(
                     f,
-                    "{offset} is inside a character; use the place before or after it"
+                    "{offset} is inside a character; use the position before or after it"
                 )
             }
             Self::Reversed { start, end } => {

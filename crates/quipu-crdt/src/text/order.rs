@@ -7,8 +7,8 @@
 //! order. Of right children, those with the farther right origins come first, then those with the smaller
 //! ids.
 //!
-//! *Cost.* Runs are passed one by one, but only those that were inserted at the same place by replicas that
-//! did not know of each other. A left child searches for its place from the right. Otherwise, everybody who
+//! *Cost.* Runs are passed one by one, but only those that were inserted at the same position by replicas that
+//! did not know of each other. A left child searches for its position from the right. Otherwise, everybody who
 //! writes at the top of a text would have to pass, line by line, everything that others have written there.
 //!
 //! *Odd texts.* Two replicas under one id can leave characters whose origins do not fit together (see
@@ -23,7 +23,7 @@ use super::sequence::{Gap, Sequence};
 use super::span::Local;
 
 impl Sequence {
-    /// The place for a run whose origins are no longer adjacent. `gap` is right after `left`.
+    /// The position for a run whose origins are no longer adjacent. `gap` is right after `left`.
     pub(super) fn among_others(&mut self, left: Local, right: Local, id: Id, gap: Gap) -> Gap {
         if self.left_of(right) == Some(left) {
             return self.in_front_of(right, left, id);
@@ -32,7 +32,7 @@ impl Sequence {
         self.behind(left, right, id, gap)
     }
 
-    /// The place for a run that is a right child of `left`. `gap` is right after `left`.
+    /// The position for a run that is a right child of `left`. `gap` is right after `left`.
     fn behind(&mut self, left: Local, right: Local, id: Id, gap: Gap) -> Gap {
         let mut here = gap;
         let mut best = gap;
@@ -67,9 +67,9 @@ impl Sequence {
         }
     }
 
-    /// The place for a run that is a left child of `right`. `left` is the left origin of both.
+    /// The position for a run that is a left child of `right`. `left` is the left origin of both.
     fn in_front_of(&mut self, right: Local, left: Local, id: Id) -> Gap {
-        let Some(mut best) = self.place_of(right) else {
+        let Some(mut best) = self.gap_before(right) else {
             return Gap {
                 leaf: 0,
                 index: 0,
@@ -90,7 +90,7 @@ impl Sequence {
                 self.passed += 1;
                 top = origin;
             }
-            let (Some(beside), Some(place)) = (self.right_of(top), self.place_of(top)) else {
+            let (Some(beside), Some(gap)) = (self.right_of(top), self.gap_before(top)) else {
                 return best;
             };
 
@@ -105,7 +105,7 @@ impl Sequence {
             }
 
             self.passed += 1;
-            best = place;
+            best = gap;
             last = self.before(best);
         }
         best
@@ -140,7 +140,7 @@ impl Sequence {
         })
     }
 
-    /// The same gap as a place in the span after it, which must exist.
+    /// The same gap as a position in the span after it, which must exist.
     fn forward(&self, gap: Gap) -> Gap {
         match self.tree.leaf(gap.leaf).spans.get(gap.index) {
             Some(span) if gap.offset >= span.chars => {
@@ -156,25 +156,21 @@ impl Sequence {
         }
     }
 
-    /// The left origin of a character that has a place.
+    /// The left origin of a character that has a position.
     fn left_of(&self, id: Local) -> Option<Local> {
-        let place = self.place_of(id)?;
-        Some(
-            self.tree
-                .span(place.leaf, place.index)
-                .left_of(place.offset),
-        )
+        let gap = self.gap_before(id)?;
+        Some(self.tree.span(gap.leaf, gap.index).left_of(gap.offset))
     }
 
-    /// The right origin of a character that has a place.
+    /// The right origin of a character that has a position.
     fn right_of(&self, id: Local) -> Option<Local> {
-        let place = self.place_of(id)?;
-        Some(self.tree.span(place.leaf, place.index).right)
+        let gap = self.gap_before(id)?;
+        Some(self.tree.span(gap.leaf, gap.index).right)
     }
 
-    /// Compares the places of two characters. `edge` says on which side an edge of the document is.
+    /// Compares the positions of two characters. `edge` says on which side an edge of the document is.
     fn compare(&self, one: Local, other: Local, edge: Ordering) -> Ordering {
-        match (self.place_of(one), self.place_of(other)) {
+        match (self.gap_before(one), self.gap_before(other)) {
             (Some(one), Some(other)) => self
                 .tree
                 .compare_leaves(one.leaf, other.leaf)

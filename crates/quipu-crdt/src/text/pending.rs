@@ -1,5 +1,5 @@
-//! Changes that arrived before the text on which they build: runs without a place, and deletions of
-//! characters without a place.
+//! Changes that arrived before the text on which they build: runs without a position, and deletions of
+//! characters without a position.
 //!
 //! They are part of the state, because another replica may need them. Runs are as long as possible, and
 //! ranges do not touch, so each content has one representation. The size is bounded by the received data.
@@ -15,7 +15,7 @@ use crate::{NodeName, ReplicaId};
 pub(super) struct Pending {
     /// The runs by their first character.
     runs: BTreeMap<Id, Run>,
-    /// Deleted characters without a place, as `start..end` by start.
+    /// Deleted characters without a position, as `start..end` by start.
     deleted: BTreeMap<Id, u32>,
     /// Pairs of a missing character and the run that waits for it. Each run waits for one at a time, the left
     /// origin or else the right one.
@@ -24,7 +24,7 @@ pub(super) struct Pending {
 
 impl PartialEq for Pending {
     fn eq(&self, other: &Self) -> bool {
-        // `waiting` follows from the runs and from the characters that have a place.
+        // `waiting` follows from the runs and from the characters that have a position.
         self.deleted == other.deleted && (self.runs == other.runs || self.same_runs(other))
     }
 }
@@ -119,11 +119,11 @@ impl Pending {
 
     /// Removes and returns the runs that waited for one of these characters.
     pub(super) fn release(&mut self, replica: ReplicaId, start: u32, end: u32) -> Vec<Run> {
-        let least = Id {
+        let min_id = Id {
             replica: ReplicaId::new(NodeName::new(""), 0),
             seq: 0,
         };
-        let bound = |seq| (Id { replica, seq }, least);
+        let bound = |seq| (Id { replica, seq }, min_id);
 
         let waited: Vec<_> = self
             .waiting
@@ -139,7 +139,7 @@ impl Pending {
             .collect()
     }
 
-    /// Stores a deletion of characters without a place.
+    /// Stores a deletion of characters without a position.
     pub(super) fn keep_deleted(&mut self, range: IdRange) {
         let IdRange {
             replica,
@@ -162,7 +162,7 @@ impl Pending {
         self.deleted.insert(replica_id(start), end);
     }
 
-    /// Returns whether a character without a place is deleted, and the number up to which this answer holds,
+    /// Returns whether a character without a position is deleted, and the number up to which this answer holds,
     /// at most `end`.
     pub(super) fn deleted_at(&self, id: Id, end: u32) -> (bool, u32) {
         if let Some((from, to)) = self.deleted.range(..=id).next_back()
@@ -180,7 +180,7 @@ impl Pending {
         (false, next.map_or(end, |(from, _)| from.seq.min(end)))
     }
 
-    /// Removes the deletion of characters that get a place now, as deleted ones. All of them must be stored
+    /// Removes the deletion of characters that get a position now, as deleted ones. All of them must be stored
     /// here.
     pub(super) fn forget_deleted(&mut self, range: IdRange) {
         let id = Id {

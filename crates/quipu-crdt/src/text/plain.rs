@@ -1,7 +1,7 @@
 //! The simplest correct replicated text: two sets and a tree walk. [`Text`](super::Text) is tested against
 //! it.
 //!
-//! The state is that of the paper: a set of inserted characters, each with its place in the tree, and a set
+//! The state is that of the paper: a set of inserted characters, each with its position in the tree, and a set
 //! of deleted ids. A join is the union. The document is computed anew for every request. Each character is a
 //! left or right child of its parent, and the document is the walk *left children, the character, right
 //! children*. Left siblings are in id order. Right siblings are in the reverse order of their right origins,
@@ -144,7 +144,7 @@ impl Plain {
         visible.map(|dot| self.inserted[&dot].char).collect()
     }
 
-    /// All characters that have a place, including deleted ones, in order.
+    /// All characters that have a position, including deleted ones, in order.
     ///
     /// The walk goes backwards. So the right origins of siblings are visited before the siblings, and can be
     /// compared.
@@ -195,7 +195,7 @@ impl Plain {
         backwards
     }
 
-    /// The characters whose parent and right origin are known, and have places themselves.
+    /// The characters whose parent and right origin are known, and have positions themselves.
     #[inline]
     fn placed(&self) -> BTreeSet<Dot> {
         let mut placed = BTreeSet::new();

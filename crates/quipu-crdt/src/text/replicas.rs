@@ -180,13 +180,13 @@ impl Replicas {
         replica.map_or(Origin::Edge, |replica| Origin::Other(replica.id, id.seq))
     }
 
-    /// The leaf of a character, if it has a place in the document.
+    /// The leaf of a character, if it has a position in the document.
     #[inline]
     pub(super) fn leaf_of(&self, id: Local) -> Option<u32> {
         self.get(id.replica).leaves.get(id.seq)
     }
 
-    /// The local id and leaf of a character, if it has a place in the document.
+    /// The local id and leaf of a character, if it has a position in the document.
     pub(super) fn locate(&self, id: Id) -> Option<(Local, u32)> {
         let local = Local {
             replica: self.find(id.replica)?,

@@ -1,5 +1,5 @@
 //! The full data structure of a text: the tree of spans, their replicas, the runs that wait for others, and
-//! the place of the last edit.
+//! the position of the last edit.
 
 use alloc::vec::Vec;
 
@@ -10,7 +10,7 @@ use super::replicas::Replicas;
 use super::span::{Local, Measure, Span};
 use super::tree::{Builder, Cursor, Tree};
 
-/// The distance from the span of the last edit up to which a place is sought from there, in any unit.
+/// The distance from the span of the last edit up to which a position is sought from there, in any unit.
 const NEAR: usize = 128;
 
 #[derive(Clone, Debug)]
@@ -18,12 +18,12 @@ pub(super) struct Sequence {
     pub(super) tree: Tree,
     pub(super) replicas: Replicas,
     pub(super) pending: Pending,
-    /// The place of the last edit. The next edit is usually near it. It is a span that exists, or index 0 of
+    /// The position of the last edit. The next edit is usually near it. It is a span that exists, or index 0 of
     /// the empty document.
     pub(super) cursor: Cursor,
     /// True if some characters have origins that no single author can have given them (see [`super::order`]).
     pub(super) is_odd: bool,
-    /// The number of runs that were passed to find the places of others: the cost of joins beyond the runs
+    /// The number of runs that were passed to find the positions of others: the cost of joins beyond the runs
     /// themselves.
     pub(super) passed: u64,
 }
@@ -125,7 +125,7 @@ impl Sequence {
         let unit = at.unit();
         let count = at.count();
         if count == 0 {
-            let place = Cursor {
+            let found = Cursor {
                 leaf: 0,
                 index: 0,
                 start: Measure::default(),
@@ -135,7 +135,7 @@ impl Sequence {
                 index: 0,
                 offset: 0,
             };
-            return Ok((gap, place));
+            return Ok((gap, found));
         }
 
         let len = self.tree.total().in_unit(unit);
@@ -143,9 +143,9 @@ impl Sequence {
             return Err(TextError::OutOfRange { offset: at, len });
         }
 
-        let place = self.find(unit, count);
-        let span = self.tree.span(place.leaf, place.index);
-        let within = count - place.start.in_unit(unit);
+        let found = self.find(unit, count);
+        let span = self.tree.span(found.leaf, found.index);
+        let within = count - found.start.in_unit(unit);
         let offset = if span.is_ascii() || unit == Unit::Chars {
             super::span::narrow(within)
         } else {
@@ -153,11 +153,11 @@ impl Sequence {
                 .ok_or(TextError::InsideCharacter { offset: at })?
         };
         let gap = Gap {
-            leaf: place.leaf,
-            index: place.index,
+            leaf: found.leaf,
+            index: found.index,
             offset,
         };
-        Ok((gap, place))
+        Ok((gap, found))
     }
 
     /// The span with the visible character before `offset`, which must be neither 0 nor beyond the end.
@@ -270,7 +270,7 @@ impl Sequence {
     }
 
     /// The span and offset of a character; `None` if the character is not in the tree.
-    pub(super) fn place_of(&self, id: Local) -> Option<Gap> {
+    pub(super) fn gap_before(&self, id: Local) -> Option<Gap> {
         // The character is often in the span of the last edit.
         let cursor = self.cursor;
         if let Some(span) = self.tree.leaf(cursor.leaf).spans.get(cursor.index)
@@ -431,7 +431,7 @@ impl Sequence {
             replica: number,
             seq: id.seq,
         };
-        if let Some(gap) = self.place_of(local) {
+        if let Some(gap) = self.gap_before(local) {
             let span = self.tree.span(gap.leaf, gap.index);
             return (span.deleted, span.end().min(end));
         }

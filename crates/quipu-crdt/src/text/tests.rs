@@ -77,12 +77,12 @@ impl Sequence {
             "the way from the cursor"
         );
         for offset in [0, span.chars / 2, span.chars - 1] {
-            let gap = self.place_of(span.at(offset)).expect("it has a place");
+            let gap = self.gap_before(span.at(offset)).expect("it has a position");
             assert_eq!((gap.leaf, gap.index, gap.offset), (leaf, index, offset));
         }
     }
 
-    /// Checks that every number that has a place is found in its leaf, and that no other number is found.
+    /// Checks that every number that has a position is found in its leaf, and that no other number is found.
     fn assert_index(&self, spans: &BTreeMap<(u32, u32), (u32, usize)>) {
         for (number, replica) in self.replicas.in_order() {
             let mut at = 1;
@@ -263,12 +263,12 @@ fn a_deletion_may_go_through_many_spans_and_leaves() {
     let (mut text, mut copy, mut plain) = (Text::default(), Text::default(), Vec::new());
     for round in 0..400 {
         let who = replica(["m", "n"][rng.usize(..2)]);
-        for letter in ['a', 'b', 'c'] {
+        for character in ['a', 'b', 'c'] {
             let at = rng.usize(..=plain.len());
-            plain.insert(at, letter);
+            plain.insert(at, character);
             copy.join(
                 &text
-                    .insert(who, Offset::Chars(at), &letter.to_string())
+                    .insert(who, Offset::Chars(at), &character.to_string())
                     .unwrap(),
             );
         }

@@ -152,7 +152,7 @@ impl Tree {
         })
     }
 
-    /// The first span after a place, which may be in the next leaf.
+    /// The first span after a position, which may be in the next leaf.
     #[inline]
     pub(super) fn after(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
         if index + 1 < self.leaf(leaf).spans.len() {
@@ -163,7 +163,7 @@ impl Tree {
         (next != NONE).then_some((next, 0))
     }
 
-    /// The last span before a place, which may be in the leaf before.
+    /// The last span before a position, which may be in the leaf before.
     pub(super) fn before(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
         if index > 0 {
             return Some((leaf, index - 1));

@@ -1,4 +1,4 @@
-//! The full data structure of a text, which may still be in its stored form.
+//! The full data structure of a text, which may still be encoded.
 
 use alloc::boxed::Box;
 use core::ops::{Deref, DerefMut};

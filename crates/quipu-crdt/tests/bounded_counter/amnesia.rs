@@ -1,8 +1,8 @@
-//! The effects of lost changes: the counterexample, and the remedy.
+//! The effects of lost changes: the counterexample, and the fix.
 
 use quipu_crdt::{BoundedCounter, Lattice, RightsError};
 
-use crate::bounded_counter::life;
+use crate::bounded_counter::replica_id;
 use crate::replica;
 
 #[test]
@@ -26,7 +26,7 @@ fn a_replica_that_forgot_a_sale_sells_again() {
         "12 of 10 are sold, and nobody sees it"
     );
 
-    let reborn = life("n0", 2);
+    let reborn = replica_id("n0", 2);
     let mut restored = backup;
     let Err(RightsError::Insufficient(answer)) = restored.decrement(reborn, 6) else {
         panic!("a new incarnation has no rights")
@@ -60,21 +60,27 @@ fn a_right_both_given_away_and_used_shows_that_somebody_forgot() {
         elsewhere.difference(&BoundedCounter::default()) == elsewhere,
         "it can still be passed on"
     );
-    let text = serde_json::to_string(&elsewhere).expect("has a JSON form");
+    let text = serde_json::to_string(&elsewhere).expect("serializes to JSON");
     let read =
         serde_json::from_str::<BoundedCounter>(&text).expect("what a join accepts is read back");
     assert_eq!((read.oversold(), &read), (2, &elsewhere), "with the alarm");
 }
 
 #[test]
-fn a_life_with_a_complete_row_inherits_and_may_do_so_again() {
-    let [n1, old, new] = [life("n1", 1), life("n0", 1), life("n0", 2)];
+fn an_incarnation_with_a_complete_row_inherits_and_may_do_so_again() {
+    let [n1, old, new] = [
+        replica_id("n1", 1),
+        replica_id("n0", 1),
+        replica_id("n0", 2),
+    ];
     let mut at_n0 = BoundedCounter::default();
     at_n0.increment(old, 10).expect("fits");
     at_n0.decrement(old, 3).expect("held");
     let mut at_n1 = at_n0.clone();
 
-    let delta = at_n0.inherit(old, new).expect("two lives of one node");
+    let delta = at_n0
+        .inherit(old, new)
+        .expect("two incarnations of one node");
     assert_eq!(
         (at_n0.rights(old), at_n0.rights(new), at_n0.value()),
         (0, 7, 7)
@@ -89,7 +95,9 @@ fn a_life_with_a_complete_row_inherits_and_may_do_so_again() {
     // n1 does not know the new incarnation yet, and gives to the old one.
     at_n1.increment(n1, 2).expect("fits");
     at_n0.join(&at_n1.transfer(n1, old, 2).expect("held"));
-    at_n0.inherit(old, new).expect("two lives of one node");
+    at_n0
+        .inherit(old, new)
+        .expect("two incarnations of one node");
     assert_eq!((at_n0.rights(new), at_n0.value()), (2, 2));
     at_n1.join(&delta);
     at_n1.join(&at_n0);

@@ -8,20 +8,20 @@ use quipu_crdt::{BoundedCounter, Lattice, NodeName, Overflow, ReplicaId, RightsE
 
 use crate::replica;
 
-fn life(name: &str, incarnation: u64) -> ReplicaId {
+fn replica_id(name: &str, incarnation: u64) -> ReplicaId {
     ReplicaId::new(NodeName::new(name), incarnation)
 }
 
 /// The replicas that have rows in a state.
 fn rows(state: &BoundedCounter) -> Vec<ReplicaId> {
-    let text = serde_json::to_string(state).expect("has a JSON form");
+    let text = serde_json::to_string(state).expect("serializes to JSON");
     let rows: BTreeMap<ReplicaId, serde_json::Value> =
         serde_json::from_str(&text).expect("is a map");
     rows.into_keys().collect()
 }
 
 #[test]
-fn a_refusal_names_who_holds_how_much() {
+fn a_rejection_lists_the_holders_and_their_amounts() {
     let [a, b, c] = ["a", "b", "c"].map(replica);
     let mut stock = BoundedCounter::default();
     stock.increment(a, 2).expect("fits");
@@ -60,7 +60,7 @@ fn a_refusal_names_who_holds_how_much() {
         answer.to_string(),
         "13 asked, but only 12 known to exist, 2 of them here"
     );
-    assert_eq!(stock, before, "a refusal changes nothing");
+    assert_eq!(stock, before, "a rejection changes nothing");
     assert_eq!(stock.holders(), [(b, 5), (c, 5), (a, 2)]);
 }
 
@@ -85,7 +85,7 @@ fn a_transfer_moves_rights_and_leaves_the_value() {
 }
 
 #[test]
-fn a_delta_brings_the_rows_it_lives_on_and_no_others() {
+fn a_delta_carries_only_the_rows_it_depends_on() {
     let [a, b, c, d] = ["a", "b", "c", "d"].map(replica);
     let mut stock = BoundedCounter::default();
     stock.increment(a, 9).expect("fits");
@@ -178,7 +178,7 @@ fn what_does_not_fit_is_an_error_and_changes_nothing() {
         "2^64 - 1 were given to b before"
     );
     assert_eq!(
-        stock.inherit(b, life("b", 2)),
+        stock.inherit(b, replica_id("b", 2)),
         Err(RightsError::Overflow),
         "too many for one move"
     );
@@ -212,7 +212,7 @@ fn what_no_replica_writes_is_refused() {
     let state: BoundedCounter = serde_json::from_str(accepted).expect("b lives on what a gave");
     let sorted = r#"{"a@1":[1,0,{"b@1":1}],"b@1":[0,1,{}]}"#;
     assert_eq!(
-        serde_json::to_string(&state).expect("has a JSON form"),
+        serde_json::to_string(&state).expect("serializes to JSON"),
         sorted
     );
     // Version and kind, then two rows: name, incarnation, created, consumed, gifts.

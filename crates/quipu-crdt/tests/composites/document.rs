@@ -301,7 +301,7 @@ fn a_conflict_is_resolved_alike_everywhere_and_ended_by_a_write() {
     assert_eq!(at_alice.value(), field("a", "ended"));
 }
 
-/// Two replicas insert eight items each at one place, forwards or backwards. The result is two runs.
+/// Two replicas insert eight items each at one position, forwards or backwards. The result is two runs.
 #[test]
 fn runs_inserted_at_the_same_time_are_not_interleaved() {
     let (alice, bob) = (replica("alice"), replica("bob"));
@@ -315,12 +315,12 @@ fn runs_inserted_at_the_same_time_are_not_interleaved() {
             let mut at_bob = at_alice.clone();
             let at = usize::from(around.starts_with('<'));
             for number in 0..8 {
-                let place = |forwards| if forwards { at + number } else { at };
+                let position = |forwards| if forwards { at + number } else { at };
                 at_alice
-                    .insert(alice, &path!["a", place(forwards)], "alice")
+                    .insert(alice, &path!["a", position(forwards)], "alice")
                     .expect("writable");
                 at_bob
-                    .insert(bob, &path!["a", place(bob_forwards)], "bob")
+                    .insert(bob, &path!["a", position(bob_forwards)], "bob")
                     .expect("writable");
             }
             at_alice.join(&at_bob);
@@ -335,7 +335,7 @@ fn runs_inserted_at_the_same_time_are_not_interleaved() {
 }
 
 #[test]
-fn a_removed_item_leaves_nothing_and_its_place_is_found_again() {
+fn a_removed_item_leaves_nothing_and_its_position_is_found_again() {
     let alice = replica("alice");
     let mut doc = Doc::default();
     doc.set(alice, &path!["a"], Json::list()).expect("writable");
@@ -370,7 +370,7 @@ fn nested(levels: usize, list: bool) -> Json {
 #[test]
 fn the_depth_is_limited_for_every_change() {
     let alice = replica("alice");
-    let max = Document::DEPTH_MAX;
+    let max = Document::MAX_DEPTH;
     let mut doc = Doc::default();
     doc.set(alice, &path!["a"], nested(max, true))
         .expect("as deep as can be");
@@ -429,7 +429,7 @@ mod wire {
         let alice = replica("alice");
         for list in [true, false] {
             let mut doc = Doc::default();
-            doc.set(alice, &path!["a"], nested(Document::DEPTH_MAX, list))
+            doc.set(alice, &path!["a"], nested(Document::MAX_DEPTH, list))
                 .expect("as deep as can be");
             crate::composites::both_encodings(&doc);
         }
@@ -444,8 +444,8 @@ mod wire {
             let inner = (1..=levels).rev().fold(String::new(), wrap);
             inner.trim_start_matches(r#""fields":"#).to_string()
         };
-        assert!(from_str::<Document>(&deep(Document::DEPTH_MAX)).is_ok());
-        let error = from_str::<Document>(&deep(Document::DEPTH_MAX + 1))
+        assert!(from_str::<Document>(&deep(Document::MAX_DEPTH)).is_ok());
+        let error = from_str::<Document>(&deep(Document::MAX_DEPTH + 1))
             .expect_err("too deep")
             .to_string();
         assert!(error.contains("levels deep"), "{error}");
@@ -461,7 +461,7 @@ mod wire {
             .take(5_000_000)
             .collect();
         assert!(postcard::from_bytes::<Document>(&bytes).is_err());
-        // The same with lists: one part, `items`, one item, its position of one place, a node of one part ...
+        // The same with lists: one part, `items`, one item, its position of one position, a node of one part ...
         let item: &[u8] = &[1, 2, 1, 0, 1, 1, 0, 1, b'a', 1, 1, 0, 0];
         let lists: Vec<u8> = [1, 1, b'a']
             .into_iter()
@@ -478,15 +478,15 @@ mod wire {
     #[test]
     fn what_no_replica_writes_is_refused() {
         let node = |parts: &str| format!(r#"{{"a": {{{parts}}}}}"#);
-        let item = |place: &str, dot: u32| {
-            format!(r#"[[0, [{place}]], {{"is": [[["n@1", {dot}], "null"]]}}]"#)
+        let item = |position: &str, dot: u32| {
+            format!(r#"[[0, [{position}]], {{"is": [[["n@1", {dot}], "null"]]}}]"#)
         };
-        let place = |rank: i64, number: u64| format!(r#"[[{rank}, ["n@1", 1]], 0, {number}]"#);
+        let position = |rank: i64, number: u64| format!(r#"[[{rank}, ["n@1", 1]], 0, {number}]"#);
         let items = |items: &str| node(&format!(r#""items": [{items}]"#));
-        assert!(from_str::<Document>(&items(&item(&place(0, 0), 1))).is_ok());
-        let twice = format!("{}, {}", item(&place(0, 0), 1), item(&place(0, 0), 2));
-        let backwards = format!("{}, {}", item(&place(1, 0), 2), item(&place(0, 0), 1));
-        let one_dot = format!("{}, {}", item(&place(0, 0), 1), item(&place(0, 1), 1));
+        assert!(from_str::<Document>(&items(&item(&position(0, 0), 1))).is_ok());
+        let twice = format!("{}, {}", item(&position(0, 0), 1), item(&position(0, 0), 2));
+        let backwards = format!("{}, {}", item(&position(1, 0), 2), item(&position(0, 0), 1));
+        let one_dot = format!("{}, {}", item(&position(0, 0), 1), item(&position(0, 1), 1));
         for text in [
             node(""),
             node(r#""is": []"#),
@@ -500,7 +500,7 @@ mod wire {
             items(""),
             items(&item("", 1)),
             items(&item("[null, 0, 0]", 1)),
-            items(&item(&place(i64::MAX, 0), 1)),
+            items(&item(&position(i64::MAX, 0), 1)),
             items(&twice),
             items(&one_dot),
         ] {

@@ -6,7 +6,7 @@ use crate::composites::orders;
 use crate::replica;
 
 #[test]
-fn flags_start_off_and_do_as_they_are_told_by_one() {
+fn flags_start_off_and_follow_a_single_writer() {
     let alice = replica("alice");
     let (mut ew, mut dw) = (Causal::<EwFlag>::default(), Causal::<DwFlag>::default());
     assert_eq!((ew.value(), dw.value()), (false, false));

@@ -9,7 +9,7 @@ use crate::replica;
 
 type Set = Causal<OrSet<u64>>;
 
-fn life(node: usize, incarnation: u64) -> ReplicaId {
+fn replica_id(node: usize, incarnation: u64) -> ReplicaId {
     ReplicaId::new(NodeName::new(&format!("n{node}")), incarnation)
 }
 
@@ -73,13 +73,13 @@ fn only_a_replica_without_anything_alive_is_forgotten() {
 fn forgetting_changes_no_element() {
     let (mut forgotten, mut refused) = (0, 0);
     for seed in 0..500 {
-        let mut dice = Rng::with_seed(seed);
+        let mut rng = Rng::with_seed(seed);
         let (mut members, mut twins) = (vec![Set::default(); 3], vec![Set::default(); 3]);
-        let mut lives = [1_u64; 3];
+        let mut incarnations = [1_u64; 3];
         for _ in 0..60 {
-            let at = dice.usize(..3);
-            let (id, element) = (life(at, lives[at]), dice.u64(..6));
-            match dice.u8(..8) {
+            let at = rng.usize(..3);
+            let (id, element) = (replica_id(at, incarnations[at]), rng.u64(..6));
+            match rng.u8(..8) {
                 0..3 => {
                     members[at].add(id, element).expect("fits");
                     twins[at].add(id, element).expect("fits");
@@ -90,18 +90,18 @@ fn forgetting_changes_no_element() {
                 }
                 // States are delivered at once, so none is on its way when a replica is forgotten.
                 4 | 5 => {
-                    let from = dice.usize(..3);
-                    let news = members[from].since(&members[at].version());
-                    members[at].join(&news);
+                    let from = rng.usize(..3);
+                    let missing = members[from].since(&members[at].version());
+                    members[at].join(&missing);
                     let state = twins[from].clone();
                     twins[at].join(&state);
                 }
-                6 => lives[at] += 1,
+                6 => incarnations[at] += 1,
                 _ => {
-                    let node = dice.usize(..3);
+                    let node = rng.usize(..3);
                     let versions = others(&members, at);
-                    for ended in 1..lives[node] {
-                        match members[at].forget(life(node, ended), &versions) {
+                    for ended in 1..incarnations[node] {
+                        match members[at].forget(replica_id(node, ended), &versions) {
                             Ok(()) => forgotten += 1,
                             Err(StillAlive(_)) => refused += 1,
                         }
@@ -121,28 +121,32 @@ fn forgetting_changes_no_element() {
 /// member knows more of it. Returns how often they did, and the number of elements that are lost when all
 /// members meet.
 fn restarts(seed: u64, check: bool) -> (usize, usize) {
-    let mut dice = Rng::with_seed(seed);
+    let mut rng = Rng::with_seed(seed);
     let mut members = vec![Set::default(); 3];
     let mut saved = members.clone();
-    let (mut lives, mut newest, mut continued) = ([1_u64; 3], [1_u64; 3], 0);
+    let (mut incarnations, mut newest, mut continued) = ([1_u64; 3], [1_u64; 3], 0);
     for element in 0..80 {
-        let at = dice.usize(..3);
-        match dice.u8(..8) {
-            0..4 => _ = members[at].add(life(at, lives[at]), element).expect("fits"),
+        let at = rng.usize(..3);
+        match rng.u8(..8) {
+            0..4 => {
+                _ = members[at]
+                    .add(replica_id(at, incarnations[at]), element)
+                    .expect("fits")
+            }
             4 => saved[at] = members[at].clone(),
             5 => {
                 members[at] = saved[at].clone();
                 newest[at] += 1;
-                lives[at] = newest[at];
+                incarnations[at] = newest[at];
             }
             6 => {
-                let state = members[dice.usize(..3)].clone();
+                let state = members[rng.usize(..3)].clone();
                 members[at].join(&state);
             }
             _ => {
-                let may = members[at].has_all_of(life(at, 1), &others(&members, at));
-                if lives[at] > 1 && (may || !check) {
-                    lives[at] = 1;
+                let may = members[at].has_all_of(replica_id(at, 1), &others(&members, at));
+                if incarnations[at] > 1 && (may || !check) {
+                    incarnations[at] = 1;
                     continued += 1;
                 }
             }

@@ -6,10 +6,10 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// The newest build of the library. Cargo puts it into the folder of this test, which depends on it.
+/// The newest build of the library. Cargo puts it into the directory of this test, which depends on it.
 pub(crate) fn library() -> PathBuf {
     let test = env::current_exe().expect("this test");
-    let files = fs::read_dir(test.parent().expect("a folder"))
+    let files = fs::read_dir(test.parent().expect("a directory"))
         .expect("readable")
         .flatten();
     let is_library = |path: &PathBuf| {
@@ -40,7 +40,7 @@ fn errors(body: &str) -> String {
     ));
     command
         .arg("-L")
-        .arg(library.parent().expect("a folder"))
+        .arg(library.parent().expect("a directory"))
         .arg("--extern");
     command.arg(format!("quipu_crdt={}", library.display()));
     let mut process = command

@@ -29,9 +29,9 @@ fn blocks(example: &str) -> Vec<String> {
         .collect()
 }
 
-/// The program of an example in a folder; arguments can follow. `cargo test` has built it beside this test, unless only
+/// The program of an example in a directory; arguments can follow. `cargo test` has built it beside this test, unless only
 /// this test was selected. Then the command line builds it.
-fn command(line: &str, folder: &Path) -> Command {
+fn command(line: &str, directory: &Path) -> Command {
     let test = env::current_exe().expect("this test");
     let profile = test.ancestors().nth(2).expect("target/debug/deps/examples");
     let example = line.strip_prefix("cargo run --package quipu-crdt --all-features --example ");
@@ -55,7 +55,7 @@ fn command(line: &str, folder: &Path) -> Command {
         cargo.args(["--all-features", "--example", example, "--"]);
         cargo
     };
-    command.current_dir(folder);
+    command.current_dir(directory);
     command
 }
 
@@ -92,18 +92,20 @@ struct Service {
 
 impl Service {
     /// Starts a service. Its first line has the value of the counter and the address.
-    fn start(folder: &Path, name: &str, port: &str, peer: Option<&str>) -> (Self, i64) {
+    fn start(directory: &Path, name: &str, port: &str, peer: Option<&str>) -> (Self, i64) {
         let lines = blocks("counter").swap_remove(0);
         let (line, _) = lines.split_once(" -- ").expect("has arguments");
-        let mut command = command(line, folder);
+        let mut command = command(line, directory);
         command.args([name, port]).args(peer).stdout(Stdio::piped());
         let mut process = command.spawn().expect("cargo runs");
-        let mut said = String::new();
+        let mut output = String::new();
         let stdout = process.stdout.take().expect("piped");
-        BufReader::new(stdout).read_line(&mut said).expect("a line");
-        let words: Vec<&str> = said.split_whitespace().collect();
+        BufReader::new(stdout)
+            .read_line(&mut output)
+            .expect("a line");
+        let words: Vec<&str> = output.split_whitespace().collect();
         let [_, "counts", value, "at", address] = words[..] else {
-            panic!("{said:?}")
+            panic!("{output:?}")
         };
         (
             Self {
@@ -149,9 +151,9 @@ impl Drop for Service {
 #[test]
 #[cfg(unix)]
 fn a_killed_counter_service_continues_where_it_was() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let start =
-        |name, port: &str, peer: Option<&str>| Service::start(folder.path(), name, port, peer);
+        |name, port: &str, peer: Option<&str>| Service::start(directory.path(), name, port, peer);
     let (east, _) = start("east", "0", None);
     let (west, _) = start("west", "0", Some(&east.address));
     assert_eq!(east.ask("5"), "5");
@@ -164,7 +166,7 @@ fn a_killed_counter_service_continues_where_it_was() {
     assert_eq!(east.ask("10"), "13");
     let address = east.address.clone();
     drop(east);
-    let log = folder.path().join("east.log");
+    let log = directory.path().join("east.log");
     let mut torn = fs::read(&log).expect("is there");
     torn.extend(b"{\"east@1\":[99");
     fs::write(&log, torn).expect("writable");

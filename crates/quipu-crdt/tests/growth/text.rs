@@ -5,19 +5,19 @@ use quipu_crdt::{Lattice, ReplicaId, Text};
 
 use crate::table::{Growth, assert_growth, replica};
 
-/// Writes this number of lines, each at the place that `at` returns.
+/// Writes this number of lines, each at the position that `at` returns.
 fn write(text: &mut Text, who: ReplicaId, lines: u64, at: fn(usize, u64) -> usize) {
     for line in 0..lines {
-        let place = Offset::Chars(at(text.len(Unit::Chars), line));
-        text.insert(who, place, &format!("line {line}\n"))
+        let position = Offset::Chars(at(text.len(Unit::Chars), line));
+        text.insert(who, position, &format!("line {line}\n"))
             .expect("within the text");
     }
 }
 
 /// Checks the number of runs that are passed when two replicas join each other's text, in both directions.
-fn assert_joining_is_cheap(place: &str, at: fn(usize, u64) -> usize) {
+fn assert_joining_is_cheap(position: &str, at: fn(usize, u64) -> usize) {
     assert_growth(
-        &format!("text: join n lines each, {place}"),
+        &format!("text: join n lines each, {position}"),
         "runs passed",
         Growth::Linear,
         1_000,

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use quipu_crdt::{Cart, Causal, ReplicaId};
 use quipu_laws::{OperationId, Past};
 
-use crate::kind::{Command, Kind, Words, number, unknown};
+use crate::kind::{Args, Command, Kind, number, unknown};
 use crate::store::dots_agree;
 
 /// The quantity and the notes of each product.
 type Lines = BTreeMap<String, (u128, Vec<String>)>;
 
 /// True if the later command undoes the earlier one.
-fn undoes(later: Words, earlier: Words) -> bool {
+fn undoes(later: Args, earlier: Args) -> bool {
     let (same, all) = (later[1] == earlier[1], later[0] == "checkout");
     match earlier[0] {
         "add" | "set" => all || same && matches!(later[0], "set" | "remove"),
@@ -57,12 +57,12 @@ fn lines(past: Past<'_, Command>) -> Lines {
 
 /// The checkouts whose orders are open, in the order of their replicas.
 fn open(past: Past<'_, Command>) -> Vec<OperationId> {
-    let told = past.filter(|record| record.told);
-    let closed: Vec<OperationId> = told
+    let effective = past.filter(|record| record.told);
+    let closed: Vec<OperationId> = effective
         .iter()
         .filter_map(|(id, record)| closes(past, id, record.operation.0))
         .collect();
-    let checkouts = told
+    let checkouts = effective
         .iter()
         .filter(|(id, record)| record.operation.0[0] == "checkout" && !closed.contains(id));
     let mut open: Vec<OperationId> = checkouts.map(|(id, _)| id).collect();
@@ -71,12 +71,12 @@ fn open(past: Past<'_, Command>) -> Vec<OperationId> {
 }
 
 /// The checkout whose order this command closes.
-fn closes(past: Past<'_, Command>, id: OperationId, words: Words) -> Option<OperationId> {
-    let ["close", place, ..] = words else {
+fn closes(past: Past<'_, Command>, id: OperationId, args: Args) -> Option<OperationId> {
+    let ["close", index, ..] = args else {
         return None;
     };
     let open = open(past.before(id));
-    open.get(number::<usize>(place).checked_rem(open.len())?)
+    open.get(number::<usize>(index).checked_rem(open.len())?)
         .copied()
 }
 
@@ -104,10 +104,10 @@ impl Kind for Causal<Cart<String>> {
     }
 
     /// `close N` closes the open order with this number, modulo the number of open orders.
-    fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
-        let [_, product, argument, _] = words;
+    fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
+        let [_, product, argument, _] = args;
         let own = product.to_owned();
-        match words[0] {
+        match args[0] {
             "add" => self.add(replica, own, number(argument)).ok(),
             "set" => self.set_quantity(replica, own, number(argument)).ok(),
             "remove" => Some(self.remove(replica, product)),
@@ -121,7 +121,7 @@ impl Kind for Causal<Cart<String>> {
                 )
                 .ok()
             }
-            _ => unknown(words),
+            _ => unknown(args),
         }
     }
 

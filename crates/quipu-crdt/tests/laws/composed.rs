@@ -3,7 +3,7 @@
 use quipu_crdt::{Causal, GCounter, OrSet, ReplicaId, lattice};
 use quipu_laws::{History, OperationId, Operations, Past, Record};
 
-use crate::kind::{Command, Kind, Words};
+use crate::kind::{Args, Command, Kind};
 
 lattice! {
     /// A set and a counter.
@@ -28,14 +28,14 @@ impl Kind for Page {
     }
 
     /// Changes one part. The delta is empty in the other one.
-    fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
-        Some(match words[0] {
+    fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
+        Some(match args[0] {
             "increment" => Self {
-                visits: self.visits.perform(replica, words)?,
+                visits: self.visits.perform(replica, args)?,
                 ..Self::default()
             },
             _ => Self {
-                tags: self.tags.perform(replica, words)?,
+                tags: self.tags.perform(replica, args)?,
                 ..Self::default()
             },
         })

@@ -10,7 +10,7 @@ use quipu_laws::{History, OperationId, Operations, Past};
 
 use crate::decoding::Euro;
 use crate::examine;
-use crate::kind::{Command, Kind, Of, Words, id_of, number, ordered_as_compared, unknown};
+use crate::kind::{Args, Command, Kind, Of, id_of, number, ordered_as_compared, unknown};
 use crate::store::Store;
 
 /// A delta holds the whole slot of its replica. The delta of an increment of 0 is empty.
@@ -41,9 +41,9 @@ macro_rules! counter {
                 Command::all($commands)
             }
 
-            fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
-                let perform: fn(&mut Self, ReplicaId, Words) -> Option<Self> = $perform;
-                perform(self, replica, words)
+            fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
+                let perform: fn(&mut Self, ReplicaId, Args) -> Option<Self> = $perform;
+                perform(self, replica, args)
             }
 
             fn view(&self) -> $view {
@@ -76,9 +76,9 @@ counter!(
     u128,
     Self::value,
     number,
-    |counter, replica, words| match words {
+    |counter, replica, args| match args {
         ["increment", amount, ..] => counter.increment(replica, number(amount)).ok(),
-        _ => unknown(words),
+        _ => unknown(args),
     }
 );
 
@@ -88,10 +88,10 @@ counter!(
     i128,
     Self::value,
     number,
-    |counter, replica, words| match words {
+    |counter, replica, args| match args {
         ["increment", amount, ..] => counter.increment(replica, number(amount)).ok(),
         ["decrement", amount, ..] => counter.decrement(replica, number(amount)).ok(),
-        _ => unknown(words),
+        _ => unknown(args),
     }
 );
 
@@ -101,9 +101,9 @@ counter!(
     i128,
     |counter| counter.value().minor(),
     |amount| number::<Amount<Euro>>(amount).minor(),
-    |counter, replica, words| match words {
+    |counter, replica, args| match args {
         ["add", amount, ..] => counter.add(replica, number(amount)).ok(),
-        _ => unknown(words),
+        _ => unknown(args),
     }
 );
 
@@ -114,16 +114,16 @@ impl Store for ResettableCounter {
         Command::all("add 1, reset, add -2, add 0, add 5")
     }
 
-    /// Maps with more than eight keys have another form.
+    /// Maps with more than eight keys have another representation.
     fn more_in_maps() -> Vec<Command> {
         Command::all("add-all 11 9 1, add-all 15 9 1, remove 17")
     }
 
-    fn perform(&mut self, writer: &mut Writer<'_>, words: Words) -> Option<Self> {
-        match words {
+    fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self> {
+        match args {
             ["add", step, ..] => self.add(writer, number(step)).ok(),
             ["reset", ..] => Some(self.reset(writer)),
-            _ => unknown(words),
+            _ => unknown(args),
         }
     }
 
@@ -131,16 +131,16 @@ impl Store for ResettableCounter {
         self.value()
     }
 
-    fn undoes(later: Words, _: Words) -> bool {
+    fn undoes(later: Args, _: Args) -> bool {
         later[0] == "reset"
     }
 
     /// The sum of the steps that no reset had seen. A step of 0 leaves nothing behind.
-    fn shown(in_force: &[Words]) -> Option<i128> {
+    fn shown(in_force: &[Args]) -> Option<i128> {
         let steps = in_force
             .iter()
-            .filter(|words| words[0] == "add")
-            .map(|words| number(words[1]));
+            .filter(|args| args[0] == "add")
+            .map(|args| number(args[1]));
         let steps: Vec<i128> = steps.filter(|step| *step != 0).collect();
         (!steps.is_empty()).then(|| steps.iter().sum())
     }
@@ -154,7 +154,7 @@ impl Kind for VersionVector {
         Command::all("next")
     }
 
-    fn perform(&mut self, replica: ReplicaId, _: Words) -> Option<Self> {
+    fn perform(&mut self, replica: ReplicaId, _: Args) -> Option<Self> {
         let dot = self.next_dot(replica).ok()?;
         assert!(self.contains(dot));
         Some(Self::up_to(dot))

@@ -1,4 +1,4 @@
-//! The JSON-like document: the value at each place, including conflicts.
+//! The JSON-like document: the value at each location, including conflicts.
 //!
 //! Lists are compared by their length. A law of the type checks that all replicas show the items in one order, and the
 //! type's own tests check where insertions go.
@@ -9,23 +9,23 @@ use quipu_crdt::{Causal, Document, DotStore, Json, ReplicaId, Step};
 use quipu_laws::Past;
 use serde_json::Value;
 
-use crate::kind::{Command, Kind, Words, number, unknown};
+use crate::kind::{Args, Command, Kind, number, unknown};
 use crate::store::dots_agree;
 
-/// The place in the root that a command is about.
-fn place(words: Words) -> &'static str {
-    &words[1][..1]
+/// The location in the root that a command is about.
+fn location(args: Args) -> &'static str {
+    &args[1][..1]
 }
 
-/// A command on a place undoes everything in it. A command on its field `x` undoes only what was written to the field.
-fn undoes(later: Words, earlier: Words) -> bool {
+/// A command on a location undoes everything in it. A command on its field `x` undoes only what was written to the field.
+fn undoes(later: Args, earlier: Args) -> bool {
     let writes = matches!(later[0], "set" | "remove");
-    writes && (later[1] == earlier[1] || later[1] == place(earlier))
+    writes && (later[1] == earlier[1] || later[1] == location(earlier))
 }
 
-/// The values at one place. They are side by side, because replicas may write different kinds at the same time.
+/// The values at one location. They are side by side, because replicas may write different kinds at the same time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Location {
     ints: BTreeSet<i64>,
     /// The values of the field `x`.
     object: Option<BTreeSet<i64>>,
@@ -33,48 +33,48 @@ pub(crate) struct Place {
     counter: Option<i128>,
 }
 
-type View = BTreeMap<String, Place>;
+type View = BTreeMap<String, Location>;
 
-/// *A place holds the operations that no received assignment or removal had seen, neither of the place nor of one
+/// *A location holds the operations that no received assignment or removal had seen, neither of the location nor of one
 /// around it. A container exists if its assignment or anything in it is left.*
 fn view(past: Past<'_, Command>) -> View {
     let mut view = View::new();
     let standing = past
         .filter(|record| record.told)
         .standing(|later, earlier| undoes(later.0, earlier.0));
-    for words in standing
+    for args in standing
         .iter()
         .map(|id| past.record(id).operation.0)
-        .filter(|words| words[0] != "remove")
+        .filter(|args| args[0] != "remove")
     {
-        let is_field = words[1] != place(words);
-        let place = view.entry(place(words).to_owned()).or_default();
-        match words {
-            ["insert", ..] => *place.items.get_or_insert_default() += 1,
-            ["increment", ..] => *place.counter.get_or_insert_default() += 1,
-            [_, _, "{}", _] => _ = place.object.get_or_insert_default(),
-            [_, _, "[]", _] => _ = place.items.get_or_insert_default(),
-            [_, _, "counter", _] => _ = place.counter.get_or_insert_default(),
+        let is_field = args[1] != location(args);
+        let location = view.entry(location(args).to_owned()).or_default();
+        match args {
+            ["insert", ..] => *location.items.get_or_insert_default() += 1,
+            ["increment", ..] => *location.counter.get_or_insert_default() += 1,
+            [_, _, "{}", _] => _ = location.object.get_or_insert_default(),
+            [_, _, "[]", _] => _ = location.items.get_or_insert_default(),
+            [_, _, "counter", _] => _ = location.counter.get_or_insert_default(),
             [_, _, int, _] if is_field => {
-                _ = place.object.get_or_insert_default().insert(number(int));
+                _ = location.object.get_or_insert_default().insert(number(int));
             }
-            [_, _, int, _] => _ = place.ints.insert(number(int)),
+            [_, _, int, _] => _ = location.ints.insert(number(int)),
         }
     }
     view
 }
 
-fn should_be_refused(before: &View, words: Words) -> bool {
-    let Some(place) = before.get(place(words)) else {
-        return words[0] != "set" || words[1].len() > 1;
+fn should_be_refused(before: &View, args: Args) -> bool {
+    let Some(location) = before.get(location(args)) else {
+        return args[0] != "set" || args[1].len() > 1;
     };
-    match words {
-        ["insert", ..] => place.items.is_none(),
-        ["increment", ..] => place.counter.is_none(),
+    match args {
+        ["insert", ..] => location.items.is_none(),
+        ["increment", ..] => location.counter.is_none(),
         ["remove", path, ..] if path.len() > 1 => {
-            place.object.as_ref().is_none_or(BTreeSet::is_empty)
+            location.object.as_ref().is_none_or(BTreeSet::is_empty)
         }
-        [_, path, ..] => path.len() > 1 && place.object.is_none(),
+        [_, path, ..] => path.len() > 1 && location.object.is_none(),
     }
 }
 
@@ -86,13 +86,13 @@ fn ints(json: &Json) -> BTreeSet<i64> {
     }
 }
 
-fn read(json: &Json, place: &mut Place) {
+fn read(json: &Json, location: &mut Location) {
     match json {
-        Json::Conflict(values) => values.iter().for_each(|value| read(value, place)),
-        Json::Object(fields) => place.object = Some(fields.values().flat_map(ints).collect()),
-        Json::List(items) => place.items = Some(items.len()),
-        Json::Counter(value) => place.counter = Some(*value),
-        int => place.ints.extend(ints(int)),
+        Json::Conflict(values) => values.iter().for_each(|value| read(value, location)),
+        Json::Object(fields) => location.object = Some(fields.values().flat_map(ints).collect()),
+        Json::List(items) => location.items = Some(items.len()),
+        Json::Counter(value) => location.counter = Some(*value),
+        int => location.ints.extend(ints(int)),
     }
 }
 
@@ -143,31 +143,31 @@ impl Kind for Causal<Document> {
     }
 
     /// A path is written with dots: `list.0`.
-    fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
+    fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
         let step = |word: &'static str| word.parse().map_or(Step::Key(word), Step::At);
-        let path: Vec<Step<'_>> = words[1].split('.').map(step).collect();
-        match words {
+        let path: Vec<Step<'_>> = args[1].split('.').map(step).collect();
+        match args {
             ["set", _, value, _] => self.set(replica, &path, json(value)),
             ["insert", _, value, _] => self.insert(replica, &path, json(value)),
             ["remove", ..] => self.remove(replica, &path),
             ["increment", _, by, _] => self.increment(replica, &path, number(by)),
-            _ => unknown(words),
+            _ => unknown(args),
         }
         .ok()
     }
 
     fn view(&self) -> View {
-        let Json::Object(places) = self.value() else {
+        let Json::Object(locations) = self.value() else {
             panic!("the root is an object")
         };
-        let place = |json: &Json| {
-            let mut place = Place::default();
-            read(json, &mut place);
-            place
+        let location = |json: &Json| {
+            let mut location = Location::default();
+            read(json, &mut location);
+            location
         };
-        places
+        locations
             .iter()
-            .map(|(key, json)| (key.clone(), place(json)))
+            .map(|(key, json)| (key.clone(), location(json)))
             .collect()
     }
 

@@ -37,7 +37,7 @@ pub(crate) fn laws_alone<T: Kind>(name: &str) {
     }
 }
 
-/// Checks random executions in which replicas share ids, as after a restored backup or in a cloned folder.
+/// Checks random executions in which replicas share ids, as after a restored backup or in a cloned directory.
 ///
 /// One name may then stand for two changes, and replicas need not converge. But the result of every join must be
 /// encodable and decodable. Otherwise one such replica makes everybody's saved states unreadable.

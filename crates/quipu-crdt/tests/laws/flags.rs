@@ -2,7 +2,7 @@
 
 use quipu_crdt::{Causal, DwFlag, EwFlag, OrMap, Writer};
 
-use crate::kind::{Command, Words, unknown};
+use crate::kind::{Args, Command, unknown};
 use crate::store::Store;
 
 impl Store for EwFlag {
@@ -12,11 +12,11 @@ impl Store for EwFlag {
         Command::all("enable, disable")
     }
 
-    fn perform(&mut self, writer: &mut Writer<'_>, words: Words) -> Option<Self> {
-        match words[0] {
+    fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self> {
+        match args[0] {
             "enable" => self.enable(writer).ok(),
             "disable" => Some(self.disable(writer)),
-            _ => unknown(words),
+            _ => unknown(args),
         }
     }
 
@@ -24,15 +24,15 @@ impl Store for EwFlag {
         self.value()
     }
 
-    fn undoes(_: Words, _: Words) -> bool {
+    fn undoes(_: Args, _: Args) -> bool {
         true
     }
 
     /// On if there is an enable. A disable leaves nothing behind.
-    fn shown(in_force: &[Words]) -> Option<bool> {
+    fn shown(in_force: &[Args]) -> Option<bool> {
         in_force
             .iter()
-            .any(|words| words[0] == "enable")
+            .any(|args| args[0] == "enable")
             .then_some(true)
     }
 }
@@ -44,11 +44,11 @@ impl Store for DwFlag {
         Command::all("disable, enable")
     }
 
-    fn perform(&mut self, writer: &mut Writer<'_>, words: Words) -> Option<Self> {
-        match words[0] {
+    fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self> {
+        match args[0] {
             "enable" => self.enable(writer).ok(),
             "disable" => self.disable(writer).ok(),
-            _ => unknown(words),
+            _ => unknown(args),
         }
     }
 
@@ -56,13 +56,13 @@ impl Store for DwFlag {
         self.value()
     }
 
-    fn undoes(_: Words, _: Words) -> bool {
+    fn undoes(_: Args, _: Args) -> bool {
         true
     }
 
     /// On if all are enables.
-    fn shown(in_force: &[Words]) -> Option<bool> {
-        (!in_force.is_empty()).then(|| in_force.iter().all(|words| words[0] == "enable"))
+    fn shown(in_force: &[Args]) -> Option<bool> {
+        (!in_force.is_empty()).then(|| in_force.iter().all(|args| args[0] == "enable"))
     }
 }
 

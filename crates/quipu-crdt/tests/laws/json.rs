@@ -4,11 +4,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Deserializer, Value};
 
 pub(crate) fn to_json(value: &dyn erased_serde::Serialize) -> String {
-    serde_json::to_string(value).expect("has a JSON form")
+    serde_json::to_string(value).expect("serializes to JSON")
 }
 
 pub(crate) fn to_value(value: &dyn erased_serde::Serialize) -> Value {
-    serde_json::to_value(value).expect("has a JSON form")
+    serde_json::to_value(value).expect("serializes to JSON")
 }
 
 pub(crate) fn from_json<T: DeserializeOwned>(text: &[u8]) -> Result<T, String> {

@@ -12,17 +12,17 @@ use quipu_laws::{History, OperationId, Operations, Past, Replica, Subject};
 use crate::json::{from_json, to_json};
 
 /// A verb and up to three arguments. Missing ones are empty.
-pub(crate) type Words = [&'static str; 4];
+pub(crate) type Args = [&'static str; 4];
 
 /// A command in the language of the scripts in `vectors/`, such as `add milk`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Command(pub(crate) Words);
+pub(crate) struct Command(pub(crate) Args);
 
 impl Command {
     pub(crate) fn new(text: &'static str) -> Self {
-        let mut words = text.split(' ');
-        let command = [(); 4].map(|()| words.next().unwrap_or_default());
-        assert!(words.next().is_none(), "`{text}` has too many words");
+        let mut args = text.split(' ');
+        let command = [(); 4].map(|()| args.next().unwrap_or_default());
+        assert!(args.next().is_none(), "`{text}` has too many words");
         Self(command)
     }
 
@@ -58,7 +58,7 @@ pub(crate) trait Kind: Versioned + Encoded + Debug + 'static {
     }
 
     /// Carries out a command and returns the delta. `None` if it was refused.
-    fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self>;
+    fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self>;
 
     fn view(&self) -> Self::View;
 
@@ -86,17 +86,17 @@ pub(crate) trait Kind: Versioned + Encoded + Debug + 'static {
     fn obey(&mut self, replica: ReplicaId, command: Command) -> Option<Self> {
         let deltas = expanded(command)
             .into_iter()
-            .map(|words| self.perform(replica, words));
+            .map(|args| self.perform(replica, args));
         deltas.reduce(|all, delta| Some(all?.joined(&delta?)))?
     }
 }
 
 /// The single commands of `add-all FIRST COUNT ARGUMENT`, which adds as many numbers; other commands as they are.
-pub(crate) fn expanded(Command(words): Command) -> Vec<Words> {
+pub(crate) fn expanded(Command(args): Command) -> Vec<Args> {
     static NUMBERS: LazyLock<Vec<String>> =
         LazyLock::new(|| (0..100).map(|number: u8| number.to_string()).collect());
-    let ["add-all", first, count, argument] = words else {
-        return vec![words];
+    let ["add-all", first, count, argument] = args else {
+        return vec![args];
     };
     let first = number::<usize>(first);
     NUMBERS[first..first + number::<usize>(count)]
@@ -107,11 +107,11 @@ pub(crate) fn expanded(Command(words): Command) -> Vec<Words> {
 
 pub(crate) fn number<T: FromStr>(word: &str) -> T {
     word.parse()
-        .unwrap_or_else(|_| panic!("`{word}` is no number that fits here"))
+        .unwrap_or_else(|_| panic!("`{word}` is not a number that fits here"))
 }
 
-pub(crate) fn unknown(words: Words) -> ! {
-    panic!("this type cannot do `{:?}`", Command(words))
+pub(crate) fn unknown(args: Args) -> ! {
+    panic!("this type cannot do `{:?}`", Command(args))
 }
 
 /// A replica of a type: the state and its id. One that is not `SPECIFIED` tries all commands, and only laws are
@@ -221,13 +221,13 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
 
 /// Checks that the reply to a peer's version is all that the peer lacks, and a part of this state.
 fn a_version_is_enough<T: Versioned + Debug>(state: &T, peer: &T) -> Result<(), String> {
-    let news = state.since(&peer.version());
-    let enough = peer.clone().joined(&news) == peer.clone().joined(state);
-    if enough && state.includes(&news) && state.since(&state.version()).is_bottom() {
+    let missing = state.since(&peer.version());
+    let enough = peer.clone().joined(&missing) == peer.clone().joined(state);
+    if enough && state.includes(&missing) && state.since(&state.version()).is_bottom() {
         Ok(())
     } else {
         Err(format!(
-            "by versions, {peer:?} receives {news:?} from {state:?}"
+            "by versions, {peer:?} receives {missing:?} from {state:?}"
         ))
     }
 }
@@ -242,9 +242,9 @@ pub(crate) fn id_of(replica: Replica) -> ReplicaId {
 ///
 /// This holds for observers that know everything that their commands had seen. For others, a command undoes only those
 /// that were in force where it was made. Commands that others had undone before are undone once these others arrive.
-pub(crate) fn in_force(past: Past<'_, Command>, undoes: fn(Words, Words) -> bool) -> Vec<Words> {
+pub(crate) fn in_force(past: Past<'_, Command>, undoes: fn(Args, Args) -> bool) -> Vec<Args> {
     let standing = if past.is_causal() {
-        let seen = |id, earlier: Words| past.seen_by(id, |later| undoes(later.0, earlier));
+        let seen = |id, earlier: Args| past.seen_by(id, |later| undoes(later.0, earlier));
         past.iter()
             .filter(|(id, record)| !seen(*id, record.operation.0))
             .map(|(id, _)| id)

@@ -6,7 +6,7 @@
 //! - `shared_ids`: replicas that are restored backups of one another. `amnesia`: a replica that must fail, because it
 //!   has forgotten its changes.
 //! - `oracle`: the same executions beside the definitions proved in Coq, see `tests/oracle`.
-//! - `vectors`: the script in `vectors/`. `damage`: the decoders on damaged states, see `decoding`.
+//! - `vectors`: the script in `vectors/`. `corruption`: the decoders on corrupt states, see `decoding`.
 //!
 //! A failure prints a short story, and the command that repeats it. Three environment variables select other cases:
 //! - `QUIPU_LAWS_SEED=<number>`: the seed of the first execution.
@@ -57,8 +57,8 @@ macro_rules! tests {
                 }
 
                 #[test]
-                fn damage() {
-                    crate::decoding::damage::<$type>($script);
+                fn corruption() {
+                    crate::decoding::corruption::<$type>($script);
                 }
             )?
 

@@ -6,7 +6,7 @@ use quipu_crdt::{Forgotten, HyperLogLog, Lattice, ReplicaId, WindowedCounter};
 use quipu_laws::{History, OperationId, Operations, Past};
 
 use crate::json::to_value;
-use crate::kind::{Command, Kind, Words, number, unknown};
+use crate::kind::{Args, Command, Kind, number, unknown};
 
 /// Buckets of 10, windows of 3, lateness of 1: four buckets are kept.
 type Windows = WindowedCounter<10, 3, 1>;
@@ -48,14 +48,14 @@ impl Kind for Windows {
         )
     }
 
-    fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
-        match words {
+    fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
+        match args {
             ["add", amount, "at", time] => Some(
                 self.add(replica, number(time), number(amount), u64::MAX)
                     .ok()?
                     .into_delta(),
             ),
-            _ => unknown(words),
+            _ => unknown(args),
         }
     }
 
@@ -112,8 +112,8 @@ impl Kind for Windows {
 /// A sketch with few registers, so that elements meet in them. Up to 4 of them are listed.
 type Sketch = HyperLogLog<6, 7>;
 
-/// The register of a hash, and its rank: the place of the first 1 after the register's bits.
-fn place(hash: u64) -> (u64, u64) {
+/// The register of a hash, and its rank: the position of the first 1 after the register's bits.
+fn register_and_rank(hash: u64) -> (u64, u64) {
     (
         hash >> 58,
         u64::from((hash << 6).leading_zeros().min(58)) + 1,
@@ -121,16 +121,14 @@ fn place(hash: u64) -> (u64, u64) {
 }
 
 /// The hash that a command adds.
-fn hash(words: Words) -> u64 {
-    match words {
+fn hash(args: Args) -> u64 {
+    match args {
         ["add", element, ..] => xxhash_rust::xxh3::xxh3_64_with_seed(element.as_bytes(), 7),
         ["hash", register, rank, _] => {
-            let first = 58_u32
-                .checked_sub(number(rank))
-                .map_or(0, |place| 1 << place);
+            let first = 58_u32.checked_sub(number(rank)).map_or(0, |bit| 1 << bit);
             number::<u64>(register) << 58 | first
         }
-        _ => unknown(words),
+        _ => unknown(args),
     }
 }
 
@@ -145,15 +143,15 @@ impl Kind for Sketch {
         )
     }
 
-    fn perform(&mut self, _: ReplicaId, words: Words) -> Option<Self> {
-        match words {
+    fn perform(&mut self, _: ReplicaId, args: Args) -> Option<Self> {
+        match args {
             ["add", element, ..] => Some(self.add(element.as_bytes())),
             ["add-numbers", first, "to", last] => {
                 let deltas =
                     (number::<u64>(first)..=number(last)).map(|element| self.add_number(element));
                 deltas.reduce(|all, delta| all.joined(&delta))
             }
-            _ => Some(self.add_hash(hash(words))),
+            _ => Some(self.add_hash(hash(args))),
         }
     }
 
@@ -179,7 +177,7 @@ impl Kind for Sketch {
         let mut registers = BTreeMap::new();
         for (register, rank) in past
             .iter()
-            .map(|(_, record)| place(hash(record.operation.0)))
+            .map(|(_, record)| register_and_rank(hash(record.operation.0)))
         {
             let largest = registers.entry(register).or_insert(rank);
             *largest = rank.max(*largest);

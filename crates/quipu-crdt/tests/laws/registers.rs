@@ -8,7 +8,7 @@ use quipu_crdt::{
 use quipu_laws::{OperationId, Operations, Past, Replica, Subject};
 
 use crate::examine;
-use crate::kind::{Command, Kind, Words, id_of, number, unknown};
+use crate::kind::{Args, Command, Kind, id_of, number, unknown};
 use crate::oracle::read_context;
 use crate::store::Store;
 
@@ -35,14 +35,14 @@ impl Store for MvRegister<String> {
         )
     }
 
-    fn perform(&mut self, writer: &mut Writer<'_>, words: Words) -> Option<Self> {
-        match words {
+    fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self> {
+        match args {
             ["write", value, ..] => self.write(writer, value.to_owned()).ok(),
             ["write-over", read, value, _] => self
                 .write_over(writer, &read_context(read), value.to_owned())
                 .ok(),
             ["clear", ..] => Some(self.clear(writer)),
-            _ => unknown(words),
+            _ => unknown(args),
         }
     }
 
@@ -51,13 +51,13 @@ impl Store for MvRegister<String> {
         self.value().into_iter().cloned().collect()
     }
 
-    fn undoes(_: Words, _: Words) -> bool {
+    fn undoes(_: Args, _: Args) -> bool {
         true
     }
 
-    fn shown(in_force: &[Words]) -> Option<Vec<String>> {
-        let writes = in_force.iter().filter(|words| words[0] == "write");
-        let mut values: Vec<String> = writes.map(|words| words[1].to_owned()).collect();
+    fn shown(in_force: &[Args]) -> Option<Vec<String>> {
+        let writes = in_force.iter().filter(|args| args[0] == "write");
+        let mut values: Vec<String> = writes.map(|args| args[1].to_owned()).collect();
         values.sort_unstable();
         values.dedup();
         Some(values).filter(|values| !values.is_empty())
@@ -135,10 +135,10 @@ impl Subject for ReadAndWritten {
             replaced.insert(id, gone);
         }
         let standing = standing(past.operations(), &replaced);
-        let words = standing.iter().map(|id| past.record(id).operation.0);
-        let mut values: Vec<String> = words
-            .filter(|words| words[0] != "read")
-            .map(|words| words[1].to_owned())
+        let args = standing.iter().map(|id| past.record(id).operation.0);
+        let mut values: Vec<String> = args
+            .filter(|args| args[0] != "read")
+            .map(|args| args[1].to_owned())
             .collect();
         values.sort_unstable();
         values.dedup();
@@ -175,12 +175,12 @@ impl Kind for LwwRegister<String> {
         )
     }
 
-    fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
+    fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
         // The register remembers the latest timestamp that its replica has given out or seen.
-        let (value, drift, now) = match words {
+        let (value, drift, now) = match args {
             ["set", value, "at", now] => (value, u64::MAX, now),
             ["try", value, "at", now] => (value, DRIFT, now),
-            _ => unknown(words),
+            _ => unknown(args),
         };
         self.set(
             replica,
@@ -220,8 +220,9 @@ impl Kind for LwwRegister<String> {
                 times.insert(id, (millis, counter, record.replica));
             }
         }
-        let told = past.iter().filter(|(id, _)| times.contains_key(id));
-        told.max_by_key(|(id, _)| times[id])
+        let writes = past.iter().filter(|(id, _)| times.contains_key(id));
+        writes
+            .max_by_key(|(id, _)| times[id])
             .map(|(_, record)| record.operation.0[1].to_owned())
     }
 

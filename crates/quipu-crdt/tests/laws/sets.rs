@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quipu_crdt::{Causal, GSet, OrMap, OrSet, ReplicaId, ResettableCounter, RwSet, Writer};
 use quipu_laws::{Bounds, History, OperationId, Operations, Past};
 
-use crate::kind::{Command, Kind, Of, Words, ordered_as_compared, unknown};
+use crate::kind::{Args, Command, Kind, Of, ordered_as_compared, unknown};
 use crate::store::Store;
 
 impl Kind for GSet<String> {
@@ -15,10 +15,10 @@ impl Kind for GSet<String> {
         Command::all("insert 1, insert 2, insert 3, insert 4")
     }
 
-    fn perform(&mut self, _: ReplicaId, words: Words) -> Option<Self> {
-        match words {
+    fn perform(&mut self, _: ReplicaId, args: Args) -> Option<Self> {
+        match args {
             ["insert", element, ..] => Some(self.insert(element.to_owned())),
-            _ => unknown(words),
+            _ => unknown(args),
         }
     }
 
@@ -52,11 +52,11 @@ impl Kind for GSet<String> {
 }
 
 /// The elements of the commands with this verb.
-fn elements(in_force: &[Words], verb: &str) -> BTreeSet<String> {
+fn elements(in_force: &[Args], verb: &str) -> BTreeSet<String> {
     in_force
         .iter()
-        .filter(|words| words[0] == verb)
-        .map(|words| words[1].to_owned())
+        .filter(|args| args[0] == verb)
+        .map(|args| args[1].to_owned())
         .collect()
 }
 
@@ -67,17 +67,17 @@ impl Store for OrSet<String> {
         Command::all("add 1, remove 1, add 2, remove 2, add 3, remove 3, clear")
     }
 
-    /// Sets of more than 32 elements, for which the store of dots takes another form.
+    /// Sets of more than 32 elements, for which the store of dots takes another representation.
     fn more() -> Vec<Command> {
         Command::all("add-all 10 33, add-all 50 33, remove 12, add 25, add 26, remove 21")
     }
 
-    fn perform(&mut self, writer: &mut Writer<'_>, words: Words) -> Option<Self> {
-        match words {
+    fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self> {
+        match args {
             ["add", element, ..] => self.add(writer, element.to_owned()).ok(),
             ["remove", element, ..] => Some(self.remove(writer, element)),
             ["clear", ..] => Some(self.clear(writer)),
-            _ => unknown(words),
+            _ => unknown(args),
         }
     }
 
@@ -92,12 +92,12 @@ impl Store for OrSet<String> {
         elements
     }
 
-    fn undoes(later: Words, earlier: Words) -> bool {
+    fn undoes(later: Args, earlier: Args) -> bool {
         later[0] == "clear" || later[1] == earlier[1]
     }
 
     /// An element is in the set if there is an add of it that no remove had seen. A remove leaves nothing behind.
-    fn shown(in_force: &[Words]) -> Option<BTreeSet<String>> {
+    fn shown(in_force: &[Args]) -> Option<BTreeSet<String>> {
         Some(elements(in_force, "add")).filter(|elements| !elements.is_empty())
     }
 }
@@ -113,11 +113,11 @@ impl Store for RwSet<String> {
         Command::all("add-all 10 33, add-all 50 33, remove 12, add 25, add 26, remove 21")
     }
 
-    fn perform(&mut self, writer: &mut Writer<'_>, words: Words) -> Option<Self> {
-        match words {
+    fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self> {
+        match args {
             ["add", element, ..] => self.add(writer, element.to_owned()).ok(),
             ["remove", element, ..] => self.remove(writer, element.to_owned()).ok(),
-            _ => unknown(words),
+            _ => unknown(args),
         }
     }
 
@@ -133,12 +133,12 @@ impl Store for RwSet<String> {
         elements
     }
 
-    fn undoes(later: Words, earlier: Words) -> bool {
+    fn undoes(later: Args, earlier: Args) -> bool {
         later[1] == earlier[1]
     }
 
     /// An element is in the set if all last commands on it are adds. A remove is remembered.
-    fn shown(in_force: &[Words]) -> Option<BTreeSet<String>> {
+    fn shown(in_force: &[Args]) -> Option<BTreeSet<String>> {
         let left = &elements(in_force, "add") - &elements(in_force, "remove");
         (!in_force.is_empty()).then_some(left)
     }

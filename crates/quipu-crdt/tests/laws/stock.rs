@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::{BoundedCounter, Lattice, ReplicaId, RightsError};
 use quipu_laws::{History, OperationId, Operations, Past};
 
-use crate::kind::{Command, Kind, Words, id_of, number, ordered_as_compared, unknown};
+use crate::kind::{Args, Command, Kind, id_of, number, ordered_as_compared, unknown};
 
 /// Each replica's rights after the commands of this past that were not refused.
 fn rights(past: Past<'_, Command>) -> BTreeMap<ReplicaId, i128> {
@@ -50,13 +50,13 @@ impl Kind for BoundedCounter {
         )
     }
 
-    fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
-        let (asked, answer) = match words {
+    fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
+        let (asked, answer) = match args {
             ["increment", amount, ..] => return self.increment(replica, number(amount)).ok(),
             ["decrement", amount, ..] => (amount, self.decrement(replica, number(amount))),
             ["give", to, amount, _] => (amount, self.transfer(replica, number(to), number(amount))),
             ["inherit", old, ..] => ("0", self.inherit(number(old), replica)),
-            _ => unknown(words),
+            _ => unknown(args),
         };
         if let Err(RightsError::Insufficient(answer)) = &answer {
             assert_eq!(
@@ -108,9 +108,9 @@ impl Kind for BoundedCounter {
 
     /// The difference for one replica is also valid by itself, at a third one.
     fn own_laws(&self, other: &Self) -> Result<(), String> {
-        let news = self.difference(other);
-        if self.oversold() > 0 || news.oversold() > 0 {
-            return Err(format!("sold twice: {self:?}, {news:?} for {other:?}"));
+        let missing = self.difference(other);
+        if self.oversold() > 0 || missing.oversold() > 0 {
+            return Err(format!("sold twice: {self:?}, {missing:?} for {other:?}"));
         }
         ordered_as_compared(self, other)
     }

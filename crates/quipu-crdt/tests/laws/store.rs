@@ -10,7 +10,7 @@ use quipu_crdt::wire::Encoded;
 use quipu_crdt::{Causal, CausalContext, DotStore, Lattice, OrMap, ReplicaId, Writer};
 use quipu_laws::Past;
 
-use crate::kind::{Command, Kind, Words, in_force};
+use crate::kind::{Args, Command, Kind, in_force};
 
 /// A dot store under test.
 pub(crate) trait Store: DotStore + Encoded + Debug + 'static {
@@ -29,15 +29,15 @@ pub(crate) trait Store: DotStore + Encoded + Debug + 'static {
         Vec::new()
     }
 
-    fn perform(&mut self, writer: &mut Writer<'_>, words: Words) -> Option<Self>;
+    fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self>;
 
     fn view(&self) -> Self::View;
 
     /// True if the later command undoes the earlier one, which it had seen.
-    fn undoes(later: Words, earlier: Words) -> bool;
+    fn undoes(later: Args, earlier: Args) -> bool;
 
     /// The value after these commands, none of which was undone; `None` if they leave nothing behind.
-    fn shown(in_force: &[Words]) -> Option<Self::View>;
+    fn shown(in_force: &[Args]) -> Option<Self::View>;
 }
 
 impl<S: Store> Kind for Causal<S> {
@@ -53,9 +53,9 @@ impl<S: Store> Kind for Causal<S> {
         S::more()
     }
 
-    fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
+    fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
         self.change(replica, |store, writer| {
-            store.perform(writer, words).ok_or(())
+            store.perform(writer, args).ok_or(())
         })
         .ok()
     }
@@ -109,8 +109,8 @@ fn at(key: &'static str, Command([verb, one, other, _]): Command) -> Command {
 }
 
 /// The command on the value, and `None` for commands on the map.
-fn inner(words: Words) -> Option<Words> {
-    match words {
+fn inner(args: Args) -> Option<Args> {
+    match args {
         ["clear", "", ..] | ["remove", _, "", _] => None,
         ["take", _, one, other] => Some(["remove", one, other, ""]),
         [verb, _, one, other] => Some([verb, one, other, ""]),
@@ -133,9 +133,9 @@ impl<S: Store> Store for OrMap<String, S> {
         S::more_in_maps()
     }
 
-    fn perform(&mut self, writer: &mut Writer<'_>, words: Words) -> Option<Self> {
-        let key = words[1];
-        match inner(words) {
+    fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self> {
+        let key = args[1];
+        match inner(args) {
             Some(change) => {
                 let change = |value: &mut S, writer: &mut Writer<'_>| {
                     value.perform(writer, change).ok_or(())
@@ -158,7 +158,7 @@ impl<S: Store> Store for OrMap<String, S> {
             .collect()
     }
 
-    fn undoes(later: Words, earlier: Words) -> bool {
+    fn undoes(later: Args, earlier: Args) -> bool {
         let (Some(old), same_key) = (inner(earlier), later[1] == earlier[1]) else {
             return false;
         };
@@ -167,11 +167,11 @@ impl<S: Store> Store for OrMap<String, S> {
         })
     }
 
-    fn shown(in_force: &[Words]) -> Option<Self::View> {
-        let mut by_key: BTreeMap<&str, Vec<Words>> = BTreeMap::new();
-        for words in in_force {
-            if let Some(change) = inner(*words) {
-                by_key.entry(words[1]).or_default().push(change);
+    fn shown(in_force: &[Args]) -> Option<Self::View> {
+        let mut by_key: BTreeMap<&str, Vec<Args>> = BTreeMap::new();
+        for args in in_force {
+            if let Some(change) = inner(*args) {
+                by_key.entry(args[1]).or_default().push(change);
             }
         }
         let shown = by_key
@@ -196,15 +196,11 @@ impl<A: Store, B: Store> Store for (A, B) {
             .collect()
     }
 
-    fn perform(
-        &mut self,
-        writer: &mut Writer<'_>,
-        [side, verb, one, other]: Words,
-    ) -> Option<Self> {
-        let words = [verb, one, other, ""];
+    fn perform(&mut self, writer: &mut Writer<'_>, [side, verb, one, other]: Args) -> Option<Self> {
+        let args = [verb, one, other, ""];
         match side {
-            "left" => Some((self.0.perform(writer, words)?, B::default())),
-            _ => Some((A::default(), self.1.perform(writer, words)?)),
+            "left" => Some((self.0.perform(writer, args)?, B::default())),
+            _ => Some((A::default(), self.1.perform(writer, args)?)),
         }
     }
 
@@ -212,8 +208,8 @@ impl<A: Store, B: Store> Store for (A, B) {
         (self.0.view(), self.1.view())
     }
 
-    fn undoes(later: Words, earlier: Words) -> bool {
-        let part = |[_, verb, one, other]: Words| [verb, one, other, ""];
+    fn undoes(later: Args, earlier: Args) -> bool {
+        let part = |[_, verb, one, other]: Args| [verb, one, other, ""];
         let (new, old) = (part(later), part(earlier));
         later[0] == earlier[0]
             && if later[0] == "left" {
@@ -223,9 +219,9 @@ impl<A: Store, B: Store> Store for (A, B) {
             }
     }
 
-    fn shown(in_force: &[Words]) -> Option<Self::View> {
-        let part = |side| -> Vec<Words> {
-            let mine = in_force.iter().filter(|words| words[0] == side);
+    fn shown(in_force: &[Args]) -> Option<Self::View> {
+        let part = |side| -> Vec<Args> {
+            let mine = in_force.iter().filter(|args| args[0] == side);
             mine.map(|[_, verb, one, other]| [*verb, *one, *other, ""])
                 .collect()
         };

@@ -6,7 +6,7 @@ use quipu_crdt::{Lattice, ReplicaId, Text};
 use quipu_laws::{Past, Replica, Subject};
 
 use crate::examine;
-use crate::kind::{Command, Kind, Words, id_of, number, recoded, unknown};
+use crate::kind::{Args, Command, Kind, id_of, number, recoded, unknown};
 use crate::written::shown;
 
 impl Kind for Text {
@@ -20,14 +20,14 @@ impl Kind for Text {
         )
     }
 
-    /// Places beyond the end are the end.
-    fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
+    /// Positions beyond the end are the end.
+    fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
         let len = self.len(Unit::Chars);
-        let place = |word: &str| Offset::Chars(number::<usize>(word).min(len));
-        match words {
-            ["insert", at, text, _] => self.insert(replica, place(at), text).ok(),
-            ["delete", from, to, _] => self.delete(replica, place(from)..place(to)).ok(),
-            _ => unknown(words),
+        let position = |word: &str| Offset::Chars(number::<usize>(word).min(len));
+        match args {
+            ["insert", at, text, _] => self.insert(replica, position(at), text).ok(),
+            ["delete", from, to, _] => self.delete(replica, position(from)..position(to)).ok(),
+            _ => unknown(args),
         }
     }
 
@@ -53,7 +53,7 @@ struct Typist {
     text: Text,
     plain: Plain,
     editor: Vec<u16>,
-    /// The place after the last edit.
+    /// The position after the last edit.
     last: usize,
 }
 
@@ -68,7 +68,7 @@ impl Typist {
         self.plain.join(plain);
     }
 
-    /// A place in one of the three units, which take turns.
+    /// A position in one of the three units, which take turns.
     fn offset(&self, chars: usize) -> Offset {
         let text = self.text.to_string();
         let before: String = text.chars().take(chars).collect();
@@ -111,10 +111,10 @@ impl Subject for Typist {
     fn edit(&mut self, command: &Command) -> Option<Self::Delta> {
         let len = self.text.len(Unit::Chars);
         let last = self.last.min(len);
-        let place = |word: &str| number::<usize>(word).min(len);
+        let position = |word: &str| number::<usize>(word).min(len);
         let (from, to, text) = match command.0 {
-            ["insert", at, text, _] => (place(at), place(at), text),
-            ["delete", from, to, _] => (place(from), place(to), ""),
+            ["insert", at, text, _] => (position(at), position(at), text),
+            ["delete", from, to, _] => (position(from), position(to), ""),
             ["type" | "type-back", text, ..] => (last, last, text),
             ["erase", ..] => (last.saturating_sub(1), last, ""),
             _ => {
@@ -209,12 +209,12 @@ impl Subject for Typist {
 
     /// A version must be enough to find the missing changes.
     fn own_laws(&self, other: &Self) -> Result<(), String> {
-        let news = self.text.since(&other.text.version());
-        let enough = other.text.clone().joined(&news) == other.text.clone().joined(&self.text);
+        let missing = self.text.since(&other.text.version());
+        let enough = other.text.clone().joined(&missing) == other.text.clone().joined(&self.text);
         if enough {
             Ok(())
         } else {
-            Err(format!("{news:?} is not all that is missing"))
+            Err(format!("{missing:?} is not all that is missing"))
         }
     }
 
@@ -250,6 +250,6 @@ fn vectors() {
 }
 
 #[test]
-fn damage() {
-    crate::decoding::damage::<Text>("text");
+fn corruption() {
+    crate::decoding::corruption::<Text>("text");
 }

@@ -1,4 +1,4 @@
-//! Computes the order of a text from the characters in its readable form. This works for any content,
+//! Computes the order of a text from the characters in its readable encoding. This works for any content,
 //! including content that no single author can have written.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,14 +28,14 @@ struct Run {
 /// A character, and the two characters between which it was inserted.
 #[derive(Clone, Copy)]
 struct Character {
-    letter: char,
+    character: char,
     left: Option<Id>,
     right: Option<Id>,
 }
 
 /// The visible text that the characters of `text` should make.
 pub(crate) fn shown(text: &Text) -> String {
-    let written: Written = from_value(to_value(text)).expect("the readable form");
+    let written: Written = from_value(to_value(text)).expect("the readable encoding");
     let is_deleted = |(replica, seq): &Id| {
         written
             .deleted
@@ -54,22 +54,22 @@ pub(crate) fn shown(text: &Text) -> String {
         .rev()
         .map(|(_, id)| id)
         .filter(|id| !is_deleted(id));
-    visible.map(|id| walk.characters[id].letter).collect()
+    visible.map(|id| walk.characters[id].character).collect()
 }
 
 fn characters(runs: &[Run]) -> BTreeMap<Id, Character> {
     let mut characters = BTreeMap::new();
     for run in runs {
-        let letters = run
+        let characters = run
             .text
             .clone()
             .unwrap_or_else(|| "?".repeat(run.dropped.unwrap_or_default()));
         let (mut id, mut left) = (run.id, run.left);
-        for letter in letters.chars() {
+        for character in characters.chars() {
             characters.insert(
                 id,
                 Character {
-                    letter,
+                    character,
                     left,
                     right: run.right,
                 },

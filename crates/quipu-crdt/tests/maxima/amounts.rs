@@ -57,8 +57,8 @@ proptest! {
         let amount = Amount::<Eur>::from_minor(minor);
         let parts: Vec<_> = amount.split(NonZeroU32::new(parts).expect("above zero")).collect();
         prop_assert_eq!(Amount::checked_sum(parts.iter().copied()), Ok(amount));
-        let (least, most) = (parts.iter().min().expect("one"), parts.iter().max().expect("one"));
-        prop_assert!(most.minor() - least.minor() <= 1);
+        let (min, max) = (parts.iter().min().expect("one"), parts.iter().max().expect("one"));
+        prop_assert!(max.minor() - min.minor() <= 1);
     }
 
     /// Each part is its exact share, rounded down or up. Together with the sum, this determines the method.

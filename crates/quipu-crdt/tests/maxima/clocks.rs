@@ -148,12 +148,12 @@ proptest! {
         let mut largest_time = 0;
         for (who, from, now) in steps {
             largest_time = largest_time.max(now);
-            let heard = newest[from];
+            let received = newest[from];
             let before = clocks[who];
-            match clocks[who].observe(heard, now) {
-                Ok(()) => prop_assert!(clocks[who].latest() >= heard),
+            match clocks[who].observe(received, now) {
+                Ok(()) => prop_assert!(clocks[who].latest() >= received),
                 Err(drift) => {
-                    prop_assert!(drift.timestamp.millis > now + 20 && heard > before.latest());
+                    prop_assert!(drift.timestamp.millis > now + 20 && received > before.latest());
                     prop_assert_eq!(clocks[who], before);
                 }
             }

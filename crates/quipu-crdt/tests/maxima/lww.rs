@@ -113,7 +113,7 @@ fn a_writer_a_year_ahead_is_an_error_here_and_can_be_overwritten_on_purpose() {
         "nothing was changed"
     );
 
-    // The check that keeps such a write out, and the remedy after it was joined.
+    // The check that keeps such a write out, and the fix after it was joined.
     assert!(clock.observe(timestamp, 5000).is_err());
     register
         .set(right, &mut HybridClock::new(u64::MAX), 5000, "now")

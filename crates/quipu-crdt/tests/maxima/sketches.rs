@@ -59,7 +59,7 @@ fn defined_estimate(registers: &[usize], precision: i32) -> f64 {
     count * count / (2.0 * std::f64::consts::LN_2 * mean)
 }
 
-/// Every register, read from the JSON form.
+/// Every register, read from the JSON encoding.
 fn registers_of<const P: u8, const K: u64>(sketch: &HyperLogLog<P, K>) -> Vec<usize> {
     let number = |value: &Value| usize::try_from(value.as_u64().expect("a number")).expect("small");
     let written = serde_json::to_value(sketch).expect("is text");
@@ -101,7 +101,7 @@ proptest! {
     }
 
     #[test]
-    fn a_hash_raises_the_register_of_its_first_bits_to_the_place_of_the_next_1(hash in any::<u64>(), shift in 0..64) {
+    fn a_hash_raises_the_register_of_its_first_bits_to_the_position_of_the_next_1(hash in any::<u64>(), shift in 0..64) {
         fn one<const P: u8>(hash: u64) -> (usize, usize) {
             let mut sketch = HyperLogLog::<P>::default();
             sketch.add_hash(hash);
@@ -130,8 +130,8 @@ fn expected(hash: u64, precision: usize) -> (usize, usize) {
 
 #[test]
 fn the_representation_is_a_function_of_the_registers() {
-    fn at<const P: u8>(most: u64) {
-        let form = |sketch: &HyperLogLog<P>| {
+    fn at<const P: u8>(max: u64) {
+        let encoding = |sketch: &HyperLogLog<P>| {
             let written = serde_json::to_value(sketch).expect("is text");
             written["registers"]
                 .as_object()
@@ -144,22 +144,22 @@ fn the_representation_is_a_function_of_the_registers() {
         // Adds one register after another, in an order that is not theirs.
         let hash = |register: u64| (register * 5 % (1 << P)) << (64 - P) | 1;
         let mut grown = HyperLogLog::<P>::default();
-        for register in 0..most {
+        for register in 0..max {
             grown.add_hash(hash(register));
         }
-        assert_eq!(form(&grown), "listed");
+        assert_eq!(encoding(&grown), "listed");
         let mut other = HyperLogLog::<P>::default();
-        let delta = other.add_hash(hash(most));
+        let delta = other.add_hash(hash(max));
         let joined = grown.clone().joined(&delta);
-        grown.add_hash(hash(most));
+        grown.add_hash(hash(max));
         assert_eq!(
-            (form(&grown), form(&other)),
+            (encoding(&grown), encoding(&other)),
             ("all".into(), "listed".into())
         );
         assert_eq!(grown, joined);
         assert_eq!(grown, delta.joined(&grown));
         assert_eq!(
-            form(&grown.difference(&joined.difference(&other))),
+            encoding(&grown.difference(&joined.difference(&other))),
             "listed"
         );
     }

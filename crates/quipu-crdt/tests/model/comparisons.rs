@@ -64,7 +64,7 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
     };
     all_differ(&contexts(false), &contexts(true));
 
-    // Tests both forms of the store, reached by growing and by shrinking.
+    // Tests both representations of the store, reached by growing and by shrinking.
     let counts = [0, 1, 2, 3, 31, 32, 33, 34, 100];
     let grown = |count| set(count).store().clone();
     let shrunk = |count| {
@@ -82,7 +82,7 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
         (1..=count).for_each(|counter| function.insert(dot(replica(who), counter), value));
         function
     };
-    // Stores that differ only in a value, a dot or a replica are different, in both forms.
+    // Stores that differ only in a value, a dot or a replica are different, in both representations.
     let functions = || {
         let of_size =
             |count| [(1, 7), (1, 8), (2, 7)].map(|(who, value)| function(who, count, value));
@@ -119,7 +119,7 @@ impl Hash for Alike {
 }
 
 #[test]
-fn elements_with_the_same_hash_are_told_apart() {
+fn elements_with_the_same_hash_stay_distinct() {
     let mut set = Causal::<OrSet<Alike>>::default();
     for element in 0..120 {
         assert!(!set.contains(&Alike(element)), "{element}");

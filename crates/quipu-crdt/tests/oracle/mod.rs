@@ -15,7 +15,7 @@ use std::fmt::Debug;
 use quipu_crdt::{CausalContext, Dot, NodeName, ReadContext, ReplicaId};
 use quipu_laws::{Past, Replica, Settings, Subject, Weights, assert_checked};
 
-use crate::kind::{Command, Kind, Words, expanded, id_of, recoded};
+use crate::kind::{Args, Command, Kind, expanded, id_of, recoded};
 use value::{Shape, Value};
 
 /// A type with a twin.
@@ -71,7 +71,7 @@ struct Beside<T, const LARGE: bool = false> {
     state: T,
     twin: Value,
     /// Set if one of them refused an operation that the other one accepted.
-    quarrel: Option<String>,
+    mismatch: Option<String>,
 }
 
 impl<T: Twin, const LARGE: bool> Beside<T, LARGE> {
@@ -86,8 +86,8 @@ impl<T: Twin, const LARGE: bool> Beside<T, LARGE> {
     /// Makes the same change at the twin and returns its delta, or `None` if the twin refuses it.
     fn edit_twin(&mut self, command: Command) -> Option<Value> {
         let mut deltas = Self::ask("bottom", vec![]);
-        for words in expanded(command) {
-            let (definition, mut arguments) = question(T::TWIN, self.id, words);
+        for args in expanded(command) {
+            let (definition, mut arguments) = question(T::TWIN, self.id, args);
             arguments.push(self.twin.clone());
             let answer = Self::ask(definition, arguments);
             let delta = match answer.parts() {
@@ -113,7 +113,7 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
             id: id_of(replica),
             state: T::default(),
             twin: Self::ask("bottom", vec![]),
-            quarrel: None,
+            mismatch: None,
         }
     }
 
@@ -130,8 +130,8 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
             incarnation: 1,
         });
         all.retain(|command| {
-            expanded(*command).into_iter().all(|words| {
-                coq::is_defined(&format!("{}_{}", T::TWIN, question(T::TWIN, id, words).0))
+            expanded(*command).into_iter().all(|args| {
+                coq::is_defined(&format!("{}_{}", T::TWIN, question(T::TWIN, id, args).0))
             })
         });
         all
@@ -141,7 +141,7 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
         let delta = self.state.obey(self.id, *command);
         let twin_delta = self.edit_twin(*command);
         if delta.is_some() != twin_delta.is_some() {
-            self.quarrel = Some(format!(
+            self.mismatch = Some(format!(
                 "{command:?} gives {delta:?}, by the twin {twin_delta:?}"
             ));
         }
@@ -163,8 +163,8 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
     fn specification(_: Past<'_, Command>) {}
 
     fn check_oracle(&self) -> Result<(), String> {
-        if let Some(quarrel) = &self.quarrel {
-            return Err(quarrel.clone());
+        if let Some(mismatch) = &self.mismatch {
+            return Err(mismatch.clone());
         }
         self.state.agrees(&self.twin)?;
         equal(
@@ -208,10 +208,10 @@ fn equal<T: PartialEq + Debug>(what: &str, ours: &T, by_the_twin: &T) -> Result<
 }
 
 /// The definition that a command stands for, and its arguments before the state.
-fn question(twin: &str, replica: ReplicaId, words: Words) -> (&'static str, Vec<Value>) {
+fn question(twin: &str, replica: ReplicaId, args: Args) -> (&'static str, Vec<Value>) {
     let me = number(replica).value();
     let integer = |word: &str| word.parse::<i64>().expect("a number").value();
-    match (twin, words) {
+    match (twin, args) {
         ("bounded_counter", ["give", to, amount, _]) => {
             let to = number(to.parse().expect("a replica"));
             ("transfer", vec![me, to.value(), amount.value()])
@@ -222,9 +222,9 @@ fn question(twin: &str, replica: ReplicaId, words: Words) -> (&'static str, Vec<
         ("lww_register", ["set", value, "at", now]) => {
             ("set", vec![me, now.value(), value.value()])
         }
-        ("text", ["insert", place, text, _]) => {
-            let letters: Vec<u64> = text.chars().map(u64::from).collect();
-            ("insert", vec![me, place.value(), letters.value()])
+        ("text", ["insert", position, text, _]) => {
+            let characters: Vec<u64> = text.chars().map(u64::from).collect();
+            ("insert", vec![me, position.value(), characters.value()])
         }
         ("text", ["delete", from, to, _]) => {
             let [from, to] = [from, to].map(|word| word.parse::<u64>().expect("a number"));
@@ -273,7 +273,7 @@ fn question(twin: &str, replica: ReplicaId, words: Words) -> (&'static str, Vec<
     }
 }
 
-/// The dots in a list such as `0:2+1:1`: changes of the first lives of nodes, by their numbers.
+/// The dots in a list such as `0:2+1:1`: changes of the first incarnations of nodes, by their numbers.
 pub(crate) fn dots(read: &str) -> impl Iterator<Item = Dot> {
     read.split('+').filter(|dot| *dot != "-").map(|dot| {
         let (node, counter) = dot.split_once(':').expect("a node and a number");

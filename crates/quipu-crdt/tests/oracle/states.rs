@@ -15,7 +15,7 @@ use crate::json::{from_value, to_value};
 use crate::kind::Kind;
 use crate::store::Store;
 
-/// Converts a state to another type through its JSON form, to reach the parts that have no method.
+/// Converts a state to another type through its JSON encoding, to reach the parts that have no method.
 pub(super) fn through_json<B: DeserializeOwned>(state: &dyn erased_serde::Serialize) -> B {
     from_value(to_value(state)).expect("has this form")
 }

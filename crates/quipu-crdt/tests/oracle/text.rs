@@ -20,9 +20,9 @@ type Id = (u128, u128);
 
 /// A character: its id, the character, its right neighbour (`None` at the end), and its left neighbour (`None` at the
 /// beginning). The left one is `None` as a whole if it cannot be determined yet.
-type Letter = (Id, u128, Option<Id>, Option<Option<Id>>);
+type Character = (Id, u128, Option<Id>, Option<Option<Id>>);
 
-/// The human-readable form of a text.
+/// The human-readable encoding of a text.
 #[derive(Deserialize)]
 struct Written {
     runs: Vec<Run>,
@@ -42,32 +42,32 @@ fn id((replica, counter): (ReplicaId, u64)) -> Id {
 }
 
 /// Each character of a run but the first comes after the one before it.
-fn letters_of(run: &Run) -> impl Iterator<Item = Letter> {
+fn characters_of(run: &Run) -> impl Iterator<Item = Character> {
     let (replica, first) = id(run.id);
     let (left, right) = (run.left.map(id), run.right.map(id));
     (first..)
         .zip(run.text.chars())
-        .map(move |(counter, letter)| {
+        .map(move |(counter, character)| {
             let left = if counter == first {
                 left
             } else {
                 Some((replica, counter - 1))
             };
-            ((replica, counter), u128::from(letter), right, Some(left))
+            ((replica, counter), u128::from(character), right, Some(left))
         })
 }
 
 /// A character of the twin: its id, the character, its parent, and its right neighbour if it is on the right side.
 struct Node {
     id: Id,
-    letter: u128,
+    character: u128,
     parent: Option<Id>,
     right: Option<Option<Id>>,
 }
 
 fn read_id(value: &Value) -> Id {
     let [replica, counter] = value.parts().1 else {
-        panic!("{value:?} is no id")
+        panic!("{value:?} is not an id")
     };
     (
         replica.number().expect("a number"),
@@ -81,10 +81,10 @@ fn read_option(value: &Value) -> Option<Id> {
 
 fn read_node(entry: &Value) -> Node {
     let [id, node] = entry.parts().1 else {
-        panic!("{entry:?} is no pair")
+        panic!("{entry:?} is not a pair")
     };
-    let ("Node", [letter, parent, side]) = node.parts() else {
-        panic!("{node:?} is no node")
+    let ("Node", [character, parent, side]) = node.parts() else {
+        panic!("{node:?} is not a node")
     };
     let right = match side.parts() {
         ("RightOf", [origin]) => Some(read_option(origin)),
@@ -92,7 +92,7 @@ fn read_node(entry: &Value) -> Node {
     };
     Node {
         id: read_id(id),
-        letter: letter.number().expect("a character"),
+        character: character.number().expect("a character"),
         parent: read_option(parent),
         right,
     }
@@ -115,7 +115,7 @@ impl Twin for Text {
 
     fn agrees(&self, twin: &Value) -> Result<(), String> {
         let ("Text", [inserted, deleted]) = twin.parts() else {
-            panic!("{twin:?} is no text")
+            panic!("{twin:?} is not a text")
         };
         let nodes: Vec<Node> = inserted
             .items()
@@ -123,25 +123,25 @@ impl Twin for Text {
             .into_iter()
             .map(read_node)
             .collect();
-        let twin_letters: Vec<Letter> = nodes
+        let twin_characters: Vec<Character> = nodes
             .iter()
             .map(|node| {
                 (
                     node.id,
-                    node.letter,
+                    node.character,
                     node.right.unwrap_or(node.parent),
                     left_of(&nodes, node),
                 )
             })
             .collect();
         let written: Written = through_json(self);
-        let mut letters: Vec<Letter> = written.runs.iter().flat_map(letters_of).collect();
-        for (ours, theirs) in letters.iter_mut().zip(&twin_letters) {
+        let mut characters: Vec<Character> = written.runs.iter().flat_map(characters_of).collect();
+        for (ours, theirs) in characters.iter_mut().zip(&twin_characters) {
             if theirs.3.is_none() {
                 ours.3 = None;
             }
         }
-        equal("the characters are", &letters, &twin_letters)?;
+        equal("the characters are", &characters, &twin_characters)?;
         let ranges = written.deleted.iter();
         let gone = ranges
             .flat_map(|(id, first, end)| (*first..*end).map(|counter| (number(*id), counter)));

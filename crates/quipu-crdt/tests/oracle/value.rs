@@ -58,7 +58,7 @@ impl Value {
     /// The constructor and its fields.
     pub(crate) fn parts(&self) -> (&'static str, &[Self]) {
         let Self::Data(data) = self else {
-            panic!("a function is no data")
+            panic!("a function is not data")
         };
         (data.0, &data.1)
     }
@@ -194,7 +194,7 @@ impl Shape for i64 {
 impl Shape for str {
     fn value(&self) -> Value {
         self.parse::<u128>()
-            .unwrap_or_else(|_| panic!("`{self}` is no number"))
+            .unwrap_or_else(|_| panic!("`{self}` is not a number"))
             .value()
     }
 }

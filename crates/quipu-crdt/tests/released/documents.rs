@@ -13,10 +13,10 @@ impl Store for Document {
         if dice.below(2) == 0 {
             return insert_in_turn(self, &value, writer, dice).unwrap_or_default();
         }
-        let (mut path, mut place) = (Vec::new(), &value);
-        while let Some(step) = step_into(place, dice) {
+        let (mut path, mut target) = (Vec::new(), &value);
+        while let Some(step) = step_into(target, dice) {
             path.push(step.0);
-            place = step.1;
+            target = step.1;
             if dice.below(3) == 0 {
                 break;
             }
@@ -28,7 +28,7 @@ impl Store for Document {
             &[dice.pick(&[
                 Step::At(0),
                 Step::At(1),
-                Step::At(len(place)),
+                Step::At(len(target)),
                 Step::Key("a"),
                 Step::Key("ß"),
             ])],

@@ -36,7 +36,7 @@ fn kinds() -> Vec<Kind> {
 
 /// The recorded sets, by commit.
 fn sets() -> impl Iterator<Item = (String, Vec<Sample>)> {
-    let files = fs::read_dir(folder())
+    let files = fs::read_dir(directory())
         .expect("the folder is there")
         .map(|file| file.expect("readable").path());
     files
@@ -57,7 +57,7 @@ fn sets() -> impl Iterator<Item = (String, Vec<Sample>)> {
         })
 }
 
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "tests", "released"]
         .iter()
         .collect()
@@ -108,7 +108,7 @@ fn record() {
     let lines: String = samples
         .map(|sample| serde_json::to_string(&sample).expect("a sample") + "\n")
         .collect();
-    let path = folder().join(commit.trim()).with_extension("z");
+    let path = directory().join(commit.trim()).with_extension("z");
     assert!(
         !path.exists(),
         "{} exists: a recorded set never changes",
@@ -123,7 +123,7 @@ fn record() {
 
 /// The decoder of documents reads the positions of the first release as well.
 #[test]
-fn damaged_documents_of_the_first_release_are_safe() {
+fn corrupt_documents_of_the_first_release_are_safe() {
     let (_, samples) = sets()
         .find(|(commit, _)| commit == "c777c60")
         .expect("the set is there");
@@ -133,7 +133,7 @@ fn damaged_documents_of_the_first_release_are_safe() {
         .collect();
     assert!(documents.len() > 10);
     for sample in documents {
-        crate::decoding::damage_state::<Causal<Document>>(
+        crate::decoding::corrupt_state::<Causal<Document>>(
             &unhex(&sample.postcard),
             sample.json.as_bytes(),
         );

@@ -7,10 +7,10 @@ use serde_json::json;
 
 use super::subjects::Dice;
 
-/// A place as the first release writes it. Paths of places are sorted as lists.
-type Place = (i64, Vec<u8>, (&'static str, u64), i64);
+/// A segment as the first release writes it. Paths of segments are sorted as lists.
+type Segment = (i64, Vec<u8>, (&'static str, u64), i64);
 
-fn place(dice: &mut Dice) -> Place {
+fn segment(dice: &mut Dice) -> Segment {
     let mut digits: Vec<u8> = (0..dice.pick(&[0, 0, 1, 2, 7, 8, 15]))
         .map(|_| dice.pick(&[0, 1, 128, 255]))
         .collect();
@@ -30,12 +30,12 @@ fn place(dice: &mut Dice) -> Place {
 }
 
 /// Takes beginnings of paths from one another, because neighbours share them.
-fn paths(dice: &mut Dice) -> BTreeSet<Vec<Place>> {
-    let mut paths = Vec::from([Vec::from([place(dice)])]);
+fn paths(dice: &mut Dice) -> BTreeSet<Vec<Segment>> {
+    let mut paths = Vec::from([Vec::from([segment(dice)])]);
     for _ in 0..300 {
         let near = dice.pick(&paths);
         let mut path = near[..dice.below(near.len() + 1)].to_vec();
-        path.push(place(dice));
+        path.push(segment(dice));
         paths.push(path);
     }
     paths.into_iter().collect()

@@ -237,14 +237,14 @@ fn decode<S: DeserializeOwned + PartialEq, C: Codec<S>>(sample: &Sample) -> Resu
     Ok(state)
 }
 
-/// Anchors with the bytes of the texts in which they are resolved. `joined` has the places in later texts.
+/// Anchors with the bytes of the texts in which they are resolved. `joined` has the positions in later texts.
 fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
     let texts = history::<Text>(seed);
     let mut dice = Dice(seed);
     let mut samples = Vec::new();
     for text in texts.iter().filter(|text| !text.is_empty()) {
         let len = text.len(Unit::Chars);
-        for (place, bias) in [
+        for (position, bias) in [
             (0, Bias::Left),
             (0, Bias::Right),
             (len, Bias::Left),
@@ -254,7 +254,7 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
         .chain((0..4).map(|_| (dice.below(len + 1), dice.pick(&[Bias::Left, Bias::Right]))))
         {
             let anchor = text
-                .anchor(Offset::Chars(place), bias)
+                .anchor(Offset::Chars(position), bias)
                 .expect("in the text");
             samples.push(Sample {
                 kind: name.into(),
@@ -270,7 +270,7 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
 }
 
 fn resolve(text: &Text, anchor: Anchor) -> Read {
-    let places = |text: &Text| {
+    let positions = |text: &Text| {
         format!(
             "{:?}",
             [Unit::Chars, Unit::Utf16, Unit::Bytes].map(|unit| text.resolve(anchor, unit))
@@ -278,21 +278,21 @@ fn resolve(text: &Text, anchor: Anchor) -> Read {
     };
     let (mut changed, mut less) = (text.clone(), text.clone());
     let by = ReplicaId::new(NodeName::new("new"), 1);
-    let place = text.resolve(anchor, Unit::Chars).unwrap_or_default();
+    let position = text.resolve(anchor, Unit::Chars).unwrap_or_default();
     let end = text.len(Unit::Chars);
     // The characters beside the anchor go, and then something comes to the beginning of the text.
     let _ = less.delete(
         by,
-        Offset::Chars(place.saturating_sub(1))..Offset::Chars((place + 1).min(end)),
+        Offset::Chars(position.saturating_sub(1))..Offset::Chars((position + 1).min(end)),
     );
-    let _ = changed.insert(by, Offset::Chars(place), "new");
-    let mut seen = places(&less);
+    let _ = changed.insert(by, Offset::Chars(position), "new");
+    let mut seen = positions(&less);
     let _ = less.insert(by, Offset::Chars(0), "in front");
-    let _ = write!(seen, " {}", places(&less));
+    let _ = write!(seen, " {}", positions(&less));
     Read {
-        value: places(text),
+        value: positions(text),
         joined: seen,
-        changed: places(&changed),
+        changed: positions(&changed),
     }
 }
 

@@ -247,7 +247,7 @@ impl Subject for LwwRegister<String> {
 impl Subject for Text {
     fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
         let len = self.len(text::Unit::Chars);
-        let at = |place| text::Offset::Chars(place);
+        let at = |position| text::Offset::Chars(position);
         let (from, many) = (dice.below(len + 1), dice.below(6));
         match dice.below(4) {
             0 => self.delete(by, at(from)..at((from + many).min(len))),

@@ -215,7 +215,7 @@ fn undo_restores_the_selection_and_redo_puts_the_caret_after_the_change() {
 }
 
 #[test]
-fn places_are_in_the_unit_of_the_history() {
+fn offsets_are_in_the_unit_of_the_history() {
     let mut alice = Editor::new("alice", "🧶é🧶");
     alice.history = alice.history.with_unit(Unit::Utf16);
     alice.replace(1, 3, "");

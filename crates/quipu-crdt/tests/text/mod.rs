@@ -1,4 +1,4 @@
-//! Replicated text: its order, its encoded forms, and recorded sessions.
+//! Replicated text: its order, its encodings, and recorded sessions.
 
 mod history;
 mod knowledge;

@@ -1,4 +1,4 @@
-//! The order of characters: text that is typed at the same place at the same time is not mixed, and the order
+//! The order of characters: text that is typed at the same position at the same time is not mixed, and the order
 //! of arrival does not matter.
 
 use std::cmp::Ordering::{self, Greater, Less};
@@ -19,13 +19,13 @@ fn delete(text: &mut Text, who: &str, at: usize, count: usize) -> Text {
         .expect("within the text")
 }
 
-/// The number of stretches of one letter.
+/// The number of stretches of one character.
 fn stretches(text: &str) -> usize {
-    let letters: Vec<char> = text
+    let characters: Vec<char> = text
         .chars()
-        .filter(|letter| letter.is_alphabetic())
+        .filter(|character| character.is_alphabetic())
         .collect();
-    letters.chunk_by(|one, next| one == next).count()
+    characters.chunk_by(|one, next| one == next).count()
 }
 
 /// Two people start from the same text, make their changes, and join, in both orders of their ids.
@@ -48,20 +48,20 @@ fn side_by_side(
         .into()
 }
 
-fn typed(text: &mut Text, who: &str, at: usize, letter: &str) {
+fn typed(text: &mut Text, who: &str, at: usize, character: &str) {
     for by in 0..8 {
-        insert(text, who, at + by, letter);
+        insert(text, who, at + by, character);
     }
 }
 
-fn typed_backwards(text: &mut Text, who: &str, at: usize, letter: &str) {
+fn typed_backwards(text: &mut Text, who: &str, at: usize, character: &str) {
     for _ in 0..8 {
-        insert(text, who, at, letter);
+        insert(text, who, at, character);
     }
 }
 
 #[test]
-fn what_two_type_forward_at_one_place_is_not_mixed() {
+fn concurrent_forward_typing_does_not_interleave() {
     for start in ["", "-", "--"] {
         for at in 0..=start.len() {
             for text in side_by_side(
@@ -76,7 +76,7 @@ fn what_two_type_forward_at_one_place_is_not_mixed() {
 }
 
 #[test]
-fn what_two_type_backward_at_one_place_is_not_mixed() {
+fn concurrent_backward_typing_does_not_interleave() {
     for start in ["", "-", "--"] {
         for at in 0..=start.len() {
             let texts = side_by_side(
@@ -188,7 +188,7 @@ fn a_deletion_that_comes_first_is_kept() {
 }
 
 #[test]
-fn what_is_deleted_in_one_place_is_one_edit() {
+fn a_contiguous_deletion_is_one_edit() {
     let mut here = Text::default();
     insert(&mut here, "m", 0, "abc");
     insert(&mut here, "n", 3, "é");
@@ -249,7 +249,7 @@ fn edits_beside_tombstones_at_both_ends() {
 }
 
 #[test]
-fn a_new_life_does_not_reuse_numbers() {
+fn a_new_incarnation_does_not_reuse_numbers() {
     let mut lost = Text::default();
     let seen = insert(&mut lost, "m", 0, "old");
     // The disk is lost. The same node returns as another replica and writes before it has received its old
@@ -334,7 +334,7 @@ fn an_anchor_holds_to_the_character_on_its_side() {
 }
 
 /// The character on the anchor's side is deleted before, or after, another person types at the anchor's
-/// place.
+/// position.
 #[test]
 fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
     for (bias, gone, expected) in [(Bias::Left, 1, 1), (Bias::Right, 2, 3)] {

@@ -144,7 +144,7 @@ fn full_histories_stay_small() {
         ("seph-blog1", 140_000),
         ("automerge-paper", 90_000),
     ];
-    for (name, most) in sessions.into_iter().take(if long() { 4 } else { 2 }) {
+    for (name, max) in sessions.into_iter().take(if long() { 4 } else { 2 }) {
         let trace = traces::read(&format!("sequential/{name}"));
         let mut text = Text::default();
         let (mut bytes, mut deltas, mut inserted) = (0, 0, 0);
@@ -161,8 +161,8 @@ fn full_histories_stay_small() {
         }
         let full = postcard::to_allocvec(&text).expect("serialises");
         assert!(
-            full.len() <= most,
-            "{name}: {} bytes instead of at most {most}",
+            full.len() <= max,
+            "{name}: {} bytes instead of at most {max}",
             full.len()
         );
         let back: Text = postcard::from_bytes(&full).expect("comes back");

@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::wire::rich;
 use crate::replica;
 
-/// The place of the digest in the bytes of a short text: after the envelope, the length and the form.
+/// The position of the digest in the bytes of a short text: after the envelope, the length and the encoding.
 const DIGEST: usize = 5;
 
 /// A text of two authors, without changes that wait for others.
@@ -97,16 +97,17 @@ fn a_loaded_text_is_like_the_saved_one() {
 }
 
 #[test]
-fn damage_is_found() {
+fn corruption_is_detected() {
     let bytes = shared().save();
-    let is_refused =
-        |damaged: &[u8]| Text::load(damaged).is_err() && wire::decode::<Text>(damaged).is_err();
+    let is_refused = |corrupted: &[u8]| {
+        Text::load(corrupted).is_err() && wire::decode::<Text>(corrupted).is_err()
+    };
     for at in 0..bytes.len() {
         assert!(is_refused(&bytes[..at]), "cut at {at}");
         for change in [1, 0x80, 0xff] {
-            let mut damaged = bytes.clone();
-            damaged[at] ^= change;
-            assert!(is_refused(&damaged), "{at}");
+            let mut corrupted = bytes.clone();
+            corrupted[at] ^= change;
+            assert!(is_refused(&corrupted), "{at}");
         }
     }
     assert!(is_refused(&[&bytes[..], &[0]].concat()));

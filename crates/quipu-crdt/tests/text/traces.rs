@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// Deletes this many characters at a place and inserts a text there.
+/// Deletes this many characters at a position and inserts a text there.
 pub(crate) struct Patch {
     pub(crate) at: usize,
     pub(crate) deleted: usize,

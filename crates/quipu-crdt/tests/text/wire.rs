@@ -1,4 +1,4 @@
-//! The encoded forms of a text.
+//! The encodings of a text.
 
 use quipu_crdt::text::{Offset, TextError, Unit};
 use quipu_crdt::{Lattice, Text};
@@ -11,7 +11,7 @@ pub(crate) fn recoded_json(text: &Text) -> Text {
     assert_eq!(
         serde_json::to_string(&back).expect("serialises"),
         json,
-        "one form"
+        "one encoding"
     );
     back
 }
@@ -22,12 +22,12 @@ pub(crate) fn recoded_binary(text: &Text) -> Text {
     assert_eq!(
         postcard::to_allocvec(&back).expect("serialises"),
         bytes,
-        "one form"
+        "one encoding"
     );
     back
 }
 
-/// A text of two replicas with everything that a form can hold: many pieces, deleted text, and waiting parts.
+/// A text of two replicas with everything that an encoding can hold: many pieces, deleted text, and waiting parts.
 pub(crate) fn rich() -> Text {
     let (mut here, mut there) = (Text::default(), Text::default());
     let (m, n) = (replica("m"), replica("n"));
@@ -77,7 +77,7 @@ fn accepted(bytes: &[u8], honest: &Text) -> bool {
 }
 
 #[test]
-fn damaged_bytes_are_refused_or_are_a_text() {
+fn corrupt_bytes_are_rejected_or_are_a_text() {
     let honest = rich();
     let delta = honest.difference(&Text::default());
     let typed = honest
@@ -101,9 +101,9 @@ fn damaged_bytes_are_refused_or_are_a_text() {
         for at in 0..bytes.len() {
             assert!(!accepted(&bytes[..at], &honest), "cut at {at}");
             for change in [1, 2, 4, 0x10, 0x40, 0x80, 0xff] {
-                let mut damaged = bytes.clone();
-                damaged[at] ^= change;
-                if accepted(&damaged, &honest) {
+                let mut corrupted = bytes.clone();
+                corrupted[at] ^= change;
+                if accepted(&corrupted, &honest) {
                     taken += 1;
                 } else {
                     refused += 1;
@@ -157,7 +157,7 @@ fn a_typed_character_takes_few_bytes() {
 }
 
 #[test]
-fn the_readable_form_is_as_documented() {
+fn the_readable_encoding_is_as_documented() {
     let mut text = Text::default();
     text.insert(replica("m"), Offset::Chars(0), "ab")
         .expect("at the start");

@@ -15,12 +15,12 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
         let at = 2 * history.len() as u64;
         history.push(Operation::ok(process, at, at + 1, action));
     };
-    let rest = |logs: &[Vec<Message>], positions: &mut [usize; 10], most: usize| {
+    let rest = |logs: &[Vec<Message>], positions: &mut [usize; 10], max: usize| {
         let polled = (0..)
             .zip(logs)
             .zip(positions)
             .map(|((key, log), position)| {
-                let messages: Vec<_> = log[*position..].iter().take(most).copied().collect();
+                let messages: Vec<_> = log[*position..].iter().take(max).copied().collect();
                 *position += messages.len();
                 (key, messages)
             });

@@ -119,7 +119,7 @@ fn time_registers() {
             seed,
         });
         let begin = Instant::now();
-        let (verdicts, steps) = register::check_within(&history, register::STEPS_MAX);
+        let (verdicts, steps) = register::check_within(&history, register::MAX_STEPS);
         let taken = begin.elapsed();
         let unknown = verdicts
             .values()

@@ -17,12 +17,12 @@ pub(crate) fn history<R>(
     let mut history = Vec::new();
     for number in 0..count {
         let action = (0..rng.usize(1..=4)).map(|_| {
-            let place = rng.usize(0..keys.len());
-            if keys[place].1.len() == 16 {
-                keys[place] = (next_key, Vec::new());
+            let index = rng.usize(0..keys.len());
+            if keys[index].1.len() == 16 {
+                keys[index] = (next_key, Vec::new());
                 next_key += 1;
             }
-            let (key, list) = &mut keys[place];
+            let (key, list) = &mut keys[index];
             if rng.bool() {
                 return Action::Read {
                     key: *key,

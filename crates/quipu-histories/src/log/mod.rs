@@ -81,14 +81,17 @@ pub enum Action {
 /// The anomalies in a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// At most [`FINDINGS_MAX`] of each kind.
+    /// At most [`MAX_FINDINGS`] of each kind.
     pub findings: Vec<Finding>,
     /// The number of findings left out, by kind.
     pub left_out: BTreeMap<Anomaly, usize>,
 }
 
 /// The number of findings of one kind in a report.
-pub const FINDINGS_MAX: usize = 16;
+pub const MAX_FINDINGS: usize = 16;
+
+/// The older name of [`MAX_FINDINGS`].
+pub const FINDINGS_MAX: usize = MAX_FINDINGS;
 
 /// A message at an offset, as one operation showed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -126,7 +129,7 @@ pub fn check(history: &[Operation<Action>]) -> Report {
     for finding in findings {
         let count = counts.entry(finding.anomaly).or_default();
         *count += 1;
-        if *count <= FINDINGS_MAX {
+        if *count <= MAX_FINDINGS {
             report.findings.push(finding);
         } else {
             *report.left_out.entry(finding.anomaly).or_default() += 1;

@@ -11,16 +11,16 @@ use super::tasks::Task;
 use super::{Action, Violation};
 
 /// Explains why `tasks` have no order. Those that completed up to the task `end` have none either.
-pub(super) fn explain(key: u64, tasks: &[Task], end: usize, steps_max: u64) -> Violation {
+pub(super) fn explain(key: u64, tasks: &[Task], end: usize, max_steps: u64) -> Violation {
     let mut trace = Trace::new();
-    let outcome = search::record(tasks, steps_max, &mut trace);
+    let outcome = search::record(tasks, max_steps, &mut trace);
     let failed_at = if let Outcome::Impossible { at } = outcome {
         at
     } else {
         end
     };
 
-    let (mut core, is_minimal) = smallest(tasks, end, steps_max);
+    let (mut core, is_minimal) = smallest(tasks, end, max_steps);
     core.sort_by_key(|number| (tasks[*number].invoked, *number));
     let blamed: Vec<Task> = core.iter().map(|number| tasks[*number]).collect();
 
@@ -48,7 +48,7 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, steps_max: u64) -> V
 /// A contradiction from which no task can be left out, and whether that is certain.
 ///
 /// Each round finds the latest task without which the rest would have an order.
-fn smallest(tasks: &[Task], end: usize, steps_max: u64) -> (Vec<usize>, bool) {
+fn smallest(tasks: &[Task], end: usize, max_steps: u64) -> (Vec<usize>, bool) {
     let last = (tasks[end].completed, end);
     let mut others: Vec<usize> = (0..tasks.len())
         .filter(|number| {
@@ -61,7 +61,7 @@ fn smallest(tasks: &[Task], end: usize, steps_max: u64) -> (Vec<usize>, bool) {
     let mut core = Vec::new();
     let mut is_certain = true;
     let mut is_contradiction = |core: &[usize], more: &[usize]| {
-        let (outcome, _) = search::run(&left_out(tasks, last.0, core, more), steps_max / 16);
+        let (outcome, _) = search::run(&left_out(tasks, last.0, core, more), max_steps / 16);
         is_certain &= outcome != Outcome::Unknown;
         matches!(outcome, Outcome::Impossible { .. })
     };

@@ -98,11 +98,14 @@ pub struct Violation {
 }
 
 /// The number of steps that [`check`] allows for one key, a few seconds at most.
-pub const STEPS_MAX: u64 = 20_000_000;
+pub const MAX_STEPS: u64 = 20_000_000;
+
+/// The older name of [`MAX_STEPS`].
+pub const STEPS_MAX: u64 = MAX_STEPS;
 
 /// Checks each key of a history.
 pub fn check(history: &[Operation<Access>]) -> BTreeMap<u64, Verdict> {
-    check_within(history, STEPS_MAX).0
+    check_within(history, MAX_STEPS).0
 }
 
 /// Checks each key of a history with a limit of steps for each key. Also returns the number of steps taken in total.
@@ -111,7 +114,7 @@ pub fn check(history: &[Operation<Access>]) -> BTreeMap<u64, Verdict> {
 /// steps, there are at most √(2n) configurations at once.
 pub fn check_within(
     history: &[Operation<Access>],
-    steps_max: u64,
+    max_steps: u64,
 ) -> (BTreeMap<u64, Verdict>, u64) {
     let mut keys: BTreeMap<u64, Vec<Task>> = BTreeMap::new();
     for (index, operation) in history.iter().enumerate() {
@@ -124,13 +127,13 @@ pub fn check_within(
     let mut verdicts = BTreeMap::new();
     let mut steps = 0;
     for (key, tasks) in keys {
-        let (outcome, taken) = search::run(&tasks, steps_max);
+        let (outcome, taken) = search::run(&tasks, max_steps);
         steps += taken;
         let verdict = match outcome {
             Outcome::Possible => Verdict::Linearizable,
             Outcome::Unknown => Verdict::Unknown,
             Outcome::Impossible { at } => {
-                Verdict::Impossible(Box::new(conflict::explain(key, &tasks, at, steps_max)))
+                Verdict::Impossible(Box::new(conflict::explain(key, &tasks, at, max_steps)))
             }
         };
         verdicts.insert(key, verdict);

@@ -153,5 +153,5 @@ fn find_gap(
             break;
         }
     }
-    unreachable!("the search completes a task only if it has a place")
+    unreachable!("the search completes a task only if it has a position")
 }

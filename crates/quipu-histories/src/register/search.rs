@@ -20,8 +20,8 @@ pub(super) enum Outcome {
 
 /// Searches for an order. Also returns the number of steps.
 ///
-/// The search gives up after `steps_max` steps, or if more than 128 definite operations run at once.
-pub(super) fn run(tasks: &[Task], steps_max: u64) -> (Outcome, u64) {
+/// The search gives up after `max_steps` steps, or if more than 128 definite operations run at once.
+pub(super) fn run(tasks: &[Task], max_steps: u64) -> (Outcome, u64) {
     let mut steps = 0;
     for scope in [
         Scope::Narrow(WIDTH),
@@ -29,7 +29,7 @@ pub(super) fn run(tasks: &[Task], steps_max: u64) -> (Outcome, u64) {
         Scope::Narrow(8 * WIDTH),
         Scope::Full,
     ] {
-        let (outcome, is_certain, taken) = run_within(tasks, scope, steps_max);
+        let (outcome, is_certain, taken) = run_within(tasks, scope, max_steps);
         steps += taken;
         if is_certain {
             return (outcome, steps);
@@ -39,8 +39,8 @@ pub(super) fn run(tasks: &[Task], steps_max: u64) -> (Outcome, u64) {
 }
 
 /// Searches among some explanations. Returns the outcome, whether it is certain, and the number of steps.
-pub(super) fn run_within(tasks: &[Task], scope: Scope, steps_max: u64) -> (Outcome, bool, u64) {
-    let mut search = Search::new(tasks, scope, steps_max, None);
+pub(super) fn run_within(tasks: &[Task], scope: Scope, max_steps: u64) -> (Outcome, bool, u64) {
+    let mut search = Search::new(tasks, scope, max_steps, None);
     let outcome = search.run();
     let is_certain = match outcome {
         Outcome::Possible => scope != Scope::Generous || search.pools.is_empty(),
@@ -51,8 +51,8 @@ pub(super) fn run_within(tasks: &[Task], scope: Scope, steps_max: u64) -> (Outco
 }
 
 /// Records an order of as many tasks as the narrow search can explain. Returns the task at which it fails.
-pub(super) fn record(tasks: &[Task], steps_max: u64, trace: &mut Trace) -> Outcome {
-    Search::new(tasks, Scope::Narrow(WIDTH), steps_max, Some(trace)).run()
+pub(super) fn record(tasks: &[Task], max_steps: u64, trace: &mut Trace) -> Outcome {
+    Search::new(tasks, Scope::Narrow(WIDTH), max_steps, Some(trace)).run()
 }
 
 /// The explanations that a search considers.
@@ -102,11 +102,11 @@ struct Search<'a> {
     configurations: Vec<Configuration>,
     trace: Option<&'a mut Trace>,
     steps: u64,
-    steps_max: u64,
+    max_steps: u64,
 }
 
 impl<'a> Search<'a> {
-    fn new(tasks: &'a [Task], scope: Scope, steps_max: u64, trace: Option<&'a mut Trace>) -> Self {
+    fn new(tasks: &'a [Task], scope: Scope, max_steps: u64, trace: Option<&'a mut Trace>) -> Self {
         let first = Configuration {
             state: State::Value(None),
             available: 0,
@@ -128,7 +128,7 @@ impl<'a> Search<'a> {
             configurations: vec![first],
             trace,
             steps: 0,
-            steps_max,
+            max_steps,
         }
     }
 
@@ -146,7 +146,7 @@ impl<'a> Search<'a> {
             } = event;
             if is_completion {
                 self.complete(slot_of[task], at);
-                if self.configurations.is_empty() && self.steps <= self.steps_max {
+                if self.configurations.is_empty() && self.steps <= self.max_steps {
                     return Outcome::Impossible { at: task };
                 }
             } else if self.tasks[task].completed.is_none() {
@@ -172,7 +172,7 @@ impl<'a> Search<'a> {
             } else {
                 slot_of[task] = self.invoke(task);
             }
-            if self.steps > self.steps_max {
+            if self.steps > self.max_steps {
                 return Outcome::Unknown;
             }
         }
@@ -309,7 +309,7 @@ impl<'a> Search<'a> {
                 self.is_narrowed = true;
                 break;
             }
-            if self.steps > self.steps_max || !self.insert(&mut visited, configuration.clone()) {
+            if self.steps > self.max_steps || !self.insert(&mut visited, configuration.clone()) {
                 continue;
             }
 

@@ -6,7 +6,7 @@ use super::Action;
 use super::search::{Outcome, Scope, run, run_within};
 use super::tasks::Task;
 
-const STEPS_MAX: u64 = 1_000_000;
+const MAX_STEPS: u64 = 1_000_000;
 
 fn tasks(rng: &mut Rng) -> Vec<Task> {
     let (length, lost, span) = (rng.usize(4..16), rng.u8(1..8), rng.u64(10..100));
@@ -42,9 +42,9 @@ fn all_scopes_agree_where_they_are_certain() {
             Outcome::Impossible { .. } => false,
             Outcome::Unknown => panic!("small histories are always decided"),
         };
-        let (full, is_certain, _) = run_within(&tasks, Scope::Full, STEPS_MAX);
+        let (full, is_certain, _) = run_within(&tasks, Scope::Full, MAX_STEPS);
         assert!(is_certain);
-        assert_eq!(is_possible(run(&tasks, STEPS_MAX).0), is_possible(full));
+        assert_eq!(is_possible(run(&tasks, MAX_STEPS).0), is_possible(full));
         let scopes = [
             Scope::Narrow(1),
             Scope::Narrow(2),
@@ -52,7 +52,7 @@ fn all_scopes_agree_where_they_are_certain() {
             Scope::Generous,
         ];
         for (scope, certain) in scopes.into_iter().zip(&mut certain) {
-            let (outcome, is_certain, _) = run_within(&tasks, scope, STEPS_MAX);
+            let (outcome, is_certain, _) = run_within(&tasks, scope, MAX_STEPS);
             if is_certain {
                 assert_eq!(
                     is_possible(outcome),

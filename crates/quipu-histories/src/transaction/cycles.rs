@@ -7,10 +7,10 @@ use super::graph::{Graph, Kind, State, Walk};
 use super::model::ConsistencyModel;
 
 /// The number of groups in which cycles are searched.
-const GROUPS_MAX: usize = 32;
+const MAX_GROUPS: usize = 32;
 
 /// The number of edges that the search for one kind of cycle in one group may follow.
-const EDGES_MAX: usize = 1_000_000;
+const MAX_EDGES: usize = 1_000_000;
 
 /// Finds a cycle in each group of transactions that depend on each other: the worst that the model forbids, and of
 /// those a shortest one. Also returns false if a limit was reached and a cycle may have been missed.
@@ -22,9 +22,9 @@ pub(super) fn find(graph: &Graph, model: &ConsistencyModel) -> (Vec<Finding>, bo
     let groups = groups(graph, Shape::of(mildest, model.order()).whole());
     let mut search = Search::new(graph);
     let mut findings = Vec::new();
-    let mut is_complete = groups.len() <= GROUPS_MAX;
+    let mut is_complete = groups.len() <= MAX_GROUPS;
 
-    for group in groups.into_iter().take(GROUPS_MAX) {
+    for group in groups.into_iter().take(MAX_GROUPS) {
         let orders = Order::ALL
             .into_iter()
             .filter(|order| *order <= model.order());
@@ -36,7 +36,7 @@ pub(super) fn find(graph: &Graph, model: &ConsistencyModel) -> (Vec<Finding>, bo
             } else {
                 None
             };
-            was_limited |= search.followed >= EDGES_MAX;
+            was_limited |= search.followed >= MAX_EDGES;
             let dependencies = cycle?
                 .into_iter()
                 .map(|edge| graph.dependency(edge))
@@ -202,7 +202,7 @@ impl<'a> Search<'a> {
             if state == to {
                 return Some(self.trace_back(from, to));
             }
-            if length == longest || self.followed >= EDGES_MAX {
+            if length == longest || self.followed >= MAX_EDGES {
                 break;
             }
             for (edge, next) in self.graph.edges_from(state / 2) {

@@ -7,7 +7,7 @@ use super::writes::Writes;
 use super::{Action, Evidence, Transaction};
 
 /// The number of unseen elements of a key that are linked with its last known version. Others have no known position.
-const UNSEEN_MAX: usize = 64;
+const MAX_UNSEEN: usize = 64;
 
 /// The known versions of one list.
 struct List<'a> {
@@ -300,7 +300,7 @@ fn link_unseen(lists: &mut BTreeMap<u64, List<'_>>, index: &Writes, evidence: &m
         } else {
             1
         };
-        if count > UNSEEN_MAX {
+        if count > MAX_UNSEEN {
             continue;
         }
 

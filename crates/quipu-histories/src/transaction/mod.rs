@@ -103,7 +103,7 @@ impl<R> Action<R> {
 /// The anomalies in a history that a consistency model forbids.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// At most [`FINDINGS_MAX`] of each kind.
+    /// At most [`MAX_FINDINGS`] of each kind.
     pub findings: Vec<Finding>,
     /// The number of findings left out, by kind.
     pub left_out: BTreeMap<Anomaly, usize>,
@@ -114,7 +114,10 @@ pub struct Report {
 }
 
 /// The number of findings of one kind in a report.
-pub const FINDINGS_MAX: usize = 16;
+pub const MAX_FINDINGS: usize = 16;
+
+/// The older name of [`MAX_FINDINGS`].
+pub const FINDINGS_MAX: usize = MAX_FINDINGS;
 
 /// The same value written twice to one key. Such a history cannot be checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -248,7 +251,7 @@ fn check_evidence(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) 
     for finding in findings.into_iter().chain(cycles) {
         let count = counts.entry(finding.anomaly()).or_insert(0);
         *count += 1;
-        if *count <= FINDINGS_MAX {
+        if *count <= MAX_FINDINGS {
             report.findings.push(finding);
         } else {
             *report.left_out.entry(finding.anomaly()).or_insert(0) += 1;

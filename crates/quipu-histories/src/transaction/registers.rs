@@ -8,7 +8,7 @@ use super::writes::Writes;
 use super::{Action, Evidence, Transaction};
 
 /// The number of writers that a version is linked with. More than one replace it only if updates were lost.
-const FOLLOWERS_MAX: usize = 64;
+const MAX_FOLLOWERS: usize = 64;
 
 /// The versions of one register. A version is a value, or `None` for the absent register.
 #[derive(Default)]
@@ -262,7 +262,7 @@ impl Register {
             let Some(writer) = index.committed(key, before) else {
                 continue;
             };
-            for (transaction, after) in updates.iter().take(FOLLOWERS_MAX) {
+            for (transaction, after) in updates.iter().take(MAX_FOLLOWERS) {
                 evidence.edges.add(
                     writer,
                     *transaction,
@@ -290,7 +290,7 @@ impl Register {
                 .iter()
                 .chain(first)
                 .copied()
-                .take(FOLLOWERS_MAX)
+                .take(MAX_FOLLOWERS)
                 .collect();
             if order == Order::RealTime {
                 // The absent register precedes all writers.

@@ -24,7 +24,7 @@ pub(crate) enum Mistake {
     /// After losing everything, a node continues under its old name.
     SameNameAfterLoss,
     /// The difference is computed without removals.
-    NewsWithoutRemovals,
+    DeltaWithoutRemovals,
     /// Encoding drops dots that were seen and are not alive.
     EncodesTheLiving,
     /// Removed elements are dropped from the context, to save space.
@@ -40,7 +40,7 @@ pub(crate) const MISTAKES: [Mistake; 10] = [
     Mistake::NoGaps,
     Mistake::RemoveClaimsAll,
     Mistake::SameNameAfterLoss,
-    Mistake::NewsWithoutRemovals,
+    Mistake::DeltaWithoutRemovals,
     Mistake::EncodesTheLiving,
     Mistake::ForgetsTheRemoved,
 ];
@@ -240,23 +240,24 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
         let unknown = |dots: &BTreeSet<Dot>| -> BTreeSet<Dot> {
             dots.difference(&other.state.seen).copied().collect()
         };
-        let mut news = State {
+        let mut delta = State {
             alive: BTreeMap::new(),
             seen: unknown(seen),
         };
         for (element, dots) in alive {
             let dots = unknown(dots);
             if !dots.is_empty() {
-                news.alive.insert(*element, dots);
+                delta.alive.insert(*element, dots);
             }
         }
-        if Self::IS != Mistake::NewsWithoutRemovals {
+        if Self::IS != Mistake::DeltaWithoutRemovals {
             let alive_here = |dot: &Dot| alive.values().any(|dots| dots.contains(dot));
             let there = other.state.alive.values().flatten().copied();
-            news.seen
+            delta
+                .seen
                 .extend(there.filter(|dot| seen.contains(dot) && !alive_here(dot)));
         }
-        Some(news)
+        Some(delta)
     }
 
     fn picture(&self) -> String {

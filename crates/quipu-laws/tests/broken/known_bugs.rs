@@ -90,9 +90,9 @@ fn equal_ids_issued_twice_after_a_loss() {
 }
 
 #[test]
-fn news_that_leave_out_removals() {
-    found_by_chance::<With<{ number(Mistake::NewsWithoutRemovals) }>>(20);
-    found_by_search::<With<{ number(Mistake::NewsWithoutRemovals) }>>(2, 1);
+fn deltas_that_leave_out_removals() {
+    found_by_chance::<With<{ number(Mistake::DeltaWithoutRemovals) }>>(20);
+    found_by_search::<With<{ number(Mistake::DeltaWithoutRemovals) }>>(2, 1);
 }
 
 #[test]

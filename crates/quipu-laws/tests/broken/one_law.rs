@@ -275,7 +275,7 @@ fn the_laws_on_states_can_be_left_out() {
 }
 
 #[test]
-fn a_failure_tells_a_short_story() {
+fn a_failure_shows_a_short_execution() {
     let story = failure::<0>(Weights::default()).to_string();
     let lines: Vec<&str> = story.lines().collect();
     assert_eq!(lines[0], "broken: a replica shows what its history says");

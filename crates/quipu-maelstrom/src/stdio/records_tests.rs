@@ -1,13 +1,13 @@
-//! Tests of the record file, truncated and damaged at every byte.
+//! Tests of the record file, truncated and corrupt at every byte.
 
 use std::fs;
 
 use super::*;
 
 /// A temporary directory that is deleted with the test.
-struct Folder(PathBuf);
+struct Directory(PathBuf);
 
-impl Folder {
+impl Directory {
     fn new(test: &str) -> Self {
         let path =
             std::env::temp_dir().join(format!("quipu-records-{test}-{}", std::process::id()));
@@ -24,7 +24,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for Directory {
     fn drop(&mut self) {
         // A directory that cannot be deleted is harmless.
         let _ = fs::remove_dir_all(&self.0);
@@ -36,10 +36,10 @@ fn record(text: &str) -> Record {
 }
 
 /// Writes three syncs: one record, two, and one.
-fn written(folder: &Folder) -> Vec<Record> {
-    let (mut file, recovered) = folder.open().expect("no file is no error");
+fn written(directory: &Directory) -> Vec<Record> {
+    let (mut file, recovered) = directory.open().expect("no file is no error");
     assert_eq!(recovered, []);
-    assert!(!folder.file().exists(), "nothing was to be written yet");
+    assert!(!directory.file().exists(), "nothing was to be written yet");
     file.append(&[record("a")]).expect("it can be written");
     file.append(&[record(""), record("bcd")])
         .expect("it can be written");
@@ -48,31 +48,31 @@ fn written(folder: &Folder) -> Vec<Record> {
 }
 
 #[test]
-fn records_come_back_in_order_and_go_on() {
-    let folder = Folder::new("order");
-    let mut expected = written(&folder);
-    let (mut file, recovered) = folder.open().expect("it can be read");
+fn records_are_recovered_in_order_and_can_be_appended_to() {
+    let directory = Directory::new("order");
+    let mut expected = written(&directory);
+    let (mut file, recovered) = directory.open().expect("it can be read");
     assert_eq!(recovered, expected);
     file.append(&[record("g")]).expect("it can be written");
     expected.push(record("g"));
-    assert_eq!(folder.open().expect("it can be read").1, expected);
+    assert_eq!(directory.open().expect("it can be read").1, expected);
 }
 
 #[test]
-fn a_write_that_was_cut_off_is_dropped_whole_and_the_next_one_stands_in_its_place() {
-    let folder = Folder::new("torn");
-    let all = written(&folder);
-    let bytes = fs::read(folder.file()).expect("it is there");
+fn a_torn_write_is_dropped_whole_and_overwritten_by_the_next() {
+    let directory = Directory::new("torn");
+    let all = written(&directory);
+    let bytes = fs::read(directory.file()).expect("it is there");
     for length in 0..bytes.len() {
-        fs::write(folder.file(), &bytes[..length]).expect("it can be written");
-        let (mut file, recovered) = folder.open().expect("a broken end is no damage");
+        fs::write(directory.file(), &bytes[..length]).expect("it can be written");
+        let (mut file, recovered) = directory.open().expect("a broken end is no damage");
         // Records that were synced together are recovered together.
         assert!(
             [0, 1, 3].contains(&recovered.len()) && all.starts_with(&recovered),
             "{length}: {recovered:?}"
         );
         file.append(&[record("new")]).expect("it can be written");
-        let again = folder.open().expect("it is sound again").1;
+        let again = directory.open().expect("it is sound again").1;
         assert_eq!(
             again,
             [recovered, vec![record("new")]].concat(),
@@ -82,16 +82,16 @@ fn a_write_that_was_cut_off_is_dropped_whole_and_the_next_one_stands_in_its_plac
 }
 
 #[test]
-fn damage_before_the_end_is_an_error_that_says_what_to_do() {
-    let folder = Folder::new("damage");
-    written(&folder);
-    let bytes = fs::read(folder.file()).expect("it is there");
+fn corruption_before_the_end_is_an_error_with_a_hint() {
+    let directory = Directory::new("damage");
+    written(&directory);
+    let bytes = fs::read(directory.file()).expect("it is there");
     let last_frame = bytes.len() - HEADER_BYTES - 4 - 2;
     for at in 0..bytes.len() {
-        let mut damaged = bytes.clone();
-        damaged[at] ^= 0x41;
-        fs::write(folder.file(), &damaged).expect("it can be written");
-        match folder.open() {
+        let mut corrupt = bytes.clone();
+        corrupt[at] ^= 0x41;
+        fs::write(directory.file(), &corrupt).expect("it can be written");
+        match directory.open() {
             Ok((_, recovered)) => {
                 assert!(
                     at >= last_frame,
@@ -106,8 +106,8 @@ fn damage_before_the_end_is_an_error_that_says_what_to_do() {
                     "{text}"
                 );
                 assert_eq!(
-                    fs::read(folder.file()).expect("it is there"),
-                    damaged,
+                    fs::read(directory.file()).expect("it is there"),
+                    corrupt,
                     "nothing was changed"
                 );
             }

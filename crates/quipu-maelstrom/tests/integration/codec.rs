@@ -587,7 +587,7 @@ fn what_maelstrom_lets_pass_passes() {
 }
 
 #[test]
-fn questions_to_services_are_written_and_read_as_documented() {
+fn service_requests_are_written_and_read_as_documented() {
     let cas = |create_if_not_exists| KvRequest::CompareAndSwap {
         key: list(&[1]),
         from: 1_i64.into(),

@@ -100,7 +100,7 @@ async fn read_sum(call: Call, _: Request) -> Reply {
 }
 
 #[test]
-fn the_node_is_told_to_start_only_with_the_first_message_after_init() {
+fn the_node_starts_only_with_the_first_message_after_init() {
     let (mut world, seen) = scripted(|_, _| ());
     world.session.advance(Time::from_millis(5000));
     world.request(
@@ -124,13 +124,13 @@ fn the_node_is_told_to_start_only_with_the_first_message_after_init() {
 
 #[test]
 fn the_identity_is_what_init_said_and_the_boot_number_has_63_bits() {
-    let told = Arc::new(Mutex::new(None));
-    let copy = Arc::clone(&told);
+    let received = Arc::new(Mutex::new(None));
+    let copy = Arc::clone(&received);
     World::initialised(move |identity| {
         *copy.lock().unwrap() = Some(identity.clone());
         Box::new(PerRequest::new(read_sum))
     });
-    let identity = told.lock().unwrap().clone().unwrap();
+    let identity = received.lock().unwrap().clone().unwrap();
     assert_eq!(identity.me, NodeId::new("n1"));
     assert_eq!(
         identity
@@ -144,7 +144,7 @@ fn the_identity_is_what_init_said_and_the_boot_number_has_63_bits() {
 }
 
 #[test]
-fn a_question_is_put_to_the_service_and_its_answer_reaches_the_client() {
+fn an_rpc_goes_to_the_service_and_its_answer_reaches_the_client() {
     let mut world = World::initialised(|_| Box::new(PerRequest::new(read_sum)));
     world.request(10, r#"{"type":"read","msg_id":4}"#);
     let asked = world.written();
@@ -167,7 +167,7 @@ fn a_question_is_put_to_the_service_and_its_answer_reaches_the_client() {
 }
 
 #[test]
-fn a_question_without_an_answer_ends_at_its_deadline_and_not_before() {
+fn an_unanswered_rpc_ends_at_its_deadline_and_not_before() {
     let mut world = World::initialised(|_| Box::new(PerRequest::new(read_sum)));
     world.request(10, r#"{"type":"read","msg_id":4}"#);
     world.written();
@@ -187,8 +187,8 @@ fn a_question_without_an_answer_ends_at_its_deadline_and_not_before() {
 }
 
 #[test]
-fn an_answer_to_a_question_of_an_earlier_process_is_not_taken_for_one_of_this() {
-    let question_of = |seed| {
+fn an_answer_to_an_rpc_of_an_earlier_process_is_ignored() {
+    let rpc_of = |seed| {
         let mut world = World::new(|_| Box::new(PerRequest::new(read_sum)));
         world.session = Session::new(
             Box::new(|_: &Identity| Box::new(PerRequest::new(read_sum)) as Box<dyn Node>),
@@ -203,8 +203,8 @@ fn an_answer_to_a_question_of_an_earlier_process_is_not_taken_for_one_of_this() 
         let question = world.written()[1]["body"]["msg_id"].as_i64().unwrap();
         (world, question)
     };
-    let (_, earlier) = question_of(1);
-    let (mut world, _) = question_of(2);
+    let (_, earlier) = rpc_of(1);
+    let (mut world, _) = rpc_of(2);
     world.line(
         2,
         &format!(

@@ -160,7 +160,7 @@ impl Read for Flood {
 #[test]
 fn an_answer_is_not_held_up_by_a_flood_of_lines_without_an_answer() {
     let (sink, output) = channel();
-    let (go_on, stop) = channel();
+    let (keep_running, stop) = channel();
     let loop_thread = thread::spawn(move || {
         let make = |_: &Identity| Box::new(PerRequest::new(pause_then_echo)) as Box<dyn Node>;
         let input = Flood(format!("{INIT}\n{}\n", echo(2, "\"a\"")).into_bytes(), stop);
@@ -170,7 +170,7 @@ fn an_answer_is_not_held_up_by_a_flood_of_lines_without_an_answer() {
     while !written.contains("\"in_reply_to\":2") {
         written += &output.recv_timeout(Duration::from_secs(4)).unwrap();
     }
-    drop(go_on);
+    drop(keep_running);
     assert!(loop_thread.join().unwrap().is_ok());
 }
 

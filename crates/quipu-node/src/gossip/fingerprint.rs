@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fingerprint_is_63_bits_and_tells_states_apart() {
+    fn a_fingerprint_is_63_bits_and_distinguishes_states() {
         // Numbers with different serialised lengths.
         let states: [u64; 100] = std::array::from_fn(|number| (number as u64).pow(9));
         for fingerprint in [fingerprint::<u64>, fingerprint_of_bytes::<u64>] {

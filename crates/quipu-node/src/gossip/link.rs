@@ -150,7 +150,9 @@ mod tests {
     #[test]
     fn a_delta_that_a_restarted_peer_acknowledges_says_nothing_of_what_was_before_it() {
         let mut link = Link::default();
-        assert!(!link.observe_boot(7, || unreachable!("it was not known in another life")));
+        assert!(!link.observe_boot(7, || unreachable!(
+            "it was not known in another incarnation"
+        )));
         link.acknowledge(0, 5);
         assert!(link.observe_boot(8, || 7));
         link.acknowledge(5, 7);
@@ -168,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sign_of_life_puts_off_the_next_try_if_something_is_open_and_calls_it_off_if_not() {
+    fn a_message_postpones_the_retry_or_cancels_it_if_nothing_is_pending() {
         let mut link = Link {
             sent: 3,
             failures: 2,
@@ -221,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn receipts_for_different_lives_are_never_one() {
+    fn receipts_for_different_incarnations_are_never_merged() {
         let mut link = Link::default();
         link.schedule_receipt(receipt(0, 3), Time::ZERO);
         let other_incarnation = Receipt {

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_gives_a_number_that_was_not_there_and_no_news() {
+    fn a_turn_gives_a_fresh_number_and_no_delta() {
         let mut log = DeltaLog::new(10);
         assert_eq!((log.advance(), log.advance()), (1, 2));
         log.append(None, &set(&[1]));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_spared_what_it_sent_in_this_life_and_in_no_other() {
+    fn only_deltas_from_the_current_incarnation_of_a_peer_are_not_sent_back() {
         let mut log = DeltaLog::new(10);
         log.append(None, &set(&[1]));
         log.append(PEER, &set(&[2]));

@@ -59,7 +59,7 @@ impl Desk {
             now: *now,
             identity,
             rng,
-            questions: &mut 0,
+            rpc_count: &mut 0,
             effects: &mut effects,
         };
         (act(gossip, &mut cx), effects)
@@ -99,15 +99,15 @@ fn messages(effects: &[Effect]) -> usize {
 }
 
 /// Checks that all values lie between the two limits, and that some are near each.
-fn assert_spread(seconds: &[f64], least: f64, most: f64) {
-    let tenth = (most - least) / 10.0;
+fn assert_spread(seconds: &[f64], min: f64, max: f64) {
+    let tenth = (max - min) / 10.0;
     assert!(
-        seconds.iter().all(|span| (least..=most).contains(span)),
-        "{least} to {most}: {seconds:?}"
+        seconds.iter().all(|span| (min..=max).contains(span)),
+        "{min} to {max}: {seconds:?}"
     );
     assert!(
-        seconds.iter().any(|span| *span < least + tenth)
-            && seconds.iter().any(|span| *span > most - tenth)
+        seconds.iter().any(|span| *span < min + tenth)
+            && seconds.iter().any(|span| *span > max - tenth)
     );
 }
 
@@ -187,7 +187,7 @@ fn rounds_come_often_while_a_neighbour_is_silent_and_seldom_while_nothing_change
 }
 
 #[test]
-fn a_round_is_put_off_four_times_while_news_keep_coming_unless_a_neighbour_is_silent() {
+fn a_round_is_postponed_four_times_while_changes_arrive_unless_a_neighbour_is_silent() {
     let mut desk = Desk::with_defaults(3, 0);
     let mut digests = |moves: bool, failures: u32| {
         let counts: Vec<usize> = (0..10)
@@ -266,7 +266,7 @@ fn a_node_alone_waits_for_nothing_and_a_quiet_one_for_its_next_round() {
 }
 
 #[test]
-fn a_receipt_is_a_sign_of_life_after_which_goes_out_what_was_held_back() {
+fn a_receipt_shows_liveness_and_releases_held_deltas() {
     let mut desk = Desk::with_defaults(3, 0);
     let receipt = Receipt {
         of: desk.identity.boot,
@@ -333,7 +333,7 @@ fn a_retry_sends_what_is_open_to_a_neighbour_and_brings_rounds_forward() {
 }
 
 #[test]
-fn a_digest_is_a_question_to_all_but_neighbours() {
+fn a_digest_is_a_request_to_all_but_neighbours() {
     let mut desk = Desk::with_defaults(3, 1);
     for (peer, failures) in [(0, 0), (2, 1)] {
         let ((), effects) = desk.act(|gossip, cx| gossip.send_digest(cx, peer));
@@ -367,7 +367,7 @@ fn a_receipt_waits_for_a_message_that_it_can_ride_on() {
 }
 
 #[test]
-fn news_are_not_told_to_whom_they_came_from() {
+fn deltas_are_not_sent_back_to_their_sender() {
     let mut desk = Desk::with_defaults(2, 0);
     desk.add(1);
     let head = desk.gossip.log.seal();

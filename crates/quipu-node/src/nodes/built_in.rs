@@ -6,7 +6,7 @@ use std::str::FromStr;
 use super::counters::{Conversation, FullState, Leader, LeaderSettings, Quorum, versioned};
 use super::kind::NodeKind;
 use super::owned_logs::OwnedLogs;
-use super::settings::{Remedy, Settings, UnknownName};
+use super::settings::{Safeguard, Settings, UnknownName};
 use crate::Node;
 
 /// A built-in node, by name.
@@ -123,12 +123,12 @@ impl BuiltIn {
     }
 
     /// The safeguards that can be left out with [`Settings::without`]. The standard name of [`Self::remedies`].
-    pub const fn safeguards(self) -> &'static [Remedy] {
+    pub const fn safeguards(self) -> &'static [Safeguard] {
         self.remedies()
     }
 
     /// The parts of the node that can be left out with [`Settings::without`].
-    pub const fn remedies(self) -> &'static [Remedy] {
+    pub const fn remedies(self) -> &'static [Safeguard] {
         match self {
             Self::Kind(kind) => kind.remedies(),
             _ => &[],

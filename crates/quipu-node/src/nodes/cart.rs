@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quipu_crdt::{Cart, CartError, Causal};
 
 use super::replica::{Records, Replica, change_of};
-use super::settings::{Remedy, Settings};
+use super::settings::{Safeguard, Settings};
 use crate::message::{ChangeKind, ErrorKind};
 use crate::{Cx, Event, Node, Reply, Request};
 
@@ -14,7 +14,7 @@ use crate::{Cx, Event, Node, Reply, Request};
 /// Additions add up. Setting a quantity, removing a product and checking out remove only what this node has seen in the
 /// cart. Replies name the additions and settings that were made and removed. Acknowledged changes are durable.
 ///
-/// *Without [`Remedy::Additions`]*, a node adds by reading the quantity and setting a larger one. One of two concurrent
+/// *Without [`Safeguard::Additions`]*, a node adds by reading the quantity and setting a larger one. One of two concurrent
 /// additions is lost.
 #[derive(Debug)]
 pub struct CartNode {
@@ -27,7 +27,7 @@ impl CartNode {
     pub fn new(settings: &Settings) -> Self {
         Self {
             cart: Replica::new(settings, Records::Own),
-            additions: settings.has(Remedy::Additions),
+            additions: settings.has(Safeguard::Additions),
         }
     }
 

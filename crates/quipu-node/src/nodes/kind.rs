@@ -14,7 +14,7 @@ use super::g_set::GSetNode;
 use super::mv_register::MvRegisterNode;
 use super::or_set::OrSetNode;
 use super::owned_logs::OwnedLogs;
-use super::settings::{Remedy, Settings, UnknownName};
+use super::settings::{Safeguard, Settings, UnknownName};
 #[cfg(feature = "store")]
 use super::store::{Serves, StoreNode};
 use super::text::TextNode;
@@ -258,13 +258,13 @@ impl NodeKind {
     }
 
     /// The safeguards that can be left out with [`Settings::without`]. The standard name of [`Self::remedies`].
-    pub const fn safeguards(self) -> &'static [Remedy] {
+    pub const fn safeguards(self) -> &'static [Safeguard] {
         self.remedies()
     }
 
     /// The parts of the node that can be left out with [`Settings::without`].
-    pub const fn remedies(self) -> &'static [Remedy] {
-        use Remedy::{
+    pub const fn remedies(self) -> &'static [Safeguard] {
+        use Safeguard::{
             Additions, Barrier, Context, Escrow, Floors, Helping, Incarnation, Origins, Settling,
             Siblings,
         };
@@ -309,11 +309,11 @@ impl NodeKind {
             Self::OrSet => Box::new(OrSetNode::new(settings)),
             Self::MvRegister => Box::new(MvRegisterNode::new(settings)),
             Self::Cart => Box::new(CartNode::new(settings)),
-            Self::BoundedCounter if settings.has(Remedy::Escrow) => {
+            Self::BoundedCounter if settings.has(Safeguard::Escrow) => {
                 Box::new(BoundedCounterNode::new(settings))
             }
             Self::BoundedCounter => Box::new(Unguarded::new(settings)),
-            Self::Text if settings.has(Remedy::Origins) => Box::new(TextNode::new(settings)),
+            Self::Text if settings.has(Safeguard::Origins) => Box::new(TextNode::new(settings)),
             Self::Text => Box::new(TextByIndex::new(settings)),
             Self::LinKv => Box::new(registers(settings, Service::LinKv)),
             Self::StaleKv => Box::new(registers(settings, Service::SeqKv)),

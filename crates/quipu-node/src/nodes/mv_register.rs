@@ -3,7 +3,7 @@
 use quipu_crdt::{Causal, CausalContext, Dot, MvRegister, ReadContext, ReplicaId};
 
 use super::replica::{Records, Replica, change_of};
-use super::settings::{Remedy, Settings};
+use super::settings::{Safeguard, Settings};
 use crate::message::{ChangeKind, ErrorKind};
 use crate::{Cx, Event, Node, Reply, Request, Value};
 
@@ -17,7 +17,7 @@ use crate::{Cx, Event, Node, Reply, Request, Value};
 /// *The context* is a map from replicas to the numbers of their writes. The node trusts it: a client that invents one
 /// can replace values that nobody has read.
 ///
-/// *Without [`Remedy::Siblings`]*, a write replaces all values that the node has, whatever its context. A value that
+/// *Without [`Safeguard::Siblings`]*, a write replaces all values that the node has, whatever its context. A value that
 /// arrived after the read is lost, and nobody has ever seen it.
 #[derive(Debug)]
 pub struct MvRegisterNode {
@@ -30,7 +30,7 @@ impl MvRegisterNode {
     pub fn new(settings: &Settings) -> Self {
         Self {
             register: Replica::new(settings, Records::Own),
-            siblings: settings.has(Remedy::Siblings),
+            siblings: settings.has(Safeguard::Siblings),
         }
     }
 

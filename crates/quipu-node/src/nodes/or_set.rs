@@ -3,7 +3,7 @@
 use quipu_crdt::{Causal, OrSet};
 
 use super::replica::{Records, Replica, change_of};
-use super::settings::{Remedy, Settings};
+use super::settings::{Safeguard, Settings};
 use crate::gossip::GossipState;
 use crate::message::{ChangeKind, ErrorKind};
 use crate::{Cx, Event, Node, PeerMessage, Reply, Request, Value};
@@ -14,7 +14,7 @@ use crate::{Cx, Event, Node, PeerMessage, Reply, Request, Value};
 /// A remove affects only the adds that this node has seen, so a concurrent add survives. Replies name the adds that
 /// were made and those that were replaced or removed. Acknowledged changes are durable.
 ///
-/// *Without [`Remedy::Context`]*, a node takes only the elements from a peer's message and ignores its removals, like a
+/// *Without [`Safeguard::Context`]*, a node takes only the elements from a peer's message and ignores its removals, like a
 /// plain union of sets. Elements that were removed elsewhere stay in its set.
 #[derive(Debug)]
 pub struct OrSetNode {
@@ -27,7 +27,7 @@ impl OrSetNode {
     pub fn new(settings: &Settings) -> Self {
         Self {
             set: Replica::new(settings, Records::Own),
-            applies_removals: settings.has(Remedy::Context),
+            applies_removals: settings.has(Safeguard::Context),
         }
     }
 

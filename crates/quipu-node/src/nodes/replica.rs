@@ -4,7 +4,7 @@ use quipu_crdt::{Causal, CausalContext, DotStore, Lattice, NodeName, ReplicaId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::settings::{Remedy, Settings};
+use super::settings::{Safeguard, Settings};
 use crate::gossip::{Gossip, Replicated};
 use crate::message::{Change, ChangeKind};
 use crate::node::Record;
@@ -18,7 +18,7 @@ use crate::{Cx, Event, NodeId, PeerMessage};
 ///
 /// *Identity.* Each start is a separate replica. So names stay unique even if a disk lost its newest record.
 ///
-/// *Without [`Remedy::Incarnation`]*, nothing is durable, and all starts use the same replica.
+/// *Without [`Safeguard::Incarnation`]*, nothing is durable, and all starts use the same replica.
 #[derive(Debug)]
 pub(super) struct Replica<S> {
     gossip: Gossip<S>,
@@ -27,7 +27,7 @@ pub(super) struct Replica<S> {
     records: Records,
     /// The changes received from peers since the last record. Used only with [`Records::WithDependencies`].
     unrecorded: Vec<S>,
-    /// False without [`Remedy::Incarnation`].
+    /// False without [`Safeguard::Incarnation`].
     incarnations: bool,
 }
 
@@ -49,7 +49,7 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
             earlier: Vec::new(),
             records,
             unrecorded: Vec::new(),
-            incarnations: settings.has(Remedy::Incarnation),
+            incarnations: settings.has(Safeguard::Incarnation),
         }
     }
 

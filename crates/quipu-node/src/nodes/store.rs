@@ -76,7 +76,7 @@ impl StoreNode {
             peers: Vec::new(),
             rounds: 0,
             is_flush_scheduled: false,
-            lacks_incarnation: !settings.has(super::Remedy::Incarnation),
+            lacks_incarnation: !settings.has(super::Safeguard::Incarnation),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The node `text` without [`super::Remedy::Origins`]: edits by character position, replayed in the same order at every
+//! The node `text` without [`super::Safeguard::Origins`]: edits by character position, replayed in the same order at every
 //! node.
 //!
 //! In the end, all nodes have the same edits and therefore the same text. But an edit is replayed on a different text

@@ -7,7 +7,7 @@
 //! The price is contention. Of the transactions that write at the same time, one succeeds and the others start again,
 //! so there can be no more of them than the store can answer one after the other.
 //!
-//! A network that delivers an RPC twice breaks both. When the refusal of the second copy arrives before the answer
+//! A network that delivers an RPC twice breaks both. When the rejection of the second copy arrives before the answer
 //! to the first, the transaction is executed again.
 
 use super::failure::{Failure, read_with_retries};

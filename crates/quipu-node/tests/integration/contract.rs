@@ -1,14 +1,14 @@
-//! Tests of the parts that all nodes and worlds use: talks, the client, open questions, values, randomness.
+//! Tests of the parts that all nodes and worlds use: coroutines, the client, pending RPCs, values, randomness.
 
 use std::time::Duration;
 
-use quipu_node::nodes::{BuiltIn, Call, Fence, NodeKind, PerRequest, Remedy, Settings};
+use quipu_node::nodes::{BuiltIn, Call, Fence, NodeKind, PerRequest, Safeguard, Settings};
 use quipu_node::{
-    Answer, Effect, Event, Identity, Kv, KvClient, KvError, NodeId, OpenQuestions, QuestionId,
-    Reply, ReplyTo, Request, Rng, Seat, Service, Time, Value, all,
+    Answer, Effect, Event, Identity, Kv, KvClient, KvError, NodeHost, NodeId, PendingRpcs, Reply,
+    ReplyTo, Request, Rng, RpcId, Service, Time, Value, all,
 };
 
-fn seat<H, F>(handler: H) -> Seat
+fn host<H, F>(handler: H) -> NodeHost
 where
     H: Fn(Call, Request) -> F + Send + 'static,
     F: Future<Output = Reply> + Send + 'static,
@@ -19,17 +19,17 @@ where
         nodes: [me].into(),
         boot: 1,
     };
-    Seat::new(Box::new(PerRequest::new(handler)), identity, Rng::new(1))
+    NodeHost::new(Box::new(PerRequest::new(handler)), identity, Rng::new(1))
 }
 
-fn ask(seat: &mut Seat, now: Time) -> Vec<Effect> {
+fn ask(host: &mut NodeHost, now: Time) -> Vec<Effect> {
     let from = ReplyTo {
         client: "c1".into(),
         msg_id: 1,
         deadline: now + Duration::from_secs(4),
     };
     step(
-        seat,
+        host,
         now,
         Event::Request {
             from,
@@ -38,15 +38,15 @@ fn ask(seat: &mut Seat, now: Time) -> Vec<Effect> {
     )
 }
 
-fn step(seat: &mut Seat, now: Time, event: Event) -> Vec<Effect> {
+fn step(host: &mut NodeHost, now: Time, event: Event) -> Vec<Effect> {
     let mut effects = Vec::new();
-    seat.step(now, event, &mut effects);
+    host.step(now, event, &mut effects);
     effects
 }
 
 fn answer(question: u64, value: i64) -> Event {
     Event::Answer {
-        question: QuestionId(question),
+        question: RpcId(question),
         result: Ok(Answer::Value(value.into())),
     }
 }
@@ -60,8 +60,8 @@ fn replies(effects: &[Effect]) -> Vec<Reply> {
 }
 
 #[test]
-fn questions_asked_side_by_side_go_out_together_and_may_be_answered_in_any_order() {
-    let mut seat = seat(|call, _| async move {
+fn concurrent_rpcs_go_out_together_and_may_be_answered_in_any_order() {
+    let mut host = host(|call, _| async move {
         let kv = KvClient::seq_kv(call.line, Duration::from_secs(1));
         let read = all(["a", "b", "c"].map(|key| kv.read_int(key))).await;
         let digits = read
@@ -69,68 +69,68 @@ fn questions_asked_side_by_side_go_out_together_and_may_be_answered_in_any_order
             .fold(0, |sum, digit| sum * 10 + i128::from(digit.unwrap()));
         Reply::Counter(digits)
     });
-    assert_eq!(ask(&mut seat, Time::ZERO).len(), 3);
-    assert!(step(&mut seat, Time::ZERO, answer(3, 3)).is_empty());
-    assert!(step(&mut seat, Time::ZERO, answer(1, 1)).is_empty());
-    let effects = step(&mut seat, Time::ZERO, answer(2, 2));
+    assert_eq!(ask(&mut host, Time::ZERO).len(), 3);
+    assert!(step(&mut host, Time::ZERO, answer(3, 3)).is_empty());
+    assert!(step(&mut host, Time::ZERO, answer(1, 1)).is_empty());
+    let effects = step(&mut host, Time::ZERO, answer(2, 2));
     assert_eq!(replies(&effects), [Reply::Counter(123)]);
 }
 
 #[test]
 fn a_second_or_unknown_answer_is_ignored() {
-    let mut seat = seat(|call, _| async move {
+    let mut host = host(|call, _| async move {
         let kv = KvClient::seq_kv(call.line, Duration::from_secs(1));
         let sum = kv.read_int("a").await.unwrap() + kv.read_int("b").await.unwrap();
         Reply::Counter(sum.into())
     });
-    ask(&mut seat, Time::ZERO);
-    assert!(step(&mut seat, Time::ZERO, answer(99, 7)).is_empty());
-    assert_eq!(step(&mut seat, Time::ZERO, answer(1, 1)).len(), 1);
-    assert!(step(&mut seat, Time::ZERO, answer(1, 50)).is_empty());
+    ask(&mut host, Time::ZERO);
+    assert!(step(&mut host, Time::ZERO, answer(99, 7)).is_empty());
+    assert_eq!(step(&mut host, Time::ZERO, answer(1, 1)).len(), 1);
+    assert!(step(&mut host, Time::ZERO, answer(1, 50)).is_empty());
     assert_eq!(
-        replies(&step(&mut seat, Time::ZERO, answer(2, 2))),
+        replies(&step(&mut host, Time::ZERO, answer(2, 2))),
         [Reply::Counter(3)]
     );
 }
 
 #[test]
 fn a_pause_ends_with_its_own_timer_and_no_other() {
-    let mut seat = seat(|call, _| async move {
+    let mut host = host(|call, _| async move {
         call.line.pause(Duration::from_millis(5)).await;
         Reply::AddOk
     });
-    let effects = ask(&mut seat, Time::ZERO);
+    let effects = ask(&mut host, Time::ZERO);
     let [Effect::SetTimer { after, timer }] = effects.as_slice() else {
         panic!("{effects:?}")
     };
     assert_eq!(*after, Duration::from_millis(5));
     assert!(
         step(
-            &mut seat,
+            &mut host,
             Time::ZERO,
             Event::Timer(quipu_node::Timer::Retry(1))
         )
         .is_empty()
     );
     assert_eq!(
-        replies(&step(&mut seat, Time::from_millis(5), Event::Timer(*timer))),
+        replies(&step(&mut host, Time::from_millis(5), Event::Timer(*timer))),
         [Reply::AddOk]
     );
 }
 
 #[test]
 #[should_panic(expected = "awaited something that is not its line")]
-fn a_talk_that_awaits_something_else_is_found_out_at_once() {
-    let mut seat = seat(|_, _| async move {
+fn a_coroutine_that_awaits_something_else_is_detected_at_once() {
+    let mut host = host(|_, _| async move {
         std::future::pending::<()>().await;
         Reply::AddOk
     });
-    ask(&mut seat, Time::ZERO);
+    ask(&mut host, Time::ZERO);
 }
 
 #[test]
 fn a_bounded_client_waits_no_longer_than_its_deadline_and_then_asks_nothing_more() {
-    let mut seat = seat(|call, _| async move {
+    let mut host = host(|call, _| async move {
         let until = Time::from_millis(300);
         let kv = KvClient::seq_kv(call.line, Duration::from_secs(1)).until(until);
         let _ = kv.read("a").await;
@@ -145,23 +145,23 @@ fn a_bounded_client_waits_no_longer_than_its_deadline_and_then_asks_nothing_more
         other => panic!("{other:?}"),
     };
     assert_eq!(
-        timeouts(&ask(&mut seat, Time::from_millis(100))),
+        timeouts(&ask(&mut host, Time::from_millis(100))),
         Duration::from_millis(200)
     );
-    let effects = step(&mut seat, Time::from_millis(300), answer(1, 1));
+    let effects = step(&mut host, Time::from_millis(300), answer(1, 1));
     assert_eq!(timeouts(&effects), Duration::from_millis(20));
 }
 
 #[test]
-fn an_open_question_is_answered_once_or_expires_once() {
-    let mut open = OpenQuestions::default();
-    open.insert(QuestionId(1), Time::from_millis(10));
-    open.insert(QuestionId(2), Time::from_millis(5));
+fn a_pending_rpc_is_answered_once_or_expires_once() {
+    let mut open = PendingRpcs::default();
+    open.insert(RpcId(1), Time::from_millis(10));
+    open.insert(RpcId(2), Time::from_millis(5));
     assert_eq!(open.next_deadline(), Some(Time::from_millis(5)));
-    assert!(open.remove(QuestionId(1)));
-    assert!(!open.remove(QuestionId(1)));
+    assert!(open.remove(RpcId(1)));
+    assert!(!open.remove(RpcId(1)));
     assert_eq!(open.pop_expired(Time::from_millis(4)), None);
-    assert_eq!(open.pop_expired(Time::from_millis(5)), Some(QuestionId(2)));
+    assert_eq!(open.pop_expired(Time::from_millis(5)), Some(RpcId(2)));
     assert_eq!(open.pop_expired(Time::from_millis(50)), None);
 }
 
@@ -213,8 +213,8 @@ fn names_are_read_as_they_are_written_and_unknown_ones_list_the_known() {
     for fence in Fence::ALL {
         assert_eq!(fence.name().parse(), Ok(fence));
     }
-    for remedy in Remedy::ALL {
-        assert_eq!(remedy.name().parse(), Ok(remedy));
+    for safeguard in Safeguard::ALL {
+        assert_eq!(safeguard.name().parse(), Ok(safeguard));
     }
     for service in Service::ALL {
         assert_eq!(Service::from_name(service.name()), Some(service));
@@ -227,7 +227,7 @@ fn names_are_read_as_they_are_written_and_unknown_ones_list_the_known() {
 }
 
 #[test]
-fn an_error_tells_the_client_whether_it_may_have_happened() {
+fn an_error_shows_the_client_whether_it_may_have_happened() {
     let definite = |error: KvError| match Reply::from(error) {
         Reply::Error { kind, .. } => kind.is_definite(),
         other => panic!("{other:?}"),

@@ -1,5 +1,5 @@
 //! Tests every built-in node in a hostile world: malformed answers, forged and mutated messages of peers, timers that
-//! were never set, and answers to questions that were never asked.
+//! were never set, and answers to RPCs that were never sent.
 //!
 //! The world keeps only the guarantees about time: every question ends with an answer or a timeout, and every timer
 //! fires when it is due. No node may panic or run forever, and every request must be answered exactly once and by its
@@ -14,11 +14,11 @@ use std::time::Duration;
 use quipu_crdt::{
     BoundedCounter, Causal, Dot, DotFun, Lattice, MvRegister, NodeName, OrSet, PnCounter, ReplicaId,
 };
-use quipu_node::nodes::{BuiltIn, Fence, Remedy, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Safeguard, Settings};
 use quipu_node::{
-    Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, NodeId,
-    OpenQuestions, PeerMessage, QuestionId, REPLY_WITHIN, Receipt, Record, ReplyTo, Request, Rng,
-    Seat, Time, Timer, Value,
+    Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, NodeHost, NodeId,
+    PeerMessage, PendingRpcs, REPLY_WITHIN, Receipt, Record, ReplyTo, Request, Rng, RpcId, Time,
+    Timer, Value,
 };
 
 const SEEDS: u64 = 150;
@@ -33,9 +33,9 @@ const WAKES: usize = 200_000;
 struct World {
     rng: Rng,
     now: Time,
-    seat: Seat,
-    open: OpenQuestions,
-    asked: Vec<(QuestionId, KvRequest)>,
+    host: NodeHost,
+    open: PendingRpcs,
+    asked: Vec<(RpcId, KvRequest)>,
     timers: BTreeMap<(Time, u64), Timer>,
     timers_set: u64,
     wakes: usize,
@@ -60,12 +60,12 @@ impl World {
             boot: rng.next_u64() >> 1,
         };
         let settings = settings(&mut rng);
-        let seat = Seat::new(kind.build(&settings), identity, rng.fork());
+        let host = NodeHost::new(kind.build(&settings), identity, rng.fork());
         let mut world = Self {
             rng,
             now: Time::ZERO,
-            seat,
-            open: OpenQuestions::default(),
+            host,
+            open: PendingRpcs::default(),
             asked: Vec::new(),
             timers: BTreeMap::new(),
             timers_set: 0,
@@ -140,7 +140,7 @@ impl World {
     fn step(&mut self, event: Event) {
         let mut effects = Vec::new();
         let mut records = 0;
-        self.seat.step(self.now, event, &mut effects);
+        self.host.step(self.now, event, &mut effects);
         assert!(
             effects.len() < EFFECTS_PER_STEP,
             "{} effects in one step",
@@ -182,8 +182,8 @@ impl World {
                 }
                 Effect::Send { to, message } => {
                     assert!(
-                        self.seat.identity().nodes.contains(&to),
-                        "said something to {to}, who is no node"
+                        self.host.identity().nodes.contains(&to),
+                        "sent a message to {to}, which is not a node"
                     );
                     self.said.push(message);
                 }
@@ -244,7 +244,7 @@ impl World {
 
     /// An answer to a question that was never asked or is no longer open. A real world would drop it.
     fn forged_answer(&mut self) -> Option<Event> {
-        let question = QuestionId(if self.rng.chance(0.5) {
+        let question = RpcId(if self.rng.chance(0.5) {
             self.rng.below(100)
         } else {
             self.rng.next_u64()
@@ -259,11 +259,11 @@ impl World {
         let from = match rng.below(8) {
             0 => NodeId::new("n99"),
             1 => NodeId::new(""),
-            _ => rng.pick(&self.seat.identity().nodes)?.clone(),
+            _ => rng.pick(&self.host.identity().nodes)?.clone(),
         };
         let message = match rng.pick(&self.said) {
             Some(said) if rng.chance(0.6) => said.clone(),
-            _ => forged(rng, self.seat.identity().boot),
+            _ => forged(rng, self.host.identity().boot),
         };
         Some(Event::Peer { from, message })
     }
@@ -276,7 +276,10 @@ fn settings(rng: &mut Rng) -> Settings {
         settings.blind_retry = rng.chance(0.5);
         settings.fencing = rng.chance(0.5);
         settings.durable = rng.chance(0.5);
-        settings.without = rng.pick(&Remedy::ALL).copied().filter(|_| rng.chance(0.5));
+        settings.without = rng
+            .pick(&Safeguard::ALL)
+            .copied()
+            .filter(|_| rng.chance(0.5));
         settings.attempts = u32::try_from(rng.below(20)).expect("below 20");
         settings.gossip.buffer = rng.index(4);
         settings.gossip.flush = Duration::from_millis(rng.below(100));
@@ -475,7 +478,7 @@ fn timer(rng: &mut Rng) -> Timer {
         number(rng)
     };
     match rng.below(5) {
-        0 => Timer::Talk(QuestionId(number | 1 << 40)),
+        0 => Timer::Talk(RpcId(number | 1 << 40)),
         1 => Timer::Round(number),
         2 => Timer::Flush(number),
         3 => Timer::Retry(number),

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_node::nodes::{NodeKind, Remedy, Settings};
+use quipu_node::nodes::{NodeKind, Safeguard, Settings};
 use quipu_node::{
-    Answer, Effect, ErrorKind, Event, Identity, KvError, KvRequest, NodeId, OpenQuestions,
-    QuestionId, REPLY_WITHIN, Reply, ReplyTo, Request, Rng, Seat, Time, Timer, Value,
+    Answer, Effect, ErrorKind, Event, Identity, KvError, KvRequest, NodeHost, NodeId, PendingRpcs,
+    REPLY_WITHIN, Reply, ReplyTo, Request, Rng, RpcId, Time, Timer, Value,
 };
 
 const OVER_A_STORE: [NodeKind; 6] = [
@@ -18,7 +18,7 @@ const OVER_A_STORE: [NodeKind; 6] = [
     NodeKind::Chain,
 ];
 
-/// The network's current treatment of questions about the counter's own key.
+/// The network's current treatment of RPCs about the counter's own key.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Mood {
     /// Every message arrives once and is answered at once.
@@ -33,8 +33,8 @@ struct World {
     key: &'static str,
     mood: Mood,
     now: Time,
-    seat: Seat,
-    open: OpenQuestions,
+    host: NodeHost,
+    open: PendingRpcs,
     timers: BTreeMap<(Time, u64), Timer>,
     timers_set: u64,
     store: BTreeMap<Value, Value>,
@@ -61,8 +61,8 @@ impl World {
             key: "",
             mood: Mood::Fair,
             now: Time::ZERO,
-            seat: Seat::new(kind.build(settings), identity, Rng::new(1)),
-            open: OpenQuestions::default(),
+            host: NodeHost::new(kind.build(settings), identity, Rng::new(1)),
+            open: PendingRpcs::default(),
             timers: BTreeMap::new(),
             timers_set: 0,
             store: BTreeMap::new(),
@@ -95,7 +95,7 @@ impl World {
 
     fn step(&mut self, event: Event) {
         let mut effects = Vec::new();
-        self.seat.step(self.now, event, &mut effects);
+        self.host.step(self.now, event, &mut effects);
         for effect in effects {
             match effect {
                 Effect::Reply { to, reply } => {
@@ -119,7 +119,7 @@ impl World {
         }
     }
 
-    fn ask(&mut self, question: QuestionId, request: &KvRequest, timeout: Duration) {
+    fn ask(&mut self, question: RpcId, request: &KvRequest, timeout: Duration) {
         let swaps = matches!(request, KvRequest::CompareAndSwap { .. });
         let mood = if self.concerns(request) {
             self.mood
@@ -207,7 +207,7 @@ impl World {
 }
 
 /// The first copy of a swap succeeds, its answer is lost, and the second copy is refused. The node receives only the
-/// refusal, and must not conclude that the swap failed.
+/// rejection, and must not conclude that the swap failed.
 #[test]
 fn an_add_whose_second_copy_was_refused_is_not_made_again_and_not_denied() {
     for (kind, key, fair_again_at) in [
@@ -318,7 +318,7 @@ fn without_floors_the_reads_of_slots_go_backwards_where_the_store_does() {
     writer.reply_to(Request::Add(5));
     let old = writer.store.clone();
     writer.reply_to(Request::Add(1));
-    for (without, last) in [(None, 6), (Some(Remedy::Floors), 5)] {
+    for (without, last) in [(None, 6), (Some(Safeguard::Floors), 5)] {
         let mut reader = slots(
             "n0",
             &Settings {

@@ -104,7 +104,7 @@ struct Locker {
 }
 
 impl Locker {
-    fn go_on(&mut self, store: &mut Recorded) {
+    fn resume(&mut self, store: &mut Recorded) {
         let intent = if self.adds {
             Intent::Unknown
         } else {
@@ -165,7 +165,7 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
                 locker.adds = rng.chance(0.5);
             }
             let known = written;
-            locker.go_on(&mut store);
+            locker.resume(&mut store);
             match (locker.step, locker.adds) {
                 (3, false) => stale += u32::from(locker.sum < known),
                 (3, true) => {
@@ -180,7 +180,7 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
         }
         for locker in &mut lockers {
             while locker.step != 0 {
-                locker.go_on(&mut store);
+                locker.resume(&mut store);
             }
         }
         assert_eq!(store.check(), Ok(()), "seed {seed}");
@@ -295,7 +295,7 @@ fn a_refused_swap_brings_the_caller_to_the_newest_state() {
     assert_eq!(
         store.reads(N1, "sum"),
         Some(40),
-        "after a refusal, the newest"
+        "after a rejection, the newest"
     );
     assert_eq!(store.check(), Ok(()));
 }
@@ -349,7 +349,7 @@ fn a_chain_of_swaps_to_fresh_values_stays_linearizable_and_live() {
             }
             assert!(
                 in_vain < 30,
-                "seed {seed}: a refusal, a read and a swap make progress"
+                "seed {seed}: a rejection, a read and a swap make progress"
             );
         }
         assert!(sum > 50, "seed {seed}");

@@ -194,7 +194,7 @@ fn every_answer_of_a_strict_store_is_explained_by_the_order_of_its_states() {
 }
 
 #[test]
-fn an_observation_tells_what_the_state_lacked() {
+fn an_observation_reports_what_the_state_lacked() {
     for seed in 0..100 {
         let mut services = after_writes(SeqKvModel::Maelstrom, seed, 3);
         let served = services.handle(Service::SeqKv, N1, &read("x"), Intent::Unknown);

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use quipu_node::{
-    Effect, Event, Identity, Node, NodeHost, NodeId, PendingRpcs, QuestionId, REPLY_WITHIN, Record,
-    ReplyTo, Rng, Time,
+    Effect, Event, Identity, Node, NodeHost, NodeId, PendingRpcs, REPLY_WITHIN, Record, ReplyTo,
+    Rng, RpcId, Time,
 };
 
 use super::scheduler::Task;
@@ -185,7 +185,7 @@ impl Machine {
         &self,
         now: Time,
         incarnation: u32,
-        question: QuestionId,
+        question: RpcId,
         reliable: bool,
     ) -> Intent {
         let mut current = self

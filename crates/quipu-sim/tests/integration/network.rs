@@ -160,7 +160,7 @@ fn a_client_waits_behind_a_slow_message_that_the_node_s_reader_has_picked_up() {
 }
 
 #[test]
-fn a_message_is_judged_by_the_partition_when_it_is_picked_up() {
+fn a_message_is_checked_against_the_partition_when_it_is_picked_up() {
     let mut network = network(constant(50));
     network.send(ms(0), N0, N1, 1);
     network.send(ms(0), N0, N1, 2);

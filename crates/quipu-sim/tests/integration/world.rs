@@ -104,7 +104,7 @@ fn a_crash_drops_the_unsynced_tail_and_what_waited_for_it() {
 }
 
 #[test]
-fn a_dead_node_hears_nothing_and_the_restarted_one_is_new() {
+fn a_dead_node_receives_nothing_and_the_restarted_one_is_new() {
     let mut sim = sim(traced(), 1, Diary::default);
     sim.inject(&Fault::Kill(vec![0]));
     sim.request(0, 0, 1, Request::Read);
@@ -242,7 +242,7 @@ fn a_request_is_answered_at_most_once() {
 
 /// Asks the requested question and answers with the result. Counts the answers to all its questions.
 struct Asker {
-    open: Vec<(quipu_node::QuestionId, quipu_node::ReplyTo)>,
+    open: Vec<(quipu_node::RpcId, quipu_node::ReplyTo)>,
     answers: Arc<Mutex<Vec<Result<Answer, KvError>>>>,
 }
 
@@ -278,7 +278,7 @@ impl Node for Asker {
 }
 
 #[test]
-fn every_question_is_answered_exactly_once_whatever_the_network_does() {
+fn every_rpc_is_answered_exactly_once_whatever_the_network_does() {
     for (loss, duplicate) in [(0.0, 0.0), (0.3, 0.0), (0.0, 1.0), (0.2, 0.5)] {
         let answers = Arc::new(Mutex::new(Vec::new()));
         let shared = Arc::clone(&answers);
@@ -455,7 +455,7 @@ fn a_partition_silences_peers_but_not_the_services() {
 }
 
 #[test]
-fn a_trace_tells_which_state_of_the_store_was_seen() {
+fn a_trace_records_which_state_of_the_store_was_seen() {
     let mut sim = sim(traced(), 1, Busy::default);
     sim.request(0, 0, 1, Request::Read);
     sim.run_until(ms(100));

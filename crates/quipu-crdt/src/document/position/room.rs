@@ -3,10 +3,10 @@
 //! Ranks are whole numbers, so a gap between two of them can be used up. Each new run leaves the larger part of
 //! its gap on the side where the next item is expected, because the last insertions there had a pattern: items in
 //! a row, or each between the last two, or in the middle of the list. The smaller part shrinks as more of these
-//! guesses are right, as in arithmetic coding. So n insertions at one place, by whomever, use about log n bits of
+//! guesses are right, as in arithmetic coding. So n insertions at one index, by whomever, use about log n bits of
 //! the gap if they have a pattern, and one or two bits each if they have none.
 
-use super::{Place, RANK_MAX, Side};
+use super::{MAX_RANK, Segment, Side};
 
 /// The distance of a new run from the first or last one of a list. Most lists only grow at their ends, and short
 /// ranks take fewer bytes.
@@ -16,10 +16,10 @@ const OUTER: i64 = 1 << 8;
 const INNER: i64 = 1 << 24;
 
 /// The largest [`Habit::trust`].
-const TRUST_MAX: u64 = 15;
+const MAX_TRUST: u64 = 15;
 
 /// The largest [`Habit::age`] that can be stored.
-const AGE_MAX: u64 = u64::MAX >> 12;
+const MAX_AGE: u64 = u64::MAX >> 12;
 
 /// The pattern of the insertions that led to a run. It is stored as the `number` of the run's first item, which
 /// needs none to be unique. Runs of older programs, and most of those at an end, have the default.
@@ -36,7 +36,7 @@ struct Habit {
 }
 
 /// The rank and number of a run between two others, or `None` if no rank is free.
-pub(super) fn between(left: &Place, right: &Place) -> Option<(i64, u64)> {
+pub(super) fn between(left: &Segment, right: &Segment) -> Option<(i64, u64)> {
     let gap = right.rank.abs_diff(left.rank);
     if gap <= 1 {
         return None;
@@ -52,25 +52,25 @@ pub(super) fn between(left: &Place, right: &Place) -> Option<(i64, u64)> {
 }
 
 /// The rank and number of a run after the last one, or `None` if no rank is free.
-pub(super) fn after(last: &Place, depth: u32) -> Option<(i64, u64)> {
+pub(super) fn after(last: &Segment, depth: u32) -> Option<(i64, u64)> {
     beyond(last.rank, depth).map(|rank| (rank, Habit::of(last).at_the_end().number()))
 }
 
 /// The rank and number of a run before the first one, or `None` if no rank is free.
-pub(super) fn before(first: &Place, depth: u32) -> Option<(i64, u64)> {
+pub(super) fn before(first: &Segment, depth: u32) -> Option<(i64, u64)> {
     beyond(first.rank.checked_neg()?, depth)
         .map(|rank| (-rank, Habit::of(first).at_the_end().number()))
 }
 
-/// A rank above `rank`: one step further, but at most half of the way to [`RANK_MAX`].
+/// A rank above `rank`: one step further, but at most half of the way to [`MAX_RANK`].
 fn beyond(rank: i64, depth: u32) -> Option<i64> {
     let step = if depth == 0 { OUTER } else { INNER };
-    let room = RANK_MAX.checked_sub(rank).filter(|room| *room > 0)?;
+    let room = MAX_RANK.checked_sub(rank).filter(|room| *room > 0)?;
     Some(rank + step.min(room - room / 2))
 }
 
 /// True if `one` was inserted after `other`, as far as the two tell. `other` must have the only item of its run.
-pub(super) fn is_newer(one: &Place, other: &Place) -> bool {
+pub(super) fn is_newer(one: &Segment, other: &Segment) -> bool {
     other.way.steps == 0 && Habit::of(one).age > Habit::of(other).age
 }
 
@@ -81,7 +81,7 @@ impl Habit {
         } else {
             (right, Side::Left)
         };
-        let age = (newer.age + 1).min(AGE_MAX);
+        let age = (newer.age + 1).min(MAX_AGE);
 
         // Trust grows by 1 when the number of right guesses has doubled.
         let is_double = age & ((1 << newer.trust) - 1) == 0;
@@ -93,7 +93,7 @@ impl Habit {
 
         Self {
             age,
-            trust: trust.min(TRUST_MAX),
+            trust: trust.min(MAX_TRUST),
             sides: newer.sides << 1 | u8::from(side == Side::Right),
         }
     }
@@ -121,15 +121,15 @@ impl Habit {
         }
     }
 
-    fn of(place: &Place) -> Self {
-        let number = if place.way.steps == 0 {
-            place.number
+    fn of(segment: &Segment) -> Self {
+        let number = if segment.way.steps == 0 {
+            segment.number
         } else {
             0
         };
         Self {
             age: number >> 12,
-            trust: number >> 8 & TRUST_MAX,
+            trust: number >> 8 & MAX_TRUST,
             sides: number.to_le_bytes()[0],
         }
     }

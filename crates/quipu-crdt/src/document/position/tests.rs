@@ -81,7 +81,7 @@ fn what_one_author_inserts_forwards_backwards_or_inwards_is_one_run() {
     }
 }
 
-/// Three authors insert 3,000 items at random places of one list.
+/// Three authors insert 3,000 items at random indexes of one list.
 #[test]
 fn a_position_lies_between_its_neighbours() {
     let mut random = 1_u64;
@@ -96,14 +96,14 @@ fn a_position_lies_between_its_neighbours() {
             usize::try_from((random >> 33) % spread).expect("small"),
         )
     });
-    // Comparing the places one by one gives the same order.
-    let places: Vec<Vec<Place>> = list.iter().map(Position::places).collect();
-    assert!(places.is_sorted_by(|a, b| a < b) && deepest(&list) > 3);
+    // Comparing the segments one by one gives the same order.
+    let segments: Vec<Vec<Segment>> = list.iter().map(Position::segments).collect();
+    assert!(segments.is_sorted_by(|a, b| a < b) && deepest(&list) > 3);
     for at in (0..list.len()).step_by(7) {
         let (one, other) = (at, (at * 31 + 5) % list.len());
-        let common = places[one]
+        let common = segments[one]
             .iter()
-            .zip(&places[other])
+            .zip(&segments[other])
             .take_while(|(a, b)| a == b)
             .count();
         assert_eq!(list[one].common(&list[other]) as usize, common);
@@ -112,7 +112,7 @@ fn a_position_lies_between_its_neighbours() {
 }
 
 #[test]
-fn runs_at_both_ends_and_turns_at_the_end_are_one_place_deep() {
+fn runs_at_both_ends_and_turns_at_the_end_are_one_segment_deep() {
     let list = list(2000, |number, len| match number % 3 {
         0 => ("c", 0),
         turn => (["a", "b"][usize::from(turn == 1)], len),
@@ -133,9 +133,9 @@ const TURNS: [(&str, Turn); 2] = [
     }),
 ];
 
-/// A place per item would make the last positions thousands of places deep.
+/// A segment per item would make the last positions thousands of segments deep.
 #[test]
-fn authors_who_insert_at_one_place_in_turn_stay_near_the_surface() {
+fn alternating_insertions_at_one_index_keep_paths_short() {
     let patterns: [(&str, Pattern); 6] = [
         ("at the end", |_, len| len),
         ("in front", |_, _| 0),
@@ -153,7 +153,7 @@ fn authors_who_insert_at_one_place_in_turn_stay_near_the_surface() {
 }
 
 #[test]
-fn random_places_are_few_places_deep() {
+fn random_insertions_keep_paths_short() {
     for (authors, turn) in TURNS {
         let mut random = 1_u64;
         let depth = deepest(&list(8000, |number, len| {
@@ -169,7 +169,7 @@ fn random_places_are_few_places_deep() {
     }
 }
 
-/// Each author inserts two items into the middle at a time. The list has at most one place for each item that
+/// Each author inserts two items into the middle at a time. The list has at most one segment for each item that
 /// it ever held. An unshared copy of a path would have hundreds of its own.
 #[test]
 fn deep_paths_share_what_they_have_in_common() {
@@ -177,10 +177,10 @@ fn deep_paths_share_what_they_have_in_common() {
     assert!(deepest(&inwards) > 500, "{}", deepest(&inwards));
     let alone = inwards.iter().map(|position| {
         position
-            .places()
+            .segments()
             .into_iter()
-            .fold(None, |rest, place| Some(Position::new(rest, place)))
-            .expect("places")
+            .fold(None, |rest, segment| Some(Position::new(rest, segment)))
+            .expect("segments")
     });
     let mut near = inwards[0].clone();
     for (position, alone) in inwards.iter().zip(alone) {
@@ -197,16 +197,16 @@ fn deep_paths_share_what_they_have_in_common() {
 }
 
 #[test]
-fn a_path_of_a_million_places_is_freed_without_a_deep_stack() {
-    let place = Place {
+fn a_path_of_a_million_segments_is_freed_without_a_deep_stack() {
+    let segment = Segment {
         rank: 0,
         run: dot("a", 1),
         way: Way::default(),
         number: 0,
     };
     let path = (0..1_000_000)
-        .fold(None, |rest, _| Some(Position::new(rest, place)))
-        .expect("places");
+        .fold(None, |rest, _| Some(Position::new(rest, segment)))
+        .expect("segments");
     let copy = path.clone();
     assert_eq!(path.depth(), 1_000_000);
     drop(path);
@@ -230,7 +230,7 @@ fn positions_are_read_as_they_were_written() {
     for position in &list {
         for before in [before, None] {
             let json = serde_json::to_string(&position.written(before)).expect("text");
-            let read = Position::read(serde_json::from_str(&json).expect("a form"), before);
+            let read = Position::read(serde_json::from_str(&json).expect("valid JSON"), before);
             assert_eq!(read.as_ref(), Ok(position), "{json}");
         }
         before = Some(position);
@@ -239,30 +239,33 @@ fn positions_are_read_as_they_were_written() {
 
 #[cfg(feature = "serde")]
 #[test]
-fn what_is_no_position_is_refused() {
+fn invalid_positions_are_rejected() {
     let before = list(3, |_, len| ("a", len)).pop();
     let read = |json: &str| {
-        Position::read(serde_json::from_str(json).expect("a form"), before.as_ref())
-            .map(|path| path.depth())
+        Position::read(
+            serde_json::from_str(json).expect("valid JSON"),
+            before.as_ref(),
+        )
+        .map(|path| path.depth())
     };
-    let place = |rank: i64, way: u64| format!(r#"[0,[[[{rank},["a@1",1]],{way},0]]]"#);
+    let segment = |rank: i64, way: u64| format!(r#"[0,[[[{rank},["a@1",1]],{way},0]]]"#);
     let beside: String = "[0,[[null,4,3]]]".into();
     for good in [
-        place(0, 0),
-        place(RANK_MAX, 0),
-        place(-RANK_MAX, 6),
-        place(0, 11),
+        segment(0, 0),
+        segment(MAX_RANK, 0),
+        segment(-MAX_RANK, 6),
+        segment(0, 11),
         beside,
     ] {
         assert_eq!(read(&good), Ok(1), "{good}");
     }
     assert_eq!(read(r#"[1,[[[0,["b@1",1]],0,0]]]"#), Ok(2));
     let bad: [String; 9] = [
-        place(RANK_MAX + 1, 0),
-        place(i64::MIN, 0),
-        place(0, 1),
-        place(0, 2),
-        place(0, 5),
+        segment(MAX_RANK + 1, 0),
+        segment(i64::MIN, 0),
+        segment(0, 1),
+        segment(0, 2),
+        segment(0, 5),
         "[0,[]]".into(),
         "[2,[]]".into(),
         "[1,[[null,0,0]]]".into(),

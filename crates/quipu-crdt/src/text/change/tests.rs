@@ -104,17 +104,17 @@ fn a_run_takes_in_nothing_else() {
 
 #[test]
 fn no_run_grows_beyond_what_a_span_holds() {
-    let most = Span::MAX_BYTES;
-    let chars = u32::try_from(most).unwrap() - 1;
-    let mut run_of_most = Run {
+    let max = Span::MAX_BYTES;
+    let chars = u32::try_from(max).unwrap() - 1;
+    let mut longest_run = Run {
         chars,
-        text: Some(zeros(most - 1)),
+        text: Some(zeros(max - 1)),
         ..run(1, None, "")
     };
     let next = |seq: u32| run(seq, Some(id("m", seq - 1)), "x");
-    assert!(run_of_most.extend(&next(chars + 1)));
-    assert!(!run_of_most.extend(&next(chars + 2)));
-    assert_eq!(run_of_most.chars, chars + 1);
+    assert!(longest_run.extend(&next(chars + 1)));
+    assert!(!longest_run.extend(&next(chars + 2)));
+    assert_eq!(longest_run.chars, chars + 1);
 }
 
 #[test]

@@ -272,7 +272,7 @@ impl Renames {
 /// Builds the runs that insert deleted text again, with the mapping from its old ids to the new ones.
 ///
 /// Each run goes right after its deleted characters. A visible offset would not do: it cannot tell on which side
-/// of other deleted text the run belongs, and a later undo may restore that text. Adjacent characters form one
+/// of other deleted text the run belongs, and a later undo may restore that text. Adjacent characters make up one
 /// run, so that two replicas that restore the same word do not interleave its characters.
 fn restore(
     sequence: &Sequence,
@@ -354,7 +354,7 @@ fn restore(
 }
 
 /// The characters of a range, span by span, each part with the gap after it. Ends at a character that has no
-/// place in this text.
+/// position in this text.
 fn spans(sequence: &Sequence, mut rest: IdRange) -> impl Iterator<Item = (Part<'_>, Gap)> {
     core::iter::from_fn(move || {
         if rest.start >= rest.end {
@@ -365,7 +365,7 @@ fn spans(sequence: &Sequence, mut rest: IdRange) -> impl Iterator<Item = (Part<'
             replica: rest.replica,
             seq: rest.start,
         };
-        let gap = sequence.place_of(sequence.replicas.locate(id)?.0)?;
+        let gap = sequence.gap_before(sequence.replicas.locate(id)?.0)?;
         let span = sequence.tree.span(gap.leaf, gap.index);
         let (part, _) = sequence.part(span, gap.offset).split(rest.end - rest.start);
         rest.start = part.end();

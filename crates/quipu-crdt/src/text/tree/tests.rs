@@ -23,11 +23,11 @@ impl Tree {
                 leaves[(at * 7 + 3) % leaves.len()],
                 leaves[(at + 1) % leaves.len()],
             ] {
-                let place = leaves.iter().position(|leaf| *leaf == other).unwrap();
-                assert_eq!(self.compare_leaves(*one, other), at.cmp(&place));
+                let position = leaves.iter().position(|leaf| *leaf == other).unwrap();
+                assert_eq!(self.compare_leaves(*one, other), at.cmp(&position));
             }
         }
-        self.assert_places(&leaves);
+        self.assert_positions(&leaves);
     }
 
     fn assert_sound_below(
@@ -67,7 +67,7 @@ impl Tree {
         sum
     }
 
-    fn assert_places(&self, leaves: &[u32]) {
+    fn assert_positions(&self, leaves: &[u32]) {
         let mut start = Measure::default();
         let mut before = None;
         for leaf in leaves {
@@ -82,9 +82,9 @@ impl Tree {
                     [start.in_unit(unit) + 1, end.in_unit(unit)].map(|offset| (unit, offset))
                 }) {
                     if offset > start.in_unit(unit) && offset <= end.in_unit(unit) {
-                        let place = self.find(unit, offset);
+                        let position = self.find(unit, offset);
                         assert_eq!(
-                            (place.leaf, place.index, place.start),
+                            (position.leaf, position.index, position.start),
                             (*leaf, index, start)
                         );
                     }
@@ -165,8 +165,8 @@ fn leaves_split_wherever_spans_come() {
             let (leaf, index) = match at.checked_sub(1) {
                 None => (0, 0),
                 Some(before) => {
-                    let place = places(&tree)[before];
-                    (place.0, place.1 + 1)
+                    let position = positions(&tree)[before];
+                    (position.0, position.1 + 1)
                 }
             };
             let mut room = (leaf, index);
@@ -201,7 +201,7 @@ fn leaves_split_wherever_spans_come() {
     }
 }
 
-fn places(tree: &Tree) -> Vec<(u32, usize)> {
+fn positions(tree: &Tree) -> Vec<(u32, usize)> {
     let spans_of = |leaf| (0..tree.leaf(leaf).spans.len()).map(move |index| (leaf, index));
     tree.leaves_in_order().flat_map(spans_of).collect()
 }

@@ -12,7 +12,7 @@ use miniz_oxide::inflate::core::{DecompressorOxide, decompress};
 use super::Malformed;
 use super::number::{Input, write as write_number};
 
-/// The factors by which a column of numbers, and one of text, may be longer than its packed form. A column
+/// The factors by which a column of numbers, and one of text, may be longer than its packed encoding. A column
 /// that would compress better is written uncompressed, so that a reader can reject larger factors.
 pub(super) const NUMBERS: usize = 4;
 pub(super) const TEXT: usize = 16;

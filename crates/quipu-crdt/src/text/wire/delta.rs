@@ -1,4 +1,4 @@
-//! The delta form: one run and some deletions in few bytes.
+//! The delta encoding: one run and some deletions in few bytes.
 //!
 //! It begins with a byte of flags and the replicas. The run follows with its number, its origins as distances
 //! from that number, and its text. Then come the deletions. Indexes into the list of replicas are left out if
@@ -12,7 +12,7 @@ use crate::ReplicaId;
 use crate::text::change::{Change, Id, IdRange, Origin, Part, Ranges, Run};
 use crate::text::span::{Measure, narrow};
 
-/// Set in the first byte of the full form.
+/// Set in the first byte of the full encoding.
 pub(super) const FULL: u8 = 1;
 const RUN: u8 = 2;
 const LEFT: u8 = 4;
@@ -115,7 +115,7 @@ pub(super) fn read_rest(
     let both = |one: u8, other: u8| flags & one != 0 && flags & other != 0;
     if both(LEFT, LEFT_OWN) || both(RIGHT, RIGHT_NEXT) || (flags & RUN == 0 && flags & of_run != 0)
     {
-        return Err(Malformed::UnknownForm);
+        return Err(Malformed::UnknownEncoding);
     }
 
     let ends = may_end && flags & DELETED == 0;

@@ -1,4 +1,4 @@
-//! The full form: everything in the order of the document, in columns.
+//! The full encoding: everything in the order of the document, in columns.
 //!
 //! The document is a sequence of *pieces*: parts of runs whose characters are adjacent. Most properties of a
 //! piece follow from the pieces before it. Writer and reader keep a stack of the pieces that may still
@@ -6,7 +6,7 @@
 //! (when text that was typed into the middle of a run is complete). All pieces above that one are removed
 //! from the stack. A right origin is further ahead. It is that of the left origin, or the continuation of a
 //! piece on the stack, or the beginning of a piece that comes later. All other origins are stored by id. A
-//! document without concurrent insertions at one place has none of these.
+//! document without concurrent insertions at one position has none of these.
 
 mod by_id;
 mod reader;
@@ -41,7 +41,7 @@ struct Columns {
     kept: Vec<u8>,
     text: Vec<u8>,
     deleted_text: Vec<u8>,
-    /// Changes without a place.
+    /// Changes without a position.
     pending: Vec<u8>,
 }
 

@@ -1,21 +1,21 @@
-//! The encoded forms of a text: readable as JSON, compact otherwise.
+//! The encodings of a text: readable as JSON, compact otherwise.
 //!
-//! The compact form is a sequence of bytes. Its first byte distinguishes these forms:
-//! - The *delta* form has at most one run of at most 256 bytes, and deletions. Edits make such changes. A
+//! A compact text is a sequence of bytes. Its first byte distinguishes these encodings:
+//! - The *delta* encoding has at most one run of at most 256 bytes, and deletions. Edits make such changes. A
 //!   typed character takes about 10 bytes and the replica's id.
-//! - The *full* form has everything, in the order of the document, in columns of small numbers. Each column
+//! - The *full* encoding has everything, in the order of the document, in columns of small numbers. Each column
 //!   is compressed separately. Loading it builds the tree from left to right, without searching for any
-//!   place.
-//! - The *saved* form has the same columns, not compressed, behind a digest. Only [`Text::save`] writes it.
+//!   position.
+//! - The *saved* encoding has the same columns, not compressed, behind a digest. Only [`Text::save`] writes it.
 //!
-//! The *short* form is the delta form for bytes of its own. Only [`Text::encode_short`] writes it.
+//! The *short* encoding is the delta encoding for bytes of its own. Only [`Text::encode_short`] writes it.
 //!
-//! Apart from that, the content determines the form, so each state has one encoding (except for deleted text, which may have
+//! Apart from that, the content determines the choice, so each state has one encoding (except for deleted text, which may have
 //! been dropped).
 //!
 //! Decoding trusts little. Memory grows as data arrives. A compressed column may expand only by a limited
 //! factor ([`columns::NUMBERS`], [`columns::TEXT`]), which the encoder observes. Each id may be used only
-//! once, and every character must be between its origins. The full form is *not* checked for one thing: that
+//! once, and every character must be between its origins. The full encoding is *not* checked for one thing: that
 //! characters inserted between the same two at the same time are in the order of the rule. If a sender orders
 //! them differently, the text differs from everybody else's until it is rebuilt from deltas.
 
@@ -44,7 +44,7 @@ use super::change::{Change, Ranges};
 use super::{Repr, Text};
 use crate::encoding;
 
-/// The largest text of a delta form, in bytes.
+/// The largest text of a delta encoding, in bytes.
 const DELTA_MAX_BYTES: usize = 256;
 
 impl Serialize for Text {
@@ -55,7 +55,7 @@ impl Serialize for Text {
     /// Binary formats get a sequence of bytes.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
-            return readable::Form::of(&self.read()).serialize(serializer);
+            return readable::ReadableText::of(&self.read()).serialize(serializer);
         }
 
         let mut bytes = Vec::new();
@@ -68,7 +68,7 @@ impl Serialize for Text {
 }
 
 impl Text {
-    /// The text as one change, if that fits into the delta form.
+    /// The text as one change, if that fits into the delta encoding.
     fn as_delta(&self) -> Option<Cow<'_, Change>> {
         match &self.repr {
             Repr::Delta(change) if fits(change) => Some(Cow::Borrowed(change)),
@@ -98,7 +98,7 @@ impl<'de> Visitor<'de> for TextVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Text, A::Error> {
-        readable::Form::deserialize(MapAccessDeserializer::new(map))?
+        readable::ReadableText::deserialize(MapAccessDeserializer::new(map))?
             .into_text()
             .map_err(A::Error::custom)
     }
@@ -120,7 +120,7 @@ fn read(bytes: &[u8]) -> Result<Text, Malformed> {
     let mut input = number::Input::new(bytes);
     let first = input.byte()?;
     #[cfg(feature = "wire")]
-    if first == saved::FORM {
+    if first == saved::TAG {
         return Ok(Text {
             repr: Repr::Full(saved::read(bytes)?.into()),
         });
@@ -148,7 +148,7 @@ pub(super) enum Malformed {
     BadText,
     BadReplica,
     Compressed,
-    UnknownForm,
+    UnknownEncoding,
     NoSuchReplica,
     BadRange,
     Twice,
@@ -170,11 +170,11 @@ impl fmt::Display for Malformed {
             Self::Compressed => {
                 "a compressed column is damaged, or expands more than any encoder allows"
             }
-            Self::UnknownForm => "the first byte does not stand for any form of a text",
+            Self::UnknownEncoding => "the first byte does not stand for any encoding of a text",
             Self::NoSuchReplica => "an id names a replica that is not in the list",
             Self::BadRange => "a run or a deletion is empty, or its numbers are beyond 2^32 - 1",
             Self::Twice => "a character occurs twice",
-            Self::NoOrigin => "a character with a place has an origin without one",
+            Self::NoOrigin => "a character with a position has an origin without one",
             Self::Misplaced => "a character is not between its origins",
             Self::TextLost => "a visible character has no text",
             #[cfg(feature = "wire")]

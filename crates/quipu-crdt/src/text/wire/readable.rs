@@ -1,4 +1,4 @@
-//! The readable form: runs by id, and deletions.
+//! The readable encoding: runs by id, and deletions.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -17,14 +17,14 @@ use crate::text::span::{Measure, Span, narrow};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Form {
-    runs: Vec<RunForm>,
+pub(super) struct ReadableText {
+    runs: Vec<ReadableRun>,
     deleted: Vec<(ReplicaId, u32, u32)>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RunForm {
+struct ReadableRun {
     id: (ReplicaId, u32),
     left: Option<(ReplicaId, u32)>,
     right: Option<(ReplicaId, u32)>,
@@ -33,9 +33,9 @@ struct RunForm {
 }
 
 // Both are written as maps. Formats that write structs as lists could not leave out a field, nor distinguish
-// the form from bytes.
+// the encoding from bytes.
 
-impl Serialize for Form {
+impl Serialize for ReadableText {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(2))?;
         map.serialize_entry("runs", &self.runs)?;
@@ -44,7 +44,7 @@ impl Serialize for Form {
     }
 }
 
-impl Serialize for RunForm {
+impl Serialize for ReadableRun {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self {
             id,
@@ -82,10 +82,10 @@ impl Serialize for RunForm {
     }
 }
 
-impl Form {
+impl ReadableText {
     pub(super) fn of(sequence: &Sequence) -> Self {
         let pair = |id: Id| (id.replica, id.seq);
-        let form = |run: Run| RunForm {
+        let readable = |run: Run| ReadableRun {
             id: pair(run.id),
             left: run.left().map(pair),
             right: run.right().map(pair),
@@ -94,7 +94,7 @@ impl Form {
         };
         let deleted = Ranges::of(sequence.deleted().collect());
         Self {
-            runs: sequence.runs().into_iter().map(form).collect(),
+            runs: sequence.runs().into_iter().map(readable).collect(),
             deleted: deleted
                 .as_slice()
                 .iter()
@@ -137,7 +137,7 @@ impl Form {
     }
 }
 
-impl RunForm {
+impl ReadableRun {
     fn into_run(self) -> Result<Run, Malformed> {
         let id = |(replica, seq): (ReplicaId, u32)| {
             if seq == 0 {

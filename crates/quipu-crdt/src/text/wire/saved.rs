@@ -1,4 +1,4 @@
-//! The saved form: a digest, then the full form with plain columns.
+//! The saved encoding: a digest, then the full encoding with plain columns.
 //!
 //! A saved text opens without its history. The digest shows that the bytes are those that were saved. The
 //! visible text is one of the columns. Everything else is read when it is first needed, with all checks.
@@ -6,7 +6,7 @@
 //! ```text
 //! byte 0         3
 //! bytes 1...8    the XXH3 digest of the rest, the lowest byte first
-//! then           the full form
+//! then           the full encoding
 //! ```
 
 use alloc::borrow::Cow;
@@ -27,7 +27,7 @@ use crate::wire::{DecodeError, Kind, VERSION};
 use crate::{NodeName, ReplicaId};
 
 /// The first byte.
-pub(super) const FORM: u8 = 3;
+pub(super) const TAG: u8 = 3;
 
 /// The first byte and the digest.
 const HEAD: usize = 9;
@@ -38,7 +38,7 @@ const BEFORE_TEXT: usize = 8;
 /// A saved text whose history was not read yet.
 #[derive(Clone, Debug)]
 pub(in super::super) struct Saved {
-    /// The saved form.
+    /// The saved encoding.
     bytes: Vec<u8>,
     /// The range of the visible text in `bytes`.
     text: Range<usize>,
@@ -64,24 +64,24 @@ impl Text {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
-    /// This form is newer than `wire::encode`, so programs of earlier releases cannot read it. Send texts with
+    /// This encoding is newer than `wire::encode`, so programs of earlier releases cannot read it. Send texts with
     /// `wire::encode`.
     pub fn save(&self) -> Vec<u8> {
-        let mut form = Vec::new();
+        let mut encoded = Vec::new();
         if let Some(saved) = self.saved() {
-            form.extend_from_slice(&saved.bytes);
+            encoded.extend_from_slice(&saved.bytes);
         } else {
-            form.extend_from_slice(&[0; HEAD]);
-            full::write(&self.read(), columns::write_plain, &mut form);
-            let digest = xxh3_64(&form[HEAD..]);
-            form[0] = FORM;
-            form[1..HEAD].copy_from_slice(&digest.to_le_bytes());
+            encoded.extend_from_slice(&[0; HEAD]);
+            full::write(&self.read(), columns::write_plain, &mut encoded);
+            let digest = xxh3_64(&encoded[HEAD..]);
+            encoded[0] = TAG;
+            encoded[1..HEAD].copy_from_slice(&digest.to_le_bytes());
         }
 
-        let mut bytes = Vec::with_capacity(form.len() + 12);
+        let mut bytes = Vec::with_capacity(encoded.len() + 12);
         bytes.extend([VERSION, Kind::Text as u8]);
-        write_number(form.len() as u64, &mut bytes);
-        bytes.append(&mut form);
+        write_number(encoded.len() as u64, &mut bytes);
+        bytes.append(&mut encoded);
         bytes
     }
 
@@ -99,8 +99,8 @@ impl Text {
     /// forges an invalid history with the right digest, the visible text stays and the history is dropped at
     /// the first edit.
     pub fn load(bytes: &[u8]) -> Result<Self, DecodeError> {
-        match form_of(bytes) {
-            Some(form) => match open(form) {
+        match saved_encoding(bytes) {
+            Some(encoded) => match open(encoded) {
                 Ok(whole) => Ok(Self {
                     repr: Repr::Full(whole),
                 }),
@@ -110,7 +110,7 @@ impl Text {
         }
     }
 
-    /// The saved form, if the text was loaded from it and not changed or compared since.
+    /// The saved encoding, if the text was loaded from it and not changed or compared since.
     pub(in super::super) fn saved(&self) -> Option<&Saved> {
         match &self.repr {
             Repr::Full(Whole::Saved(saved)) => Some(saved),
@@ -119,17 +119,17 @@ impl Text {
     }
 }
 
-/// The saved form in encoded bytes, if they are one.
-fn form_of(bytes: &[u8]) -> Option<&[u8]> {
+/// Returns the saved encoding inside an envelope, or `None` if it holds another encoding.
+fn saved_encoding(bytes: &[u8]) -> Option<&[u8]> {
     let mut input = Input::new(bytes.strip_prefix(&[VERSION, Kind::Text as u8])?);
     let size = input.size().ok()?;
-    let form = input.take(size).ok()?;
-    (input.is_empty() && form.first() == Some(&FORM)).then_some(form)
+    let encoded = input.take(size).ok()?;
+    (input.is_empty() && encoded.first() == Some(&TAG)).then_some(encoded)
 }
 
-/// Checks the digest and returns the full form.
-fn checked(form: &[u8]) -> Result<&[u8], Malformed> {
-    let (head, full) = form.split_at_checked(HEAD).ok_or(Malformed::Truncated)?;
+/// Checks the digest and returns the full encoding.
+fn checked(encoded: &[u8]) -> Result<&[u8], Malformed> {
+    let (head, full) = encoded.split_at_checked(HEAD).ok_or(Malformed::Truncated)?;
     if head[1..] == xxh3_64(full).to_le_bytes() {
         Ok(full)
     } else {
@@ -138,8 +138,8 @@ fn checked(form: &[u8]) -> Result<&[u8], Malformed> {
 }
 
 /// Reads everything.
-pub(super) fn read(form: &[u8]) -> Result<Sequence, Malformed> {
-    let mut input = Input::new(checked(form)?);
+pub(super) fn read(encoded: &[u8]) -> Result<Sequence, Malformed> {
+    let mut input = Input::new(checked(encoded)?);
     let first = input.byte()?;
     let sequence = full::read(first, &mut input)?;
     input.finish()?;
@@ -147,15 +147,15 @@ pub(super) fn read(form: &[u8]) -> Result<Sequence, Malformed> {
 }
 
 /// Finds the visible text, and leaves the rest for later.
-fn open(form: &[u8]) -> Result<Whole, Malformed> {
-    let mut input = Input::new(checked(form)?);
+fn open(encoded: &[u8]) -> Result<Whole, Malformed> {
+    let mut input = Input::new(checked(encoded)?);
     if input.byte()? != delta::FULL {
-        return Err(Malformed::UnknownForm);
+        return Err(Malformed::UnknownEncoding);
     }
     input.replicas()?;
 
     let mut next = || match columns::read(1, &mut input)? {
-        Cow::Borrowed(column) => Ok((column, form.len() - input.left())),
+        Cow::Borrowed(column) => Ok((column, encoded.len() - input.left())),
         Cow::Owned(_) => Err(Malformed::Compressed),
     };
     for _ in 0..BEFORE_TEXT {
@@ -169,14 +169,14 @@ fn open(form: &[u8]) -> Result<Whole, Malformed> {
 
     if !pending.is_empty() || text.len() > Span::MAX_BYTES {
         // The unplaced changes may have visible text.
-        return Ok(read(form)?.into());
+        return Ok(read(encoded)?.into());
     }
 
     let text = end - text.len()..end;
     let size = Measure::of(visible);
     Ok(Whole::Saved(
         Saved {
-            bytes: form.into(),
+            bytes: encoded.into(),
             text,
             size,
             sequence: OnceBox::new(),

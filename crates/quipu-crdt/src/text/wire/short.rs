@@ -1,4 +1,4 @@
-//! The short form: a delta form that is sent alone, without version, kind and lengths.
+//! The short encoding: a delta encoding that is sent alone, without version, kind and lengths.
 
 use alloc::vec::Vec;
 
@@ -24,7 +24,7 @@ impl Text {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
-    /// Only texts have this form. Programs that were made before it cannot read it. Texts with more than one run of
+    /// Only texts have this encoding. Programs that were made before it cannot read it. Texts with more than one run of
     /// characters, such as whole documents, are written as `wire::encode` writes them.
     pub fn encode_short(&self) -> Vec<u8> {
         let Some(change) = self.as_delta() else {
@@ -41,7 +41,7 @@ impl Text {
         bytes
     }
 
-    /// Decodes the short form. Its first byte is even, and the number of each version of the encoding is odd.
+    /// Decodes the short encoding. Its first byte is even, and the number of each version of the encoding is odd.
     pub(crate) fn decode_short(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut input = Input::new(bytes);
         let mut read = || -> Result<Self, Malformed> {

@@ -1,4 +1,4 @@
-//! Tests of the choice of the form, and of the ways in which formats pass bytes.
+//! Tests of the choice of the encoding, and of the ways in which formats pass bytes.
 
 use alloc::string::ToString;
 use alloc::vec;
@@ -46,7 +46,7 @@ fn a_byte_after_the_end_is_refused() {
 }
 
 #[test]
-fn one_run_of_few_bytes_is_a_delta_form_however_it_is_held() {
+fn one_short_run_uses_the_delta_encoding_however_it_is_stored() {
     for (len, is_delta) in [
         (1, true),
         (DELTA_MAX_BYTES, true),

@@ -1,4 +1,4 @@
-//! Hostile inputs: the corpus of the fuzz targets, and damaged states of the test vectors. Decoders must never panic,
+//! Hostile inputs: the corpus of the fuzz targets, and corrupt states of the test vectors. Decoders must never panic,
 //! must take at most a small multiple of the input in memory, and must accept only valid states.
 //!
 //! `fuzz/README.md` says how to search for more inputs.
@@ -49,13 +49,13 @@ fn the_corpus_makes_no_decoder_panic_or_take_much_memory() {
 }
 
 /// Damages the states of a type's test vectors: truncates them, and changes, repeats, removes and inserts bytes.
-pub(crate) fn damage<T: Lattice + Encoded>(name: &str) {
+pub(crate) fn corruption<T: Lattice + Encoded>(name: &str) {
     let text = fs::read_to_string(vectors::path(name, "json")).expect("readable");
     let vectors: Value = serde_json::from_str(&text).expect("a result file");
     for step in vectors["steps"].as_array().expect("a list") {
         let state = &step["state"];
         let bytes = unhex(state["bytes"].as_str().expect("text"));
-        damage_state::<T>(
+        corrupt_state::<T>(
             &bytes[check::envelope::<T>().len()..],
             state["json"].to_string().as_bytes(),
         );
@@ -63,10 +63,10 @@ pub(crate) fn damage<T: Lattice + Encoded>(name: &str) {
 }
 
 /// Damages a state in both encodings. The binary one has no envelope.
-pub(crate) fn damage_state<T: Lattice + Encoded>(binary: &[u8], json: &[u8]) {
+pub(crate) fn corrupt_state<T: Lattice + Encoded>(binary: &[u8], json: &[u8]) {
     let decoder = Decoder::of::<T>();
-    damaged(binary).for_each(|input| replay(&decoder, Encoding::Binary, &input));
-    damaged(json).for_each(|input| replay(&decoder, Encoding::Json, &input));
+    corrupted(binary).for_each(|input| replay(&decoder, Encoding::Binary, &input));
+    corrupted(json).for_each(|input| replay(&decoder, Encoding::Json, &input));
 }
 
 fn unhex(text: &str) -> Vec<u8> {
@@ -76,7 +76,7 @@ fn unhex(text: &str) -> Vec<u8> {
         .collect()
 }
 
-/// The ways to damage the byte at a position.
+/// The ways to corrupt the byte at a position.
 const DAMAGES: [fn(&mut Vec<u8>, usize); 8] = [
     |bytes, at| bytes.truncate(at),
     |bytes, at| bytes[at] ^= 1,
@@ -96,11 +96,11 @@ const DAMAGES: [fn(&mut Vec<u8>, usize); 8] = [
     },
 ];
 
-/// The largest number of damaged positions in one state.
+/// The largest number of corrupt positions in one state.
 const POSITIONS: usize = 200;
 
-/// The valid input, then the damaged ones. The damages take turns.
-fn damaged(honest: &[u8]) -> impl Iterator<Item = Vec<u8>> + '_ {
+/// The valid input, then the corrupt ones. The corruptions take turns.
+fn corrupted(honest: &[u8]) -> impl Iterator<Item = Vec<u8>> + '_ {
     let positions = (0..honest.len()).step_by(honest.len() / POSITIONS + 1);
     let made = positions.enumerate().map(|(turn, at)| {
         let mut bytes = honest.to_vec();

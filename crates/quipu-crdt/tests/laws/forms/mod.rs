@@ -1,7 +1,7 @@
-//! Tests every type in every place and format in which serde's users put it: by itself, in tagged and
+//! Tests every type in every context and format in which serde's users put it: by itself, in tagged and
 //! untagged enums, and flattened; in JSON, CBOR and `MessagePack`.
 //!
-//! `samples.rs` has a state of each type. Everything that serde can write must be read back. The few places
+//! `samples.rs` has a state of each type. Everything that serde can write must be read back. The few contexts
 //! in which serde cannot write a type are counted.
 
 mod any;
@@ -43,7 +43,7 @@ struct Flattened {
     state: AnyState,
 }
 
-/// Writes and reads a value. Returns false if serde cannot write it in this place.
+/// Writes and reads a value. Returns false if serde cannot write it in this context.
 fn comes_back<F: Format, T: Serialize + DeserializeOwned + PartialEq + Debug>(
     name: &str,
     value: &T,
@@ -57,7 +57,7 @@ fn comes_back<F: Format, T: Serialize + DeserializeOwned + PartialEq + Debug>(
     true
 }
 
-/// The number of the five places in which serde cannot write the value.
+/// The number of the five contexts in which serde cannot write the value.
 fn unwritable<F: Format>(name: &str, state: &AnyState) -> usize {
     let state = || state.clone();
     let written = [
@@ -76,14 +76,14 @@ fn unwritable<F: Format>(name: &str, state: &AnyState) -> usize {
     written.into_iter().filter(|written| !written).count()
 }
 
-/// Tests a value in all places. `unwritable_places` is the number of the five places in which serde cannot
+/// Tests a value in all contexts. `unwritable_contexts` is the number of the five contexts in which serde cannot
 /// write it: tagged enums and flattened fields cannot hold lists, text and numbers.
-fn check(name: &str, state: &AnyState, unwritable_places: usize) {
-    let places = [
+fn check(name: &str, state: &AnyState, unwritable_contexts: usize) {
+    let contexts = [
         unwritable::<Json>(name, state),
         unwritable::<Cbor>(name, state),
         unwritable::<MessagePack>(name, state),
         unwritable::<ReadableMessagePack>(name, state),
     ];
-    assert_eq!(places, [unwritable_places; 4], "{name}");
+    assert_eq!(contexts, [unwritable_contexts; 4], "{name}");
 }

@@ -50,17 +50,17 @@ fn by_two<T: Lattice>(change: impl Fn(&mut T, ReplicaId)) -> T {
     at_a.joined(&at_b)
 }
 
-/// Tests a state in all places, empty and not; in JSON also after a round trip through JavaScript.
-fn check_state<T>(name: &str, state: &T, unwritable_places: usize)
+/// Tests a state in all contexts, empty and not; in JSON also after a round trip through JavaScript.
+fn check_state<T>(name: &str, state: &T, unwritable_contexts: usize)
 where
     T: Lattice + Serialize + DeserializeOwned + Debug + 'static,
 {
     assert!(!state.is_bottom(), "{name}");
-    check(name, &AnyState::of(state.clone()), unwritable_places);
+    check(name, &AnyState::of(state.clone()), unwritable_contexts);
     check(
         &format!("{name}, empty"),
         &AnyState::of(T::default()),
-        unwritable_places,
+        unwritable_contexts,
     );
     let json = to_value(state);
     let passed_on = in_javascript(json.clone());

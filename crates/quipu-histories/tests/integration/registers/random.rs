@@ -98,7 +98,7 @@ fn is_proof(history: &[Operation<Access>], violation: &Violation) {
     assert!(violation.is_minimal);
     assert!(
         !has_order(history, blamed),
-        "{violation:?} is no contradiction in {history:#?}"
+        "{violation:?} is not a contradiction in {history:#?}"
     );
     for index in blamed {
         let others: Vec<usize> = blamed
@@ -118,17 +118,17 @@ fn is_proof(history: &[Operation<Access>], violation: &Violation) {
 fn is_order(history: &[Operation<Access>], violation: &Violation) {
     let order: Vec<usize> = violation.order.iter().map(|step| step.operation).collect();
     let mut value = None;
-    for (place, step) in violation.order.iter().enumerate() {
+    for (index, step) in violation.order.iter().enumerate() {
         value = apply(history[step.operation].action.action, value).unwrap_or_else(|| {
-            panic!("step {place} of {violation:#?} is impossible in {history:#?}");
+            panic!("step {index} of {violation:#?} is impossible in {history:#?}");
         });
         assert_eq!(value, step.value);
-        let is_late = order[place + 1..]
+        let is_late = order[index + 1..]
             .iter()
             .any(|later| precedes(history, *later, step.operation));
         assert!(
             !is_late,
-            "step {place} of {violation:#?} is too early in {history:#?}"
+            "step {index} of {violation:#?} is too early in {history:#?}"
         );
     }
     let end = history[violation.failed_at].completed();
@@ -141,7 +141,7 @@ fn is_order(history: &[Operation<Access>], violation: &Violation) {
 }
 
 #[test]
-fn random_histories_are_judged_as_by_trying_all_orders() {
+fn verdicts_on_random_histories_match_brute_force() {
     let mut rng = Rng::with_seed(1);
     let possible = (0..20_000).filter(|_| agrees(&arbitrary(&mut rng))).count();
     assert!(
@@ -151,7 +151,7 @@ fn random_histories_are_judged_as_by_trying_all_orders() {
 }
 
 #[test]
-fn histories_of_a_real_register_with_one_wrong_result_are_judged_as_by_trying_all_orders() {
+fn verdicts_on_histories_with_one_wrong_result_match_brute_force() {
     let mut rng = Rng::with_seed(2);
     let possible = (0..20_000)
         .filter(|_| agrees(&nearly_right(&mut rng)))

@@ -260,7 +260,7 @@ fn duplicate_elements() {
 }
 
 #[test]
-fn a_value_written_twice_cannot_be_judged() {
+fn a_value_written_twice_cannot_be_checked() {
     let history = vec![ok(1, ALL, vec![w(1, 1)]), ok(2, ALL, vec![w(1, 1)])];
     let error = check_lists(&history, &ConsistencyModel::STRICT_SERIALIZABLE).unwrap_err();
     assert_eq!(

@@ -39,16 +39,16 @@ fn history<R>(rng: &mut Rng, show: fn(&[i64]) -> R) -> Vec<Transaction<R>> {
             let mut written = versions.last().unwrap().clone();
             let action = (0..rng.usize(1..5)).map(|_| {
                 let key = rng.u64(0..keys);
-                let place = usize::try_from(key).unwrap();
+                let index = usize::try_from(key).unwrap();
                 if rng.bool() {
                     return Action::Read {
                         key,
-                        result: show(&view[place]),
+                        result: show(&view[index]),
                     };
                 }
                 next += 1;
-                view[place].push(next);
-                written[place].push(next);
+                view[index].push(next);
+                written[index].push(next);
                 Action::Write { key, value: next }
             });
             let action = action.collect();
@@ -97,7 +97,7 @@ fn compare<R: Clone + std::fmt::Debug>(
 }
 
 #[test]
-fn lists_are_judged_as_by_trying_all_orders() {
+fn verdicts_on_lists_match_brute_force() {
     let check = |history: &[_], model: &_| check_lists(history, model).unwrap();
     let [possible, impossible, missed] = compare(
         1,

@@ -68,9 +68,9 @@ impl BoundedCounterNode {
         };
 
         if let Err(mut error) = changed {
-            if let RightsError::Insufficient(refusal) = &mut error {
+            if let RightsError::Insufficient(shortage) = &mut error {
                 // Only rights to the same key can help.
-                refusal
+                shortage
                     .elsewhere
                     .retain(|(holder, _)| holder.incarnation == key);
             }
@@ -134,7 +134,7 @@ impl BoundedCounterNode {
 /// Returns the error for a refused change of a replica, and asks another node for rights if one has them.
 fn refuse(cx: &mut Cx<'_>, replica: ReplicaId, error: &RightsError) -> Reply {
     let kind = match error {
-        RightsError::Insufficient(refusal) => {
+        RightsError::Insufficient(shortage) => {
             let nodes = cx.nodes().clone();
             let peer = |(holder, _): &(ReplicaId, u128)| {
                 nodes
@@ -142,14 +142,14 @@ fn refuse(cx: &mut Cx<'_>, replica: ReplicaId, error: &RightsError) -> Reply {
                     .find(|node| node.as_str() == holder.node.as_str() && *node != cx.me())
                     .cloned()
             };
-            let holders: Vec<NodeId> = refusal.elsewhere.iter().filter_map(peer).collect();
+            let holders: Vec<NodeId> = shortage.elsewhere.iter().filter_map(peer).collect();
             if let Some(holder) = cx.rng().pick(&holders) {
-                let amount = u128::from(refusal.asked) - refusal.here;
-                let amount = u64::try_from(amount).unwrap_or(refusal.asked);
+                let amount = u128::from(shortage.asked) - shortage.here;
+                let amount = u64::try_from(amount).unwrap_or(shortage.asked);
                 cx.send(holder, PeerMessage::RightsWanted { replica, amount });
             }
 
-            if refusal.is_total_too_small() {
+            if shortage.is_total_too_small() {
                 ErrorKind::PreconditionFailed
             } else {
                 ErrorKind::TemporarilyUnavailable
@@ -183,7 +183,7 @@ impl Node for BoundedCounterNode {
     }
 }
 
-/// The node without [`Remedy::Escrow`](crate::nodes::Remedy::Escrow): it checks the sum before it sells. Two nodes that both see the last item
+/// The node without [`Safeguard::Escrow`](crate::nodes::Safeguard::Escrow): it checks the sum before it sells. Two nodes that both see the last item
 /// both sell it.
 #[derive(Debug)]
 pub(in crate::nodes) struct Unguarded {

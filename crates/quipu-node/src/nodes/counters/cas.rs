@@ -9,8 +9,8 @@
 //! [`Settings::blind_retry`], the node retries instead, and counts an add twice if the first swap succeeded. One lost
 //! message in a thousand then spoils nearly half of the tests.
 //!
-//! If the network delivers a swap twice, even the careful loop counts twice. When the refusal of the second copy
-//! arrives before the answer to the first, it looks like any other refusal, and a plain sum contains nothing to tell
+//! If the network delivers a swap twice, even the careful loop counts twice. When the rejection of the second copy
+//! arrives before the answer to the first, it looks like any other rejection, and a plain sum contains nothing to tell
 //! them apart.
 
 use super::lossy::read_fenced;

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use super::chain::{Clients, Link, MARGIN, Outcome, Progress, Writer};
 use crate::alarm::Alarm;
 use crate::nodes::failure::{Failure, read_with_retries};
-use crate::nodes::settings::{Remedy, Settings};
+use crate::nodes::settings::{Safeguard, Settings};
 use crate::{
     Coroutines, Cx, Event, Kv, KvClient, KvError, Node, NodeId, Reply, ReplyTo, Request, Timer, all,
 };
@@ -59,7 +59,7 @@ impl Slots {
     }
 
     fn start(&mut self, cx: &Cx<'_>) {
-        let boot = if self.settings.has(Remedy::Incarnation) {
+        let boot = if self.settings.has(Safeguard::Incarnation) {
             cx.boot()
         } else {
             0
@@ -138,7 +138,7 @@ impl Slots {
 
         let count = |slot: &Option<Link>| slot.as_ref().map(Link::count);
         for (floor, slot) in self.floors.iter_mut().zip(seen) {
-            if count(floor) < count(&slot) || !self.settings.has(Remedy::Floors) {
+            if count(floor) < count(&slot) || !self.settings.has(Safeguard::Floors) {
                 *floor = slot;
             }
         }
@@ -154,7 +154,7 @@ impl Node for Slots {
             Event::Request {
                 from,
                 request: Request::Read,
-            } if !self.settings.has(Remedy::Barrier) => {
+            } if !self.settings.has(Safeguard::Barrier) => {
                 self.start_scan(cx, vec![from]);
             }
             Event::Request { from, request } => self.clients.push(cx, from, &request, true),
@@ -165,7 +165,7 @@ impl Node for Slots {
                 }
                 Outcome::Pending | Outcome::Seen => {}
                 Outcome::Lost => {
-                    if !self.settings.has(Remedy::Settling) {
+                    if !self.settings.has(Safeguard::Settling) {
                         self.clients.count_again();
                     }
                 }

@@ -51,7 +51,7 @@ fn measure(settings: GossipSettings) -> Measured {
         }
         world.run(MILLISECOND);
         if step % 5 == 0 {
-            note_stable(&mut world, &mut open, &mut latencies);
+            record_stable(&mut world, &mut open, &mut latencies);
         }
     }
     assert!(
@@ -67,7 +67,7 @@ fn measure(settings: GossipSettings) -> Measured {
     }
 }
 
-fn note_stable(world: &mut World, open: &mut BTreeMap<i64, Time>, latencies: &mut Vec<Duration>) {
+fn record_stable(world: &mut World, open: &mut BTreeMap<i64, Time>, latencies: &mut Vec<Duration>) {
     let lists: Vec<_> = (0..25)
         .map(|node| match world.ask(node, Request::Read) {
             Reply::Messages(list) => list,
@@ -88,7 +88,7 @@ fn note_stable(world: &mut World, open: &mut BTreeMap<i64, Time>, latencies: &mu
 
 fn grid(side: usize) -> BTreeMap<NodeId, Vec<NodeId>> {
     let name = |row: usize, column: usize| NodeId::new(format!("n{}", row * side + column));
-    let places = (0..side).flat_map(|row| (0..side).map(move |column| (row, column)));
+    let cells = (0..side).flat_map(|row| (0..side).map(move |column| (row, column)));
     let around = |row: usize, column: usize| {
         let up = row.checked_sub(1).map(|row| (row, column));
         let left = column.checked_sub(1).map(|column| (row, column));
@@ -100,7 +100,7 @@ fn grid(side: usize) -> BTreeMap<NodeId, Vec<NodeId>> {
             .map(|(row, column)| name(row, column))
             .collect()
     };
-    places
+    cells
         .map(|(row, column)| (name(row, column), around(row, column)))
         .collect()
 }
@@ -142,7 +142,7 @@ fn other_overlays_work_and_show_why_they_are_not_the_default() {
 }
 
 #[test]
-fn a_given_topology_is_followed_to_the_letter() {
+fn a_given_topology_is_followed_exactly() {
     let settings = GossipSettings {
         overlay: Overlay::Given,
         interval: Duration::from_hours(1),

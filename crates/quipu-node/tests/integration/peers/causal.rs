@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quipu_node::nodes::{BoundedCounterNode, MvRegisterNode, OrSetNode, Remedy, Settings};
+use quipu_node::nodes::{BoundedCounterNode, MvRegisterNode, OrSetNode, Safeguard, Settings};
 use quipu_node::{Change, ErrorKind, GossipSettings, PeerMessage, Reply, Request, Rng, Value};
 
 use crate::peers::world::{Network, World};
@@ -197,7 +197,7 @@ fn replicas_of_a_set_converge_through_loss_duplication_reordering_and_kills() {
 }
 
 #[test]
-fn what_is_acknowledged_survives_and_a_new_life_gives_no_name_twice() {
+fn acknowledged_changes_survive_and_a_new_incarnation_reuses_no_name() {
     let mut world = World::new(1, 5, Network::constant(1), or_set);
     let first = changed(ask(&mut world, 0, add(1)));
     world.run(Duration::from_millis(1));
@@ -207,7 +207,7 @@ fn what_is_acknowledged_survives_and_a_new_life_gives_no_name_twice() {
     let second = changed(ask(&mut world, 0, add(2)));
     assert_ne!(first.added, second.added);
     let careless = Settings {
-        without: Some(Remedy::Incarnation),
+        without: Some(Safeguard::Incarnation),
         ..Settings::default()
     };
     let mut world = World::new(1, 5, Network::constant(1), move || {
@@ -219,7 +219,7 @@ fn what_is_acknowledged_survives_and_a_new_life_gives_no_name_twice() {
     let second = changed(ask(&mut world, 0, add(2)));
     assert_eq!(
         first.added, second.added,
-        "this is what the remedy is against"
+        "this is what the safeguard is against"
     );
 }
 
@@ -319,7 +319,7 @@ fn stock(world: &mut World, node: usize) -> i128 {
 }
 
 #[test]
-fn who_lacks_rights_is_told_who_has_them_and_is_given_some() {
+fn a_node_without_rights_names_the_holders_and_receives_some() {
     let mut world = World::new(3, 5, Network::constant(10), || {
         BoundedCounterNode::new(&Settings::default())
     });
@@ -346,7 +346,7 @@ fn who_lacks_rights_is_told_who_has_them_and_is_given_some() {
 }
 
 #[test]
-fn a_node_that_comes_back_sells_what_its_earlier_lives_held() {
+fn a_restarted_node_sells_what_its_earlier_incarnations_held() {
     let mut world = World::new(2, 5, Network::constant(10), || {
         BoundedCounterNode::new(&Settings::default())
     });

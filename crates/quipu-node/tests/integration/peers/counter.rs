@@ -170,12 +170,12 @@ fn what_was_pushed_survives_the_node_that_added_it() {
     assert_eq!(
         values(&mut world),
         [7, 7, 7],
-        "the new life does not reuse the old one's count"
+        "the new incarnation does not reuse the old one's count"
     );
 }
 
 #[test]
-fn a_durable_add_is_on_disk_before_it_is_acknowledged_or_told() {
+fn a_durable_add_is_on_disk_before_it_is_acknowledged_or_sent() {
     let mut world = counters(3, 1, Network::constant(10), durable());
     world.run(Duration::from_secs(1));
     world.sync_takes = Duration::from_millis(30);
@@ -186,11 +186,11 @@ fn a_durable_add_is_on_disk_before_it_is_acknowledged_or_told() {
     world.run(Duration::from_millis(200));
     let durable_at = asked + world.sync_takes;
     assert_eq!(world.replies[&number].0, durable_at);
-    let told = world
+    let sent = world
         .trace
         .iter()
         .filter(|(_, _, _, message)| matches!(message, PeerMessage::GossipDelta { .. }));
-    assert!(told.clone().count() > 0 && told.clone().all(|(time, ..)| *time >= durable_at));
+    assert!(sent.clone().count() > 0 && sent.clone().all(|(time, ..)| *time >= durable_at));
 
     // The node is killed before the disk write ends, so the add is neither acknowledged nor known to any peer.
     let number = world.request(1, Request::Add(100));

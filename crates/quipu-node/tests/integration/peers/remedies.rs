@@ -44,7 +44,7 @@ fn messages(world: &mut World, node: usize) -> usize {
 }
 
 #[test]
-fn without_the_hub_the_others_still_hear_of_each_other() {
+fn without_the_hub_the_others_still_exchange_changes() {
     let mut world = with_settings(25, 3, Network::exponential(100), GossipSettings::default());
     world.run(Duration::from_secs(2));
     world.cut_at(1);
@@ -78,11 +78,11 @@ fn without_retries_a_lost_push_waits_for_anti_entropy() {
         (0..5).map(|node| messages(&mut world, node)).sum::<usize>()
     };
     assert_eq!(late(Duration::from_secs(1)), 5);
-    assert_eq!(late(NEVER), 1, "the remedy is what made the difference");
+    assert_eq!(late(NEVER), 1, "the safeguard is what made the difference");
 }
 
 #[test]
-fn without_anti_entropy_a_hub_that_dies_takes_its_news_with_it() {
+fn without_anti_entropy_a_hub_that_dies_takes_its_changes_with_it() {
     let reached = |interval: Duration| {
         let settings = GossipSettings {
             interval,
@@ -99,11 +99,15 @@ fn without_anti_entropy_a_hub_that_dies_takes_its_news_with_it() {
         (1..5).map(|node| messages(&mut world, node)).sum::<usize>()
     };
     assert_eq!(reached(Duration::from_secs(2)), 4);
-    assert_eq!(reached(NEVER), 1, "the remedy is what made the difference");
+    assert_eq!(
+        reached(NEVER),
+        1,
+        "the safeguard is what made the difference"
+    );
 }
 
 #[test]
-fn a_restarted_node_asks_for_what_it_lacks_without_waiting_for_news() {
+fn a_restarted_node_asks_for_what_it_lacks_without_waiting_for_changes() {
     for node in 0..5 {
         let mut world = without_rounds();
         broadcast(&mut world, 1, 1);
@@ -116,7 +120,7 @@ fn a_restarted_node_asks_for_what_it_lacks_without_waiting_for_news() {
 }
 
 #[test]
-fn a_receipt_for_an_earlier_life_of_the_sender_does_not_count() {
+fn a_receipt_for_an_earlier_incarnation_of_the_sender_does_not_count() {
     let mut world = without_rounds();
     let before = world.boot(1);
     world.kill(1);
@@ -150,7 +154,7 @@ fn a_receipt_for_what_was_never_sent_does_not_count() {
 }
 
 #[test]
-fn a_receipt_from_a_new_life_of_a_peer_does_not_stand_for_what_the_old_one_had() {
+fn a_receipt_from_a_new_incarnation_does_not_cover_what_the_old_one_had() {
     let mut world = without_rounds();
     broadcast(&mut world, 1, 1);
     world.run(Duration::from_secs(1));
@@ -167,7 +171,7 @@ fn a_receipt_from_a_new_life_of_a_peer_does_not_stand_for_what_the_old_one_had()
 /// A node that sends the changes that a peer seems to lack gets a full state in return, without those changes. If the
 /// node dies, its next incarnation lacks them, but still acknowledges the full state.
 #[test]
-fn a_full_state_that_leaves_out_what_the_old_life_had_does_not_count_in_the_new_one() {
+fn a_full_state_trimmed_for_the_old_incarnation_does_not_count_for_the_new_one() {
     let mut world = with_settings(2, 1, Network::constant(10), GossipSettings::default());
     world.cut.insert((0, 1));
     broadcast(&mut world, 1, 1);
@@ -194,7 +198,7 @@ fn a_full_state_that_leaves_out_what_the_old_life_had_does_not_count_in_the_new_
     assert_eq!(
         messages(&mut world, 1),
         1,
-        "what the old life had is left out"
+        "what the old incarnation had is left out"
     );
     world.run(Duration::from_mins(1));
     assert_eq!(messages(&mut world, 1), 2);

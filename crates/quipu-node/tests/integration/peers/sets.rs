@@ -60,7 +60,7 @@ fn a_peer_further_behind_than_the_buffer_gets_everything() {
 }
 
 #[test]
-fn a_restarted_peer_is_told_everything_again() {
+fn a_restarted_peer_receives_everything_again() {
     for node in 0..3 {
         let mut world = World::new(3, 5, Network::constant(100), || {
             GSetNode::new(GossipSettings::default())
@@ -79,7 +79,7 @@ fn a_restarted_peer_is_told_everything_again() {
 }
 
 #[test]
-fn nothing_but_a_rare_digest_is_said_when_all_is_known() {
+fn only_rare_digests_are_sent_after_convergence() {
     let mut world = World::new(3, 5, Network::constant(100), || {
         GSetNode::new(GossipSettings::default())
     });
@@ -186,7 +186,7 @@ fn no_message_whatever_stops_a_node_or_keeps_it_from_converging() {
 
 #[test]
 fn what_a_node_does_not_serve_is_refused() {
-    fn refusal<N: Node + 'static>(make: fn() -> N, request: Request) -> ErrorKind {
+    fn error_kind<N: Node + 'static>(make: fn() -> N, request: Request) -> ErrorKind {
         match World::new(1, 1, Network::constant(1), make).ask(0, request) {
             Reply::Error { kind, .. } => kind,
             other => panic!("{other}"),
@@ -196,13 +196,16 @@ fn what_a_node_does_not_serve_is_refused() {
     let set = || GSetNode::new(GossipSettings::default());
     let counter = || GossipCounter::new(GossipCounterSettings::default());
     let broadcast = || Broadcast::new(GossipSettings::default());
-    assert_eq!(refusal(set, echo()), ErrorKind::NotSupported);
-    assert_eq!(refusal(counter, echo()), ErrorKind::NotSupported);
-    assert_eq!(refusal(broadcast, echo()), ErrorKind::NotSupported);
-    assert_eq!(refusal(UniqueIds::default, echo()), ErrorKind::NotSupported);
-    assert_eq!(refusal(set, Request::Add(1)), ErrorKind::Malformed);
+    assert_eq!(error_kind(set, echo()), ErrorKind::NotSupported);
+    assert_eq!(error_kind(counter, echo()), ErrorKind::NotSupported);
+    assert_eq!(error_kind(broadcast, echo()), ErrorKind::NotSupported);
     assert_eq!(
-        refusal(counter, Request::AddElement(Value::Null)),
+        error_kind(UniqueIds::default, echo()),
+        ErrorKind::NotSupported
+    );
+    assert_eq!(error_kind(set, Request::Add(1)), ErrorKind::Malformed);
+    assert_eq!(
+        error_kind(counter, Request::AddElement(Value::Null)),
         ErrorKind::Malformed
     );
 }

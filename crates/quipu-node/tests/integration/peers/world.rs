@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_node::{
-    Effect, Event, Identity, Node, NodeId, PeerMessage, REPLY_WITHIN, Record, Reply, ReplyTo,
-    Request, Rng, Seat, Time, Timer,
+    Effect, Event, Identity, Node, NodeHost, NodeId, PeerMessage, REPLY_WITHIN, Record, Reply,
+    ReplyTo, Request, Rng, Time, Timer,
 };
 
 /// The behaviour of the links.
@@ -64,8 +64,8 @@ enum Happening {
     },
 }
 
-struct Place {
-    seat: Option<Seat>,
+struct Machine {
+    host: Option<NodeHost>,
     boot: u64,
     disk: Vec<Record>,
     /// The effects that wait for a record to be durable. The first one is its `Persist`.
@@ -84,7 +84,7 @@ pub(crate) struct World {
     pub(crate) replies: BTreeMap<i64, (Time, Reply)>,
     make: Box<dyn Fn() -> Box<dyn Node>>,
     nodes: Arc<[NodeId]>,
-    places: Vec<Place>,
+    machines: Vec<Machine>,
     agenda: BTreeMap<(Time, u64), Happening>,
     happenings: u64,
     requests: i64,
@@ -101,8 +101,8 @@ impl World {
         let nodes: Arc<[NodeId]> = (0..count)
             .map(|node| NodeId::new(format!("n{node}")))
             .collect();
-        let place = |_| Place {
-            seat: None,
+        let machine = |_| Machine {
+            host: None,
             boot: 0,
             disk: Vec::new(),
             held: Vec::new(),
@@ -117,7 +117,7 @@ impl World {
             replies: BTreeMap::new(),
             make: Box::new(move || Box::new(make())),
             nodes,
-            places: (0..count).map(place).collect(),
+            machines: (0..count).map(machine).collect(),
             agenda: BTreeMap::new(),
             happenings: 0,
             requests: 0,
@@ -135,17 +135,17 @@ impl World {
             nodes: Arc::clone(&self.nodes),
             boot,
         };
-        let seat = Seat::new((self.make)(), identity, self.rng.fork());
-        let place = &mut self.places[node];
-        (place.seat, place.boot) = (Some(seat), boot);
-        let recovered = place.disk.clone();
+        let host = NodeHost::new((self.make)(), identity, self.rng.fork());
+        let machine = &mut self.machines[node];
+        (machine.host, machine.boot) = (Some(host), boot);
+        let recovered = machine.disk.clone();
         self.step(node, Event::Start { recovered });
     }
 
     /// Kills a node. Records that are not durable are lost, and so are the effects that wait for them.
     pub(crate) fn kill(&mut self, node: usize) {
-        self.places[node].seat = None;
-        self.places[node].held.clear();
+        self.machines[node].host = None;
+        self.machines[node].held.clear();
     }
 
     /// Sends a request to a node and returns the number of the reply.
@@ -179,17 +179,17 @@ impl World {
 
     /// Adds records to a node's disk.
     pub(crate) fn put_on_disk(&mut self, node: usize, records: Vec<Vec<u8>>) {
-        self.places[node]
+        self.machines[node]
             .disk
             .extend(records.into_iter().map(Record));
     }
 
     pub(crate) fn boot(&self, node: usize) -> u64 {
-        self.places[node].boot
+        self.machines[node].boot
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.places.len()
+        self.machines.len()
     }
 
     /// Cuts all links between the nodes below `border` and the others.
@@ -221,10 +221,10 @@ impl World {
             Happening::Arrival { from, to, message } if !self.cut.contains(&(from, to)) => {
                 self.deliver(from, to, message);
             }
-            Happening::Timer { node, boot, timer } if self.places[node].boot == boot => {
+            Happening::Timer { node, boot, timer } if self.machines[node].boot == boot => {
                 self.step(node, Event::Timer(timer));
             }
-            Happening::Durable { node, boot } if self.places[node].boot == boot => {
+            Happening::Durable { node, boot } if self.machines[node].boot == boot => {
                 self.became_durable(node);
             }
             _ => {}
@@ -233,10 +233,10 @@ impl World {
 
     fn step(&mut self, node: usize, event: Event) {
         let mut effects = Vec::new();
-        let Some(seat) = &mut self.places[node].seat else {
+        let Some(host) = &mut self.machines[node].host else {
             return;
         };
-        seat.step(self.now, event, &mut effects);
+        host.step(self.now, event, &mut effects);
         self.carry_out(node, effects);
     }
 
@@ -244,9 +244,9 @@ impl World {
         for effect in effects {
             // Timers are invisible to others, so they need not wait for the disk.
             let held =
-                !self.places[node].held.is_empty() && !matches!(effect, Effect::SetTimer { .. });
+                !self.machines[node].held.is_empty() && !matches!(effect, Effect::SetTimer { .. });
             if held {
-                self.places[node].held.push(effect);
+                self.machines[node].held.push(effect);
             } else {
                 self.carry_out_one(node, effect);
             }
@@ -254,10 +254,10 @@ impl World {
     }
 
     fn carry_out_one(&mut self, node: usize, effect: Effect) {
-        let boot = self.places[node].boot;
+        let boot = self.machines[node].boot;
         match effect {
             Effect::Persist(_) => {
-                self.places[node].held.push(effect);
+                self.machines[node].held.push(effect);
                 self.plan(self.sync_takes, Happening::Durable { node, boot });
             }
             Effect::Send { to, message } => {
@@ -280,9 +280,9 @@ impl World {
     }
 
     fn became_durable(&mut self, node: usize) {
-        let mut held = std::mem::take(&mut self.places[node].held).into_iter();
+        let mut held = std::mem::take(&mut self.machines[node].held).into_iter();
         if let Some(Effect::Persist(record)) = held.next() {
-            self.places[node].disk.push(record);
+            self.machines[node].disk.push(record);
         }
         self.carry_out(node, held.collect());
     }

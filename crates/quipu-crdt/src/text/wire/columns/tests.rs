@@ -1,4 +1,4 @@
-//! Tests of columns, and of packed ones that are damaged or expand too much.
+//! Tests of columns, and of packed ones that are corrupt or expand too much.
 
 use super::*;
 
@@ -59,7 +59,7 @@ fn a_column_is_its_length_and_its_bytes() {
 fn a_packed_column_is_refused_if_anything_is_wrong_with_it() {
     let column: Vec<u8> = (0..50).cycle().take(2000).collect();
     let packed = compress_to_vec(&column, LEVEL);
-    let form = |size: usize, packed: &[u8]| {
+    let encoded = |size: usize, packed: &[u8]| {
         let mut bytes = Vec::new();
         write_number(((size as u64) << 1) | 1, &mut bytes);
         write_number(packed.len() as u64, &mut bytes);
@@ -67,19 +67,23 @@ fn a_packed_column_is_refused_if_anything_is_wrong_with_it() {
         bytes
     };
     let enough = column.len() / packed.len() + 1;
-    assert_eq!(read_all(&form(2000, &packed), enough), Ok(column));
+    assert_eq!(read_all(&encoded(2000, &packed), enough), Ok(column));
     let with_more = [&packed[..], &[0]].concat();
     let cut = &packed[..packed.len() - 1];
     for (what, bytes, max_ratio) in [
         (
             "it expands more than may be",
-            form(2000, &packed),
+            encoded(2000, &packed),
             enough / 2,
         ),
-        ("it expands to less", form(2001, &packed), enough),
-        ("it expands to more", form(1999, &packed), enough),
-        ("something comes after it", form(2000, &with_more), enough),
-        ("its end is missing", form(2000, cut), enough),
+        ("it expands to less", encoded(2001, &packed), enough),
+        ("it expands to more", encoded(1999, &packed), enough),
+        (
+            "something comes after it",
+            encoded(2000, &with_more),
+            enough,
+        ),
+        ("its end is missing", encoded(2000, cut), enough),
     ] {
         assert_eq!(
             read_all(&bytes, max_ratio),

@@ -1,4 +1,4 @@
-//! Tests of the delta form, byte by byte, and of invalid ones.
+//! Tests of the delta encoding, byte by byte, and of invalid ones.
 
 use alloc::vec;
 
@@ -60,7 +60,7 @@ fn each_change_is_these_bytes() {
         ..run(id("m", 1), None, None, "")
     };
     let deletions = |ranges| Change::Delete(Ranges::of(ranges));
-    for (change, form) in [
+    for (change, encoded) in [
         (Change::default(), bytes(0, &[0], &[])),
         (
             insertion(run(id("m", 1), None, None, "ab")),
@@ -120,13 +120,13 @@ fn each_change_is_these_bytes() {
     ] {
         let mut written = Vec::new();
         write(&change, &mut written);
-        assert_eq!(written, form, "{change:?}");
-        assert_eq!(read_all(&form), Ok(change));
+        assert_eq!(written, encoded, "{change:?}");
+        assert_eq!(read_all(&encoded), Ok(change));
     }
 }
 
 #[test]
-fn flags_that_contradict_each_other_are_no_form() {
+fn contradictory_flags_are_rejected() {
     let rest = [10, 5, 5, 1, b'x'];
     for flags in [
         RUN | LEFT | LEFT_OWN,
@@ -142,21 +142,21 @@ fn flags_that_contradict_each_other_are_no_form() {
     ] {
         assert_eq!(
             read_all(&bytes(flags, &M, &rest)),
-            Err(Malformed::UnknownForm),
+            Err(Malformed::UnknownEncoding),
             "{flags:x}"
         );
     }
 }
 
 #[test]
-fn a_delta_form_is_refused_for_what_is_wrong_with_it() {
-    let most = [0xfe, 0xff, 0xff, 0xff, 0x1f];
-    let next_to_most = [0xfc, 0xff, 0xff, 0xff, 0x1f];
-    for (form, error) in [
+fn an_invalid_delta_encoding_fails_with_the_right_error() {
+    let max = [0xfe, 0xff, 0xff, 0xff, 0x1f];
+    let next_to_max = [0xfc, 0xff, 0xff, 0xff, 0x1f];
+    for (encoded, error) in [
         (bytes(DELETED, &M, &[0]), Malformed::BadRange),
         (bytes(DELETED, &M, &[1, 4, 0]), Malformed::BadRange),
         (
-            bytes(DELETED, &M, &[&[1], &most[..], &[1]].concat()),
+            bytes(DELETED, &M, &[&[1], &max[..], &[1]].concat()),
             Malformed::BadRange,
         ),
         (bytes(DELETED, &M, &[2, 4, 3, 0, 1]), Malformed::Twice),
@@ -171,11 +171,11 @@ fn a_delta_form_is_refused_for_what_is_wrong_with_it() {
         (bytes(RUN, &M, &[2, 1, 0xff]), Malformed::BadText),
         (bytes(RUN, &M, &[2, 2, b'x']), Malformed::Truncated),
         (
-            bytes(RUN, &M, &[&most[..], &[1, b'x']].concat()),
+            bytes(RUN, &M, &[&max[..], &[1, b'x']].concat()),
             Malformed::BadRange,
         ),
         (
-            bytes(RUN, &M, &[&next_to_most[..], &[2, b'x', b'y']].concat()),
+            bytes(RUN, &M, &[&next_to_max[..], &[2, b'x', b'y']].concat()),
             Malformed::BadRange,
         ),
         (
@@ -228,16 +228,16 @@ fn a_delta_form_is_refused_for_what_is_wrong_with_it() {
             Malformed::Misplaced,
         ),
     ] {
-        assert_eq!(read_all(&form), Err(error), "{form:?}");
+        assert_eq!(read_all(&encoded), Err(error), "{encoded:?}");
     }
 }
 
 #[test]
-fn a_delta_form_may_go_up_to_the_limits() {
-    let next_to_most = [0xfc, 0xff, 0xff, 0xff, 0x1f];
-    for form in [
-        bytes(DELETED, &M, &[&[1], &next_to_most[..], &[1]].concat()),
-        bytes(RUN, &M, &[&next_to_most[..], &[1, b'x']].concat()),
+fn a_delta_encoding_may_go_up_to_the_limits() {
+    let next_to_max = [0xfc, 0xff, 0xff, 0xff, 0x1f];
+    for encoded in [
+        bytes(DELETED, &M, &[&[1], &next_to_max[..], &[1]].concat()),
+        bytes(RUN, &M, &[&next_to_max[..], &[1, b'x']].concat()),
         bytes(RUN, &M, &[&[2, 0x80, 2], &[b'x'; 256][..]].concat()),
         bytes(RUN | DROPPED | DELETED, &M, &[4, 3, 1, 1, 4]),
         bytes(RUN | DROPPED | DELETED, &M, &[2, 3, 1, 0, 5]),
@@ -245,9 +245,9 @@ fn a_delta_form_may_go_up_to_the_limits() {
         bytes(RUN | LEFT_OWN | RIGHT, &M, &[10, 4, 2, b'x', b'y']),
         bytes(RUN | LEFT | RIGHT, &M, &[10, 4, 1, 2, b'x', b'y']),
     ] {
-        let change = read_all(&form).unwrap_or_else(|error| panic!("{form:?}: {error}"));
+        let change = read_all(&encoded).unwrap_or_else(|error| panic!("{encoded:?}: {error}"));
         let mut written = Vec::new();
         write(&change, &mut written);
-        assert_eq!(written, form);
+        assert_eq!(written, encoded);
     }
 }

@@ -1,4 +1,4 @@
-//! Reading and checking the full form.
+//! Reading and checking the full encoding.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -17,7 +17,7 @@ use crate::text::tree::{Builder, Tree};
 /// Reads a document. `first` is its first byte, which the caller has consumed.
 pub(in super::super) fn read(first: u8, input: &mut Input<'_>) -> Result<Sequence, Malformed> {
     if first != delta::FULL {
-        return Err(Malformed::UnknownForm);
+        return Err(Malformed::UnknownEncoding);
     }
     let ids = input.replicas()?;
 
@@ -171,7 +171,7 @@ impl Reader<'_> {
             self.stack.truncate(depth.ok_or(Malformed::NoOrigin)?);
         } else {
             if kind >> 4 != 0 || kind & kind::RIGHT == kind::RIGHT_SAME {
-                return Err(Malformed::UnknownForm);
+                return Err(Malformed::UnknownEncoding);
             }
             left = Some(self.name()?);
             self.pieces.left_named.push(here);
@@ -384,25 +384,25 @@ impl<'a> Alternating<'a> {
         }
     }
 
-    /// Returns whether the next characters have the property, and their number, at most `most`.
-    fn take(&mut self, most: u32) -> Result<(bool, u32), Malformed> {
+    /// Returns whether the next characters have the property, and their number, at most `max_count`.
+    fn take(&mut self, max_count: u32) -> Result<(bool, u32), Malformed> {
         if self.all {
-            return Ok((true, most));
+            return Ok((true, max_count));
         }
         while self.left == 0 {
             self.left = self.input.number()?;
             self.is = !self.is;
         }
-        let count = u32::try_from(self.left).unwrap_or(u32::MAX).min(most);
+        let count = u32::try_from(self.left).unwrap_or(u32::MAX).min(max_count);
         self.left -= u64::from(count);
         Ok((self.is, count))
     }
 
     /// Like [`Alternating::take`], for characters that `other` has returned. Those that are not taken are
     /// given back to it.
-    fn take_again(&mut self, other: &mut Self, most: u32) -> Result<(bool, u32), Malformed> {
-        let (is, count) = self.take(most)?;
-        other.left += u64::from(most - count);
+    fn take_again(&mut self, other: &mut Self, max_count: u32) -> Result<(bool, u32), Malformed> {
+        let (is, count) = self.take(max_count)?;
+        other.left += u64::from(max_count - count);
         Ok((is, count))
     }
 
@@ -415,7 +415,7 @@ impl<'a> Alternating<'a> {
     }
 }
 
-/// Reads the deletions and runs that have no place yet, and joins them.
+/// Reads the deletions and runs that have no position yet, and joins them.
 fn read_pending(
     sequence: &mut Sequence,
     ids: &[ReplicaId],
@@ -469,7 +469,7 @@ fn read_pending(
 fn read_run(ids: &[ReplicaId], input: &mut Input<'_>) -> Result<Run, Malformed> {
     let flags = input.byte()?;
     if flags > 7 {
-        return Err(Malformed::UnknownForm);
+        return Err(Malformed::UnknownEncoding);
     }
     let id = read_id(ids, input)?;
     let left = if flags & 1 == 0 {

@@ -1,4 +1,4 @@
-//! Tests of the full form, column by column, and of invalid ones.
+//! Tests of the full encoding, column by column, and of invalid ones.
 
 use alloc::string::String;
 use alloc::vec;
@@ -25,9 +25,9 @@ const PENDING: usize = 10;
 
 /// The columns of a document of the replicas m and n.
 #[derive(Clone, Default)]
-struct Form([Vec<u8>; COLUMNS]);
+struct Encoded([Vec<u8>; COLUMNS]);
 
-impl Form {
+impl Encoded {
     /// The text "ab" typed by m, with "x" typed in between by n.
     fn simple() -> Self {
         Self::default()
@@ -48,11 +48,12 @@ impl Form {
 
     /// The text "abcd" typed by m and deleted.
     fn deleted() -> Self {
-        let form = Self::default()
+        let encoded = Self::default()
             .with(KINDS, &[kind::REPLICA])
             .with(LENGTHS, &[4])
             .with(NUMBERS, &[0]);
-        form.with(NAMED, &[0])
+        encoded
+            .with(NAMED, &[0])
             .with(VISIBLE, &[0, 4])
             .with(DELETED_TEXT, b"abcd")
     }
@@ -94,30 +95,30 @@ fn spans(sequence: &Sequence) -> Vec<(u32, bool, bool)> {
 
 #[test]
 fn a_document_is_these_columns() {
-    let deleted = Form::deleted;
+    let deleted = Encoded::deleted;
     let waiting = [
         1, 0, 9, 2, 2, 1, 1, 5, 1, 4, 1, b'y', 3, 1, 7, 0, 7, 1, 4, 1, b'z',
     ];
     let dropped = [1, 1, 5, 2, 1, 7, 1, 5, 1, 4, 0, 2, 2];
-    for (form, text) in [
-        (Form::simple(), "axb"),
-        (Form::simple().with(TEXT, "éx日".as_bytes()), "éx日"),
+    for (encoded, text) in [
+        (Encoded::simple(), "axb"),
+        (Encoded::simple().with(TEXT, "éx日".as_bytes()), "éx日"),
         (
-            Form::simple()
+            Encoded::simple()
                 .with(VISIBLE, &[1, 1, 1])
                 .with(TEXT, b"ab")
                 .with(DELETED_TEXT, b"x"),
             "ab",
         ),
         (
-            Form::simple()
+            Encoded::simple()
                 .with(VISIBLE, &[1, 1, 1])
                 .with(TEXT, b"ab")
                 .with(DELETED_TEXT, "é".as_bytes()),
             "ab",
         ),
-        (Form::simple().with(PENDING, &waiting), "axb"),
-        (Form::simple().with(PENDING, &dropped), "axb"),
+        (Encoded::simple().with(PENDING, &waiting), "axb"),
+        (Encoded::simple().with(PENDING, &dropped), "axb"),
         (deleted(), ""),
         (
             deleted().with(KEPT, &[1, 2, 1]).with(DELETED_TEXT, b"ad"),
@@ -139,13 +140,13 @@ fn a_document_is_these_columns() {
             "cd",
         ),
     ] {
-        let sequence = form
+        let sequence = encoded
             .read()
-            .unwrap_or_else(|error| panic!("{:?}: {error}", form.0));
+            .unwrap_or_else(|error| panic!("{:?}: {error}", encoded.0));
         assert_eq!(shown(&sequence), text);
         let mut written = Vec::new();
         write(&sequence, columns::write, &mut written);
-        assert_eq!(written, form.bytes());
+        assert_eq!(written, encoded.bytes());
     }
     let kept = deleted()
         .with(KEPT, &[1, 2, 1])
@@ -161,37 +162,37 @@ fn a_document_is_these_columns() {
 /// The same document may have longer encodings.
 #[test]
 fn what_follows_may_be_named() {
-    let simple = Form::simple().read().expect("well formed");
+    let simple = Encoded::simple().read().expect("well formed");
     let between = kind::REPLICA | kind::RIGHT_AHEAD;
     let named = kind::REPLICA | kind::RIGHT_NAMED;
     let all_named = named | kind::LEFT_NAMED;
     let last = 1 << 4 | kind::CONTINUES;
-    for form in [
-        Form::simple()
+    for encoded in [
+        Encoded::simple()
             .with(KINDS, &[1, between, last])
             .with(RIGHTS, &[1]),
-        Form::simple()
+        Encoded::simple()
             .with(KINDS, &[1, named, last])
             .with(RIGHTS, &[])
             .with(NAMED, &[0, 1, 1, 2]),
-        Form::simple()
+        Encoded::simple()
             .with(KINDS, &[1, all_named, last])
             .with(RIGHTS, &[])
             .with(NAMED, &[0, 1, 1, 1, 1, 2]),
-        Form::simple()
+        Encoded::simple()
             .with(KINDS, &[1, 5, 1 << 4])
             .with(NUMBERS, &[0, 1, 0]),
-        Form::simple()
+        Encoded::simple()
             .with(KINDS, &[1, 5, kind::MANY_POPS << 4 | kind::CONTINUES])
             .with(POPS, &[1]),
     ] {
-        assert_eq!(form.read().as_ref(), Ok(&simple), "{:?}", form.0);
+        assert_eq!(encoded.read().as_ref(), Ok(&simple), "{:?}", encoded.0);
     }
 }
 
 #[test]
 fn pieces_are_refused_for_what_is_wrong_with_them() {
-    let simple = Form::simple;
+    let simple = Encoded::simple;
     let kinds =
         |first: u8, second: u8| simple().with(KINDS, &[first, second, 1 << 4 | kind::CONTINUES]);
     let named = |names: &[u8]| {
@@ -207,7 +208,7 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
     };
     let ahead = |by: &[u8]| kinds(1, kind::REPLICA | kind::RIGHT_AHEAD).with(RIGHTS, by);
     // "a", "x" before "c", "c", and "y" with the right origin of "x", but after "c".
-    let inherited = Form::default()
+    let inherited = Encoded::default()
         .with(
             KINDS,
             &[
@@ -222,8 +223,8 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
         .with(RIGHTS, &[1])
         .with(NAMED, &[0, 1, 0])
         .with(TEXT, b"axcy");
-    let most = [0xff, 0xff, 0xff, 0xff, 0x0f];
-    for (form, error) in [
+    let max = [0xff, 0xff, 0xff, 0xff, 0x0f];
+    for (encoded, error) in [
         (kinds(0x11, 5), Malformed::NoOrigin),
         (kinds(0x21, 5), Malformed::NoOrigin),
         (kinds(0xf1, 5), Malformed::Truncated),
@@ -231,14 +232,14 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
         (simple().with(POPS, &[1]), Malformed::Trailing),
         (
             kinds(1, 0x10 | kind::LEFT_NAMED | kind::RIGHT_BELOW),
-            Malformed::UnknownForm,
+            Malformed::UnknownEncoding,
         ),
-        (kinds(1, kind::LEFT_NAMED), Malformed::UnknownForm),
+        (kinds(1, kind::LEFT_NAMED), Malformed::UnknownEncoding),
         (kinds(kind::CONTINUES, 5), Malformed::NoOrigin),
         (kinds(0, 5), Malformed::NoSuchReplica),
         (simple().with(NAMED, &[0, 2]), Malformed::NoSuchReplica),
         (
-            simple().with(NAMED, &[&[0], &most[..]].concat()),
+            simple().with(NAMED, &[&[0], &max[..]].concat()),
             Malformed::NoSuchReplica,
         ),
         (simple().with(NAMED, &[0, 1, 1]), Malformed::Trailing),
@@ -246,7 +247,7 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
         (simple().with(LENGTHS, &[1, 1]), Malformed::Truncated),
         (simple().with(LENGTHS, &[1, 1, 1, 1]), Malformed::Trailing),
         (
-            simple().with(LENGTHS, &[&[1], &most[..], &[1]].concat()),
+            simple().with(LENGTHS, &[&[1], &max[..], &[1]].concat()),
             Malformed::BadRange,
         ),
         (simple().with(NUMBERS, &[1, 1]), Malformed::BadRange),
@@ -256,7 +257,7 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
         (simple().with(RIGHTS, &[0, 0]), Malformed::Trailing),
         (ahead(&[2]), Malformed::NoOrigin),
         (ahead(&[0]), Malformed::Misplaced),
-        (ahead(&most), Malformed::NoOrigin),
+        (ahead(&max), Malformed::NoOrigin),
         (inherited, Malformed::Misplaced),
         (named(&[1, 9]), Malformed::NoOrigin),
         (named(&[1, 3]), Malformed::NoOrigin),
@@ -283,18 +284,18 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
             Malformed::Twice,
         ),
     ] {
-        assert_eq!(form.read().err(), Some(error), "{:?}", form.0);
+        assert_eq!(encoded.read().err(), Some(error), "{:?}", encoded.0);
     }
     let bytes = simple().bytes();
     assert_eq!(
         read(delta::FULL | 2, &mut Input::new(&bytes[1..])).err(),
-        Some(Malformed::UnknownForm)
+        Some(Malformed::UnknownEncoding)
     );
 }
 
 #[test]
 fn contents_are_refused_that_are_not_those_of_the_pieces() {
-    let simple = Form::simple;
+    let simple = Encoded::simple;
     let deleted = || {
         simple()
             .with(VISIBLE, &[0, 3])
@@ -302,7 +303,7 @@ fn contents_are_refused_that_are_not_those_of_the_pieces() {
             .with(DELETED_TEXT, b"axb")
     };
     assert!(deleted().read().is_ok());
-    for (form, error) in [
+    for (encoded, error) in [
         (simple().with(TEXT, b"ax"), Malformed::BadText),
         (simple().with(TEXT, b"axbc"), Malformed::BadText),
         (simple().with(TEXT, "éx".as_bytes()), Malformed::BadText),
@@ -321,19 +322,19 @@ fn contents_are_refused_that_are_not_those_of_the_pieces() {
         (deleted().with(DELETED_TEXT, b"ax"), Malformed::BadText),
         (deleted().with(DELETED_TEXT, b"axbc"), Malformed::BadText),
     ] {
-        assert_eq!(form.read().err(), Some(error), "{:?}", form.0);
+        assert_eq!(encoded.read().err(), Some(error), "{:?}", encoded.0);
     }
 }
 
 #[test]
 fn what_waits_is_refused_for_what_is_wrong_with_it() {
-    let most = [0xff, 0xff, 0xff, 0xff, 0x0f];
+    let max = [0xff, 0xff, 0xff, 0xff, 0x0f];
     let run = [1, 1, 5, 1, 4, 2, b'y', b'z'];
-    let pending = |parts: &[&[u8]]| Form::simple().with(PENDING, &parts.concat());
+    let pending = |parts: &[&[u8]]| Encoded::simple().with(PENDING, &parts.concat());
     assert!(pending(&[&[0, 1], &run]).read().is_ok());
-    for (form, error) in [
+    for (encoded, error) in [
         (pending(&[&[1, 0, 9, 0, 0]]), Malformed::BadRange),
-        (pending(&[&[1, 0], &most, &[1, 0]]), Malformed::BadRange),
+        (pending(&[&[1, 0], &max, &[1, 0]]), Malformed::BadRange),
         (pending(&[&[1, 0, 0, 1, 0]]), Malformed::BadNumber),
         (pending(&[&[1, 2, 9, 1, 0]]), Malformed::NoSuchReplica),
         (pending(&[&[2, 0, 9, 2, 0, 11, 1, 0]]), Malformed::Twice),
@@ -341,7 +342,7 @@ fn what_waits_is_refused_for_what_is_wrong_with_it() {
         (pending(&[&[1, 0, 9, 1, 0, 0]]), Malformed::Trailing),
         (
             pending(&[&[0, 1, 8, 1, 5, 1, b'y']]),
-            Malformed::UnknownForm,
+            Malformed::UnknownEncoding,
         ),
         (pending(&[&[0, 1, 0, 0, 1, 1, b'y']]), Malformed::Twice),
         (pending(&[&[0, 2], &run, &run]), Malformed::Twice),
@@ -368,7 +369,12 @@ fn what_waits_is_refused_for_what_is_wrong_with_it() {
             Malformed::Misplaced,
         ),
     ] {
-        assert_eq!(form.read().err(), Some(error), "{:?}", form.0[PENDING]);
+        assert_eq!(
+            encoded.read().err(),
+            Some(error),
+            "{:?}",
+            encoded.0[PENDING]
+        );
     }
 }
 

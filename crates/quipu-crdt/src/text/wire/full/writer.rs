@@ -1,4 +1,4 @@
-//! Writing the full form.
+//! Writing the full encoding.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -19,7 +19,7 @@ const REACH: usize = 200;
 /// The number of pieces that are searched one by one for the beginning of another run.
 const NEAR: usize = 16;
 
-/// Writes the full form. `write_column` writes a column with its largest compression factor.
+/// Writes the full encoding. `write_column` writes a column with its largest compression factor.
 pub(in super::super) fn write(
     sequence: &Sequence,
     write_column: impl Fn(&[u8], usize, &mut Vec<u8>),
@@ -33,7 +33,7 @@ pub(in super::super) fn write(
     let mut columns = Columns::default();
     if sequence.is_odd {
         // A reader accepts only pieces that are between their origins. These are written as unplaced runs,
-        // which find their places anew.
+        // which find their positions anew.
         let deleted = Ranges::of(sequence.deleted().collect());
         write_unplaced(
             deleted.as_slice(),
@@ -80,7 +80,7 @@ struct Pieces<'a> {
 }
 
 impl<'a> Pieces<'a> {
-    /// Collects the pieces. `indexes` is the place of each replica in the list.
+    /// Collects the pieces. `indexes` is the position of each replica in the list.
     fn of(sequence: &'a Sequence, indexes: &[u32]) -> Self {
         let renumbered = |id: Local| {
             if id.is_edge() {

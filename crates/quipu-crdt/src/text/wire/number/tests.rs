@@ -11,8 +11,8 @@ fn written(value: u64) -> Vec<u8> {
 }
 
 #[test]
-fn a_number_has_one_form_and_no_other() {
-    for (value, form) in [
+fn a_number_has_exactly_one_encoding() {
+    for (value, encoded) in [
         (0, vec![0]),
         (1, vec![1]),
         (0x7f, vec![0x7f]),
@@ -23,15 +23,15 @@ fn a_number_has_one_form_and_no_other() {
         (u64::from(u32::MAX), vec![0xff, 0xff, 0xff, 0xff, 0x0f]),
         (u64::MAX, [vec![0xff; 9], vec![1]].concat()),
     ] {
-        assert_eq!(written(value), form);
-        assert_eq!(Input::new(&form).number(), Ok(value));
+        assert_eq!(written(value), encoded);
+        assert_eq!(Input::new(&encoded).number(), Ok(value));
         let (small, size) = (u32::try_from(value), usize::try_from(value));
         assert_eq!(
-            Input::new(&form).small(),
+            Input::new(&encoded).small(),
             small.map_err(|_| Malformed::BadNumber)
         );
         assert_eq!(
-            Input::new(&form).size(),
+            Input::new(&encoded).size(),
             size.map_err(|_| Malformed::BadNumber)
         );
     }
@@ -99,7 +99,7 @@ fn bytes_are_taken_as_far_as_they_go() {
 #[test]
 fn replicas_stand_in_order_and_each_once() {
     let [m, n, again] = [("m", 1), ("n", 1), ("n", 300)]
-        .map(|(name, life)| ReplicaId::new(NodeName::new(name), life));
+        .map(|(name, incarnation)| ReplicaId::new(NodeName::new(name), incarnation));
     let mut bytes = Vec::new();
     write_replicas(&[m, n, again], &mut bytes);
     assert_eq!(bytes, [3, 1, b'm', 1, 1, b'n', 1, 1, b'n', 0xac, 2]);

@@ -1,13 +1,13 @@
-//! Tests of the limits of the readable form.
+//! Tests of the limits of the readable encoding.
 
 use alloc::vec;
 
 use super::*;
 use crate::NodeName;
 
-fn form(text: Option<String>, dropped: Option<u32>) -> RunForm {
+fn readable(text: Option<String>, dropped: Option<u32>) -> ReadableRun {
     let m = ReplicaId::new(NodeName::new("m"), 1);
-    RunForm {
+    ReadableRun {
         id: (m, 1),
         left: None,
         right: None,
@@ -19,10 +19,12 @@ fn form(text: Option<String>, dropped: Option<u32>) -> RunForm {
 #[test]
 fn a_run_is_not_longer_than_a_span() {
     let zeros = |bytes| String::from_utf8(vec![0; bytes]).unwrap();
-    let too_long = form(Some(zeros(Span::MAX_BYTES + 1)), None).into_run();
+    let too_long = readable(Some(zeros(Span::MAX_BYTES + 1)), None).into_run();
     assert_eq!(too_long, Err(Malformed::BadText));
     assert_eq!(
-        form(Some(zeros(3)), None).into_run().map(|run| run.chars),
+        readable(Some(zeros(3)), None)
+            .into_run()
+            .map(|run| run.chars),
         Ok(3)
     );
 }
@@ -30,14 +32,14 @@ fn a_run_is_not_longer_than_a_span() {
 #[test]
 fn a_run_has_a_text_or_had_one() {
     assert_eq!(
-        form(None, Some(3))
+        readable(None, Some(3))
             .into_run()
             .map(|run| (run.chars, run.text)),
         Ok((3, None))
     );
-    assert_eq!(form(None, None).into_run(), Err(Malformed::BadText));
+    assert_eq!(readable(None, None).into_run(), Err(Malformed::BadText));
     assert_eq!(
-        form(Some("ab".into()), Some(2)).into_run(),
+        readable(Some("ab".into()), Some(2)).into_run(),
         Err(Malformed::BadText)
     );
 }

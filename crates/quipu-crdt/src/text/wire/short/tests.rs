@@ -1,4 +1,4 @@
-//! Tests of the short form: it says the same as the long one, in fewer bytes, and damage is found or harmless.
+//! Tests of the short encoding: it says the same as the long one, in fewer bytes, and corruption is found or harmless.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -50,7 +50,7 @@ fn it_says_the_same_in_fewer_bytes() {
 }
 
 #[test]
-fn damaged_bytes_are_refused_or_another_change() {
+fn corrupt_bytes_are_rejected_or_another_change() {
     for delta in deltas().into_iter().take(90) {
         let short = delta.encode_short();
         if short[0] == 1 {
@@ -72,7 +72,7 @@ fn damaged_bytes_are_refused_or_another_change() {
 }
 
 #[test]
-fn other_types_have_no_such_form() {
+fn other_types_have_no_short_encoding() {
     let short = deltas()[1].encode_short();
     assert_eq!(
         decode::<GCounter>(&short),

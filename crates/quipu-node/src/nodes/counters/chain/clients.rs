@@ -172,7 +172,7 @@ impl Clients {
     }
 
     /// Numbers all waiting requests again, as if they had not been sent. This is the behaviour without
-    /// [`Remedy::Settling`](crate::nodes::Remedy::Settling).
+    /// [`Safeguard::Settling`](crate::nodes::Safeguard::Settling).
     pub(in crate::nodes::counters) fn count_again(&mut self) {
         for Waiting { number, delta, .. } in &mut self.waiting {
             self.proposal.tally.count += 1;

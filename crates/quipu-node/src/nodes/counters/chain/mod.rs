@@ -60,7 +60,7 @@ pub(super) use self::link::{Link, Proposal, Tally};
 use self::peers::Peers;
 pub(super) use self::writer::{Outcome, Progress, Writer};
 use crate::alarm::Alarm;
-use crate::nodes::settings::{Remedy, Settings};
+use crate::nodes::settings::{Safeguard, Settings};
 use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, Time, Timer};
 
 /// The key of the chain.
@@ -97,14 +97,14 @@ impl Chain {
     }
 
     fn start(&mut self, cx: &Cx<'_>) {
-        let boot = if self.settings.has(Remedy::Incarnation) {
+        let boot = if self.settings.has(Safeguard::Incarnation) {
             cx.boot()
         } else {
             0
         };
         self.clients = Clients::new(cx.me().to_text(), boot);
         self.writer = Writer::new(KEY, cx.me().as_str(), &self.settings);
-        self.peers = if self.settings.has(Remedy::Helping) {
+        self.peers = if self.settings.has(Safeguard::Helping) {
             Peers::new(cx)
         } else {
             Peers::default()
@@ -250,14 +250,14 @@ impl Node for Chain {
         match event {
             Event::Start { .. } => self.start(cx),
             Event::Request { from, request } => {
-                let reads_are_counted = self.settings.has(Remedy::Barrier);
+                let reads_are_counted = self.settings.has(Safeguard::Barrier);
                 self.clients.push(cx, from, &request, reads_are_counted);
                 self.ask_for_help(cx);
             }
             Event::Peer { from, message } => self.on_peer_message(cx, &from, message),
             Event::Answer { question, result } => match self.writer.answer(cx, question, &result) {
                 Outcome::Unrelated | Outcome::Pending | Outcome::Seen => {}
-                Outcome::Lost if self.settings.has(Remedy::Settling) => {}
+                Outcome::Lost if self.settings.has(Safeguard::Settling) => {}
                 Outcome::Lost => self.clients.count_again(),
                 Outcome::Unavailable(reason) => {
                     self.peers.clear_proposals();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::link::{Link, Proposal};
 use super::timeout::AdaptiveTimeout;
 use crate::nodes::settings::Settings;
-use crate::{Answer, Cx, KvError, KvRequest, QuestionId, Service, Time, Value};
+use crate::{Answer, Cx, KvError, KvRequest, RpcId, Service, Time, Value};
 
 /// The shortest time between two swaps. A store that is close has answered the first one by then.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
@@ -28,7 +28,7 @@ pub(in crate::nodes::counters) struct Writer {
     /// True if `seen` may be outdated, so that the chain must be read.
     is_stale: bool,
     /// The read of the chain that is in flight, and the time at which it was sent.
-    read: Option<(QuestionId, Time)>,
+    read: Option<(RpcId, Time)>,
     /// The swaps in flight, in the order of sending.
     swaps: Vec<Swap>,
     /// The time since which there are proposals that no link has carried so far.
@@ -41,7 +41,7 @@ pub(in crate::nodes::counters) struct Writer {
 /// A swap in flight.
 #[derive(Debug)]
 struct Swap {
-    question: QuestionId,
+    rpc: RpcId,
     sent: Time,
     to: Link,
 }
@@ -179,15 +179,15 @@ impl Writer {
     pub(in crate::nodes::counters) fn answer(
         &mut self,
         cx: &Cx<'_>,
-        question: QuestionId,
+        rpc: RpcId,
         result: &Result<Answer, KvError>,
     ) -> Outcome {
-        if let Some((_, asked)) = self.read.take_if(|(read, _)| *read == question) {
+        if let Some((_, asked)) = self.read.take_if(|(read, _)| *read == rpc) {
             self.record_round_trip(cx, asked, result);
             return self.on_read(result.clone());
         }
 
-        let Some(index) = self.swaps.iter().position(|swap| swap.question == question) else {
+        let Some(index) = self.swaps.iter().position(|swap| swap.rpc == rpc) else {
             return Outcome::Unrelated;
         };
         let Swap { sent, to, .. } = self.swaps.remove(index);
@@ -271,7 +271,7 @@ impl Writer {
     fn read(&mut self, cx: &mut Cx<'_>) {
         let timeout = self.timeout.current();
 
-        let unique = format!("{:x}-{}", cx.boot(), cx.next_question().0);
+        let unique = format!("{:x}-{}", cx.boot(), cx.next_rpc_id().0);
         let barrier = KvRequest::Write {
             key: self.barrier.clone(),
             value: Value::text(unique),
@@ -281,8 +281,8 @@ impl Writer {
         let request = KvRequest::Read {
             key: self.key.clone(),
         };
-        let question = cx.ask(Service::SeqKv, request, timeout);
-        self.read = Some((question, cx.now()));
+        let rpc = cx.ask(Service::SeqKv, request, timeout);
+        self.read = Some((rpc, cx.now()));
     }
 
     /// The values that the key can have if no other node has changed it: the last link seen, and those in flight.
@@ -308,9 +308,9 @@ impl Writer {
             create_if_not_exists: from.is_none(),
         };
 
-        let question = cx.ask(Service::SeqKv, request, self.timeout.current());
+        let rpc = cx.ask(Service::SeqKv, request, self.timeout.current());
         self.swaps.push(Swap {
-            question,
+            rpc,
             sent: cx.now(),
             to,
         });

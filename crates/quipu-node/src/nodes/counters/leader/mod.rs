@@ -25,7 +25,7 @@ use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 pub enum Conversation {
     /// Ask the leader to add. One round trip, and no contention.
     Add,
-    /// Read, compute, compare-and-swap. After a refusal, back off and start again.
+    /// Read, compute, compare-and-swap. After a rejection, back off and start again.
     Swap,
     /// Lock and read, compute, write and unlock.
     Lock,
@@ -45,7 +45,7 @@ pub struct LeaderSettings {
     pub lease: Duration,
     /// True if the leader refuses the write of a holder whose lease has ended. Default: true.
     pub fencing: bool,
-    /// The span from which the pause after the first refusal is drawn. It doubles with each further one. Default: 10 ms.
+    /// The span from which the pause after the first rejection is drawn. It doubles with each further one. Default: 10 ms.
     pub backoff: Duration,
     /// The longest such span. Default: 160 ms.
     pub backoff_at_most: Duration,
@@ -99,8 +99,8 @@ struct Op {
     count: Count,
     /// True for an `add` without a key, whose reply carries no value.
     is_unkeyed_add: bool,
-    /// The number of refusals so far. The back-off doubles with each.
-    refusals: u32,
+    /// The number of rejections so far. The back-off doubles with each.
+    rejections: u32,
     stage: Stage,
 }
 
@@ -149,7 +149,7 @@ impl Leader {
                 from,
                 count,
                 is_unkeyed_add,
-                refusals: 0,
+                rejections: 0,
                 stage: Stage::Asked,
             },
         );
@@ -158,7 +158,7 @@ impl Leader {
         self.begin(cx, self.last_op);
     }
 
-    /// Sends the first message of an operation, or the first message again after a refusal.
+    /// Sends the first message of an operation, or the first message again after a rejection.
     fn begin(&mut self, cx: &mut Cx<'_>, op: u64) {
         let Some(operation) = self.ops.get_mut(&op) else {
             return;
@@ -200,7 +200,7 @@ impl Leader {
             LeaderMessage::Granted { op, token, value } => self.on_value(cx, op, value, token),
             LeaderMessage::Done { op, value } => self.end(cx, op, Outcome::Done(value)),
             LeaderMessage::Empty { op } => self.end(cx, op, Outcome::Empty),
-            LeaderMessage::Refused { op } => self.on_refusal(cx, op),
+            LeaderMessage::Refused { op } => self.on_rejection(cx, op),
             to_leader if cx.nodes()[0] == *cx.me() => {
                 for (to, answer) in self.store.on_message(cx, from, to_leader) {
                     self.send(cx, &to, answer);
@@ -261,7 +261,7 @@ impl Leader {
     }
 
     /// Backs off after the leader has refused a change.
-    fn on_refusal(&mut self, cx: &mut Cx<'_>, op: u64) {
+    fn on_rejection(&mut self, cx: &mut Cx<'_>, op: u64) {
         let Some(operation) = self.ops.get_mut(&op) else {
             return;
         };
@@ -273,8 +273,8 @@ impl Leader {
         let span = self
             .settings
             .backoff
-            .saturating_mul(1 << operation.refusals.min(16));
-        operation.refusals += 1;
+            .saturating_mul(1 << operation.rejections.min(16));
+        operation.rejections += 1;
 
         // Drawn evenly between zero and the whole span: full jitter.
         let pause = cx

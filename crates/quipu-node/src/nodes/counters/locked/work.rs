@@ -36,7 +36,7 @@ impl<K: Kv> Work<'_, K> {
 
         // True once a swap was sent whose outcome is unknown.
         let mut unsettled = false;
-        // True from a refusal until the record was read again. The refused swap may be a duplicate of one that
+        // True from a rejection until the record was read again. The refused swap may be a duplicate of one that
         // succeeded.
         let mut refused = false;
         let mut last_error = KvError::Refused("no attempt was allowed".into());
