@@ -130,6 +130,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [name, port, peers @ ..] = &arguments[..] else {
         return Err("usage: counter NAME PORT [HOST:PORT]...".into());
     };
+
     let service = Mutex::new(Service::open(name)?);
     let listener = TcpListener::bind(("localhost", port.parse()?))?;
     println!(
@@ -137,6 +138,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         lock(&service).counter.value(),
         listener.local_addr()?
     );
+
     thread::scope(|scope| {
         for peer in peers {
             scope.spawn(|| {

@@ -82,7 +82,8 @@ impl Editor {
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let (mut anna, mut ben) = (Editor::new("anna")?, Editor::new("ben")?);
+    let mut anna = Editor::new("anna")?;
+    let mut ben = Editor::new("ben")?;
     ben.receive(&anna.types("Buy milk.")?)?;
 
     anna.click("Buy")?;

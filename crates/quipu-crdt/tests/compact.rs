@@ -55,10 +55,12 @@ fn what_no_replica_writes_is_refused() {
             b"\xff\xff\xff\xff\xff\xff\xff\xff\x7f\x02n0\x01\x01",
         ),
     ];
+
     for (what, input) in refused {
         assert_eq!(from_bytes::<GCounter>(input), None, "{what}");
         assert_eq!(from_bytes::<VersionVector>(input), None, "{what}");
     }
+
     assert_eq!(
         from_bytes::<PnCounter>(b"\x01\x02n0\x01\x00\x00"),
         None,

@@ -46,6 +46,7 @@ fn recorded() -> Vec<Vec<Vec<u8>>> {
         !path.ends_with("hyper-log-log.json") && !path.ends_with("windowed-counter.json")
     });
     paths.sort();
+
     let bytes = |step: &Value| {
         let hex = step["state"]["bytes"].as_str().unwrap();
         (0..hex.len())
@@ -62,6 +63,7 @@ fn recorded() -> Vec<Vec<Vec<u8>>> {
             .map(bytes)
             .collect()
     };
+
     paths.into_iter().map(states).collect()
 }
 
@@ -74,11 +76,10 @@ fn every_recorded_state_is_decoded_joined_and_synchronized() {
         for bytes in states {
             let state = AnyState::decode(&bytes).unwrap();
             assert_eq!(state.encode(), bytes);
-            let (missing, since) = (
-                all.delta_from(&state).unwrap(),
-                state.since(&all.version()).unwrap(),
-            );
-            let (mut by_delta, mut by_version) = (all.clone(), all.clone());
+            let missing = all.delta_from(&state).unwrap();
+            let since = state.since(&all.version()).unwrap();
+            let mut by_delta = all.clone();
+            let mut by_version = all.clone();
             assert_eq!(all.join(&state).unwrap(), missing.is_some());
             by_delta.merge(&missing.unwrap_or_else(|| all.empty()));
             by_version.merge(&since);
@@ -134,11 +135,10 @@ fn named_parts_have_fixed_bytes_and_ascending_names() {
 
 #[test]
 fn a_peer_gets_the_parts_that_it_lacks() {
-    let (title, likes) = (typed("alice", "Tea"), counted("bob"));
-    let (mut peer, note) = (
-        named([("title", &title)]),
-        named([("title", &title), ("likes", &likes)]),
-    );
+    let title = typed("alice", "Tea");
+    let likes = counted("bob");
+    let mut peer = named([("title", &title)]);
+    let note = named([("title", &title), ("likes", &likes)]);
     assert_eq!(
         note.since(&peer.version()).unwrap(),
         named([("likes", &likes)])
@@ -183,11 +183,13 @@ fn merging_states_of_different_types_obeys_the_laws() {
     ];
     states.extend(states.clone().iter().map(|part| named([("x", part)])));
     states.extend([named([("y", &counted("bob"))]), sum(b'E'), sum(b'Y')]);
+
     let merged = |a: &AnyState, b: &AnyState| {
         let mut result = a.clone();
         assert_eq!(result.merge(b), result != *a);
         result
     };
+
     for (a, b) in states
         .iter()
         .flat_map(|a| states.iter().map(move |b| (a, b)))
@@ -203,7 +205,8 @@ fn merging_states_of_different_types_obeys_the_laws() {
 
 #[test]
 fn values_are_json() {
-    let (alice, odd) = (replica("alice"), "\"\\\n\r\t\0\u{1f}\u{7f}é🧶");
+    let alice = replica("alice");
+    let odd = "\"\\\n\r\t\0\u{1f}\u{7f}é🧶";
     assert_eq!(value(&typed("alice", odd)), json!(odd));
 
     let mut document = Causal::<Document>::default();
@@ -237,7 +240,8 @@ fn values_are_json() {
 
 #[test]
 fn deleted_text_is_dropped_from_deltas_too() {
-    let (alice, mut text) = (replica("alice"), Text::default());
+    let alice = replica("alice");
+    let mut text = Text::default();
     text.insert(alice, Offset::Chars(0), "code: ").unwrap();
     let mut peer = any(&text);
     text.insert(alice, Offset::Chars(6), "is 4711 ok").unwrap();
@@ -259,7 +263,8 @@ fn deleted_text_is_dropped_from_deltas_too() {
 
 #[test]
 fn a_missed_change_leaves_a_gap_until_it_arrives() {
-    let (alice, mut source) = (replica("alice"), <(Text, Causal<OrSet<u8>>)>::default());
+    let alice = replica("alice");
+    let mut source = <(Text, Causal<OrSet<u8>>)>::default();
     let mut typed = |at| {
         (
             source.0.insert(alice, Offset::Chars(at), "x").unwrap(),
@@ -267,7 +272,8 @@ fn a_missed_change_leaves_a_gap_until_it_arrives() {
         )
     };
     // The third character needs only the first, so it is visible while the second is missing.
-    let (front, back) = ([0, 1, 0].map(&mut typed), typed(3));
+    let front = [0, 1, 0].map(&mut typed);
+    let back = typed(3);
     let added = [1, 2, 3].map(|element| (Text::default(), source.1.add(alice, element).unwrap()));
     for [first, second, third] in [&front, &added] {
         let early = first.clone().joined(third);
@@ -285,15 +291,15 @@ fn a_missed_change_leaves_a_gap_until_it_arrives() {
 
 #[test]
 fn only_the_visible_characters_count_as_deleted_by_a_delta() {
-    let (ada, range) = (replica("ada"), |from, until| {
-        Offset::Chars(from)..Offset::Chars(until)
-    });
+    let ada = replica("ada");
+    let range = |from, until| Offset::Chars(from)..Offset::Chars(until);
     let mut text = Text::default();
     text.insert(ada, Offset::Chars(0), "thé au lait").unwrap();
     let mut other = text.clone();
     text.delete(ada, range(2, 4)).unwrap();
     let unseen = any(&other.insert(ada, Offset::Chars(5), "unseen").unwrap());
-    let (state, deletion) = (any(&text), any(&other.delete(ada, range(0, 13)).unwrap()));
+    let state = any(&text);
+    let deletion = any(&other.delete(ada, range(0, 13)).unwrap());
 
     assert_eq!(state.characters_deleted_by(&unseen), Some(0));
     assert_eq!(state.characters_deleted_by(&deletion), Some(5));

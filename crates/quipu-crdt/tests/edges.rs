@@ -105,8 +105,10 @@ fn a_change_that_needs_too_many_dots_fails_up_front() {
 
 #[test]
 fn a_version_vector_distinguishes_before_after_and_concurrent() {
-    let (n0, n1) = (replica("n0"), replica("n1"));
-    let (mut here, mut there) = (VersionVector::default(), VersionVector::default());
+    let n0 = replica("n0");
+    let n1 = replica("n1");
+    let mut here = VersionVector::default();
+    let mut there = VersionVector::default();
     let first = here.next_dot(n0).expect("fits");
     let second = there.next_dot(n1).expect("fits");
     assert!(here.is_concurrent_with(&there));

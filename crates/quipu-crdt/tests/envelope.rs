@@ -49,6 +49,7 @@ fn an_error_names_the_content_and_its_byte_offset() {
         bytes[at] = byte;
         bytes
     };
+
     assert_eq!(refused(&with(0, 2)), DecodeError::Version { found: 2 });
     assert_eq!(
         refused(&with(1, 3)),
@@ -68,12 +69,14 @@ fn an_error_names_the_content_and_its_byte_offset() {
         refused(&with(1, 13)).to_string(),
         "expected GCounter, found Cart"
     );
+
     let is_unknown = |kind: &u8| {
         refused(&with(1, *kind))
             .to_string()
             .contains("the unknown kind")
     };
     assert_eq!((3..=25).filter(is_unknown).collect::<Vec<_>>(), [25]);
+
     for length in [0, 1, 2, 3, 4, 6, 7, 8] {
         assert_eq!(
             refused(&BYTES[..length]),
@@ -81,6 +84,7 @@ fn an_error_names_the_content_and_its_byte_offset() {
             "cut short"
         );
     }
+
     assert_eq!(
         refused(&with(4, 0)),
         DecodeError::Malformed { at: 6 },

@@ -65,6 +65,7 @@ fn models() -> impl Strategy<Value = (Model, Model)> {
                 .collect::<Model>()
         })
     };
+
     // Few slots into many, many into few, many into many, and the same ids with other values.
     let same_ids = (model(200, 200), 0_u64..4).prop_map(|(ours, more)| {
         let theirs = ours
@@ -72,6 +73,7 @@ fn models() -> impl Strategy<Value = (Model, Model)> {
             .map(|(id, (added, taken))| (*id, (added + more % 3, taken ^ more | 1)));
         (ours.clone(), theirs.collect())
     });
+
     prop_oneof![
         (model(4, 200), model(300, 200)),
         (model(300, 200), model(4, 200)),
@@ -86,7 +88,8 @@ proptest! {
 
     #[test]
     fn a_join_is_that_of_two_maps((ours, theirs) in models()) {
-        let (a, b) = (counter(&ours), counter(&theirs));
+let a = counter(&ours);
+let b = counter(&theirs);
         let both = joined(&ours, &theirs);
         assert_is(&a.clone().joined(&b), &both);
         assert_eq!(a.clone().joined(&b), b.clone().joined(&a));
@@ -102,8 +105,11 @@ proptest! {
     fn changes_of_many_replicas_find_their_own_slots(
         changes in proptest::collection::vec((0_u16..200, 0_u64..3, any::<bool>()), 0..300),
     ) {
-        let (mut counter, mut model) = (PnCounter::default(), Model::new());
-        let (mut up, mut known) = (GCounter::default(), VersionVector::default());
+let mut counter = PnCounter::default();
+let mut model = Model::new();
+let mut up = GCounter::default();
+let mut known = VersionVector::default();
+
         for (number, amount, gains) in changes {
             let id = replica(number);
             let slot = model.entry(id).or_default();
@@ -114,6 +120,7 @@ proptest! {
                 slot.1 += amount;
                 counter.decrement(id, amount)
             };
+
             let tally = *slot;
             model.retain(|_, tally| *tally != (0, 0));
             assert_eq!(delta.expect("small").iter().collect::<Vec<_>>(), if amount == 0 { vec![] } else { vec![(id, tally)] });
@@ -121,6 +128,7 @@ proptest! {
             up.increment(id, amount).expect("small");
             assert_eq!(known.next_dot(id).expect("few").counter.get(), known.of(id));
         }
+
         assert_is(&counter, &model);
         let sum: u64 = model.values().map(|(added, taken)| added + taken).sum();
         assert_eq!(up.value(), u128::from(sum));
@@ -128,7 +136,8 @@ proptest! {
 
     #[test]
     fn names_are_ordered_as_their_text_is(ours in "\\PC{0,6}", theirs in "\\PC{0,6}") {
-        let (a, b) = (NodeName::new(&ours), NodeName::new(&theirs));
+let a = NodeName::new(&ours);
+let b = NodeName::new(&theirs);
         assert_eq!(a.cmp(&b), a.as_str().cmp(b.as_str()));
         assert_eq!(a == b, a.as_str() == b.as_str());
     }

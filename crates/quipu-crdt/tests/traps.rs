@@ -25,15 +25,16 @@ fn write(map: &mut Registers, by: ReplicaId, key: &'static str, value: u8) -> Re
 /// a new dot and had removed the old one. Flags and maps were wrong by design.
 #[test]
 fn a_merge_keeps_nothing_that_was_removed_on_the_other_side() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
-    let (mut set, mut flag) = (
-        Causal::<OrSet<&str>>::default(),
-        Causal::<EwFlag>::default(),
-    );
+    let alice = replica("alice");
+    let bob = replica("bob");
+    let mut set = Causal::<OrSet<&str>>::default();
+    let mut flag = Causal::<EwFlag>::default();
     set.add(alice, "milk").expect("fits");
     flag.enable(alice).expect("fits");
-    let (old_set, old_flag) = (set.clone(), flag.clone());
-    let (mut bobs_set, mut bobs_flag) = (set.clone(), flag.clone());
+    let old_set = set.clone();
+    let old_flag = flag.clone();
+    let mut bobs_set = set.clone();
+    let mut bobs_flag = flag.clone();
 
     set.remove(alice, &"milk");
     flag.disable(alice);
@@ -144,7 +145,8 @@ fn two_updates_of_one_replica_may_arrive_in_any_order() {
 /// counter under the new one, or could not be reset at all.
 #[test]
 fn a_removed_key_does_not_come_back_with_its_old_count() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Counters::default();
     count(&mut at_alice, alice, "hits", 40);
     count(&mut at_alice, alice, "other", 1);
@@ -168,7 +170,8 @@ fn a_removed_key_does_not_come_back_with_its_old_count() {
 /// are then lost. This is the case for dotted version vectors (Preguiça et al. 2010).
 #[test]
 fn a_write_leaves_the_siblings_that_its_writer_has_not_read() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Causal::<MvRegister<&str>>::default();
     at_alice.write(alice, "draft").expect("fits");
     let read = at_alice.read_context();
@@ -199,7 +202,8 @@ fn a_delta_without_new_changes_has_no_effect() {
 /// silently dropped.
 #[test]
 fn a_remove_delta_claims_what_it_removes_and_no_more() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Causal::<OrSet<&str>>::default();
     let milk = at_alice.add(alice, "milk").expect("fits");
     let bread = at_alice.add(alice, "bread").expect("fits");

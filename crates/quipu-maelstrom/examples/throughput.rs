@@ -113,6 +113,7 @@ fn measure(input: &[u8], requests: usize) -> Measured {
     let started = Instant::now();
     let (mut child, mut answers) = start();
     let init = started.elapsed();
+
     let mut stdin = child.stdin.take().expect("stdin is a pipe");
     let before = cpu_time(&child);
     let started = Instant::now();
@@ -124,6 +125,7 @@ fn measure(input: &[u8], requests: usize) -> Measured {
                 .map(|()| stdin)
                 .ok()
         });
+
         let mut buffer = vec![0; 1 << 16];
         let mut lines = 0;
         while lines < requests {
@@ -138,6 +140,7 @@ fn measure(input: &[u8], requests: usize) -> Measured {
             .zip(before)
             .map(|(after, before)| after.saturating_sub(before))
     });
+
     let wall = started.elapsed();
     child.wait().expect("the node ends with its input");
     Measured { init, wall, cpu }

@@ -388,6 +388,7 @@ mod tests {
                 "extra top-level key `time` (a message has `src`, `dest` and `body` only)",
             ),
         ];
+
         for (line, expected) in cases {
             assert_eq!(
                 parse_line(line).unwrap_err().to_string(),

@@ -130,6 +130,7 @@ mod tests {
         ] {
             assert_eq!(to_json(&from_json(text).unwrap()), text);
         }
+
         assert_eq!(
             from_json("18446744073709551616").unwrap(),
             Value::Int(1 << 64)

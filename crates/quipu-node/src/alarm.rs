@@ -45,8 +45,11 @@ mod tests {
             nodes,
             boot: 1,
         };
-        let (mut rng, mut rpc_count, mut effects) = (Rng::new(1), 0, Vec::new());
-        let (rng, rpc_count) = (&mut rng, &mut rpc_count);
+        let mut rng = Rng::new(1);
+        let mut rpc_count = 0;
+        let mut effects = Vec::new();
+        let rng = &mut rng;
+        let rpc_count = &mut rpc_count;
         let mut cx = Cx {
             now: Time::ZERO,
             identity: &identity,

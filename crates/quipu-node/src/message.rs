@@ -357,8 +357,8 @@ pub enum PeerMessage {
     ///
     /// - *Sent* by a node that had to refuse a client, to a node that is known to have rights.
     /// - *Answer:* none. If the receiver has rights to give, their transfer spreads by gossip.
-    /// - *Lost:* the next rejection asks again. *Duplicated or late:* more rights are transferred, perhaps to an earlier
-    ///   incarnation of the sender, from which it inherits them.
+    /// - *Lost:* the next rejection asks again. *Duplicated or late:* more rights are transferred, perhaps to an
+    ///   earlier incarnation of the sender, from which it inherits them.
     RightsWanted {
         /// The replica that needs the rights.
         replica: ReplicaId,

@@ -113,6 +113,7 @@ fn faults_have_readable_descriptions() {
         kind: PartitionKind::MajoritiesRing,
         blocked: ring(&[0, 1, 2]),
     };
+
     let lines = [
         Fault::Partition(Partition::isolating(&[0], 3)),
         Fault::Partition(Partition::isolating(&[1, 3], 5)),
@@ -125,6 +126,7 @@ fn faults_have_readable_descriptions() {
         Fault::StorePartition(vec![1]),
     ]
     .map(|fault| fault.to_string());
+
     assert_eq!(
         lines,
         [

@@ -112,6 +112,7 @@ mod tests {
                 }
             },
         ];
+
         let mut cases = 0;
         for shape in shapes {
             for code in 0..7_u64.pow(6) {
@@ -121,6 +122,7 @@ mod tests {
                 cases += 1;
             }
         }
+
         std::println!("{cases} orders of a bounded counter's rows");
         assert_eq!(cases, 4 * 117_649);
     }

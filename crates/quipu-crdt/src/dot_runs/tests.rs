@@ -62,9 +62,11 @@ fn model_of<'a>(parts: impl IntoIterator<Item = (Span, &'a u8)>) -> Model {
 
 /// Makes the same random changes to both. `insert_new` only accepts dots without a key.
 fn changed(rng: &mut Rng) -> (DotRuns<u8>, Model) {
-    let (mut index, mut model) = (DotRuns::default(), Model::new());
+    let mut index = DotRuns::default();
+    let mut model = Model::new();
     for _ in 0..rng.usize(..30) {
-        let (span, key) = (some_span(rng), rng.u8(..2));
+        let span = some_span(rng);
+        let key = rng.u8(..2);
         match rng.u8(..4) {
             0 => {
                 index.remove(span);
@@ -84,6 +86,7 @@ fn changed(rng: &mut Rng) -> (DotRuns<u8>, Model) {
                 model.extend(dots_of(span).map(|dot| (dot, key)));
             }
         }
+
         let spans: Vec<(Span, u8)> = index.iter().map(|(span, key)| (span, *key)).collect();
         assert_eq!(spans, spans_of(&model), "the smallest number of spans");
     }
@@ -94,7 +97,8 @@ fn changed(rng: &mut Rng) -> (DotRuns<u8>, Model) {
 fn it_says_what_a_map_from_each_dot_says() {
     for seed in 0..2_000 {
         let mut rng = Rng::with_seed(seed);
-        let ((index, model), (other, theirs)) = (changed(&mut rng), changed(&mut rng));
+        let (index, model) = changed(&mut rng);
+        let (other, theirs) = changed(&mut rng);
         let context = other.dots();
         assert!(dots(&context).eq(theirs.keys().copied()), "seed {seed}");
         let (inside, outside): (Model, Model) = model

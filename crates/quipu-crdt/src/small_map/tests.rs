@@ -17,9 +17,11 @@ fn hash_of<T: Hash>(value: &T) -> u64 {
 fn both_representations_match_a_tree_map() {
     for seed in 0..200 {
         let mut rng = Rng::with_seed(seed);
-        let (mut small, mut tree) = (SmallMap::default(), BTreeMap::new());
+        let mut small = SmallMap::default();
+        let mut tree = BTreeMap::new();
         for _ in 0..60 {
-            let (key, value) = (rng.u8(..14), rng.u8(..));
+            let key = rng.u8(..14);
+            let value = rng.u8(..);
             match rng.u8(..5) {
                 0 | 1 => {
                     small.insert(key, value);

@@ -208,8 +208,10 @@ mod tests {
             state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
             (state >> 8) % below
         };
+
         for round in 0..40 {
-            let (mut leaves, mut plain) = (Leaves::default(), [NONE; 600]);
+            let mut leaves = Leaves::default();
+            let mut plain = [NONE; 600];
             for _ in 0..20 * round {
                 let start = 1 + random(580);
                 let end = start + 1 + random(18);

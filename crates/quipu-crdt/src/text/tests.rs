@@ -118,6 +118,7 @@ impl Sequence {
                 );
             }
         }
+
         let by_id: Vec<(Id, u32)> = self
             .by_id()
             .map(|span| (self.id_of(span), span.end()))
@@ -166,6 +167,7 @@ fn all_parts_of_a_document_agree_after_every_change() {
             .map(|number| (replica(&format!("n{number}")), Text::default(), 0))
             .collect();
         let mut deltas: Vec<Text> = Vec::new();
+
         for step in 0..400 {
             let number = rng.usize(..3);
             let (who, text, last) = &mut texts[number];
@@ -191,11 +193,13 @@ fn all_parts_of_a_document_agree_after_every_change() {
             }
             assert!(text.includes(&delta), "seed {seed}, step {step}");
         }
+
         let mut whole = Text::default();
         for delta in deltas.iter().rev() {
             whole.join(delta);
             whole.assert_sound();
         }
+
         for (_, mut text, _) in texts {
             text.join(&whole);
             text.assert_sound();
@@ -213,6 +217,7 @@ fn what_is_typed_or_deleted_in_a_row_is_one_span() {
             .expect("at the end");
     }
     assert_eq!(text.spans(), 1);
+
     let mut backspaced = text.clone();
     let mut gone_forwards = text.clone();
     for at in 0..10 {
@@ -224,6 +229,7 @@ fn what_is_typed_or_deleted_in_a_row_is_one_span() {
     }
     assert_eq!((backspaced.spans(), gone_forwards.spans()), (3, 3));
     assert_eq!(backspaced, gone_forwards);
+
     backspaced
         .delete(who, Offset::Chars(45)..Offset::Chars(55))
         .expect("within the text");
@@ -232,6 +238,7 @@ fn what_is_typed_or_deleted_in_a_row_is_one_span() {
         .delete(who, Offset::Chars(0)..Offset::Chars(80))
         .expect("within the text");
     assert_eq!(backspaced.spans(), 1);
+
     let mut long = Text::default();
     for at in [0, 20_000] {
         long.insert(who, Offset::Chars(at), &"x".repeat(20_000))
@@ -260,7 +267,10 @@ fn without_its_text_what_is_deleted_takes_no_more_spans_than_it_must() {
 #[test]
 fn a_deletion_may_go_through_many_spans_and_leaves() {
     let mut rng = Rng::with_seed(1);
-    let (mut text, mut copy, mut plain) = (Text::default(), Text::default(), Vec::new());
+    let mut text = Text::default();
+    let mut copy = Text::default();
+    let mut plain = Vec::new();
+
     for round in 0..400 {
         let who = replica(["m", "n"][rng.usize(..2)]);
         for character in ['a', 'b', 'c'] {

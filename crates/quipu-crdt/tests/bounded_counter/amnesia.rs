@@ -43,10 +43,12 @@ fn a_right_both_given_away_and_used_shows_that_somebody_forgot() {
     let [n0, n1] = ["n0", "n1"].map(replica);
     let mut shop = BoundedCounter::default();
     shop.increment(n0, 10).expect("fits");
+
     let mut restored = shop.clone();
     let mut elsewhere = shop.clone();
     elsewhere.join(&shop.transfer(n0, n1, 6).expect("10 are held"));
     elsewhere.join(&restored.decrement(n0, 6).expect("and again"));
+
     assert_eq!(elsewhere.oversold(), 2, "16 of 10");
     assert_eq!(
         (
@@ -60,6 +62,7 @@ fn a_right_both_given_away_and_used_shows_that_somebody_forgot() {
         elsewhere.difference(&BoundedCounter::default()) == elsewhere,
         "it can still be passed on"
     );
+
     let text = serde_json::to_string(&elsewhere).expect("serializes to JSON");
     let read =
         serde_json::from_str::<BoundedCounter>(&text).expect("what a join accepts is read back");

@@ -28,6 +28,7 @@ fn a_rejection_lists_the_holders_and_their_amounts() {
     stock.increment(b, 5).expect("fits");
     stock.increment(c, 5).expect("fits");
     let before = stock.clone();
+
     let Err(RightsError::Insufficient(answer)) = stock.decrement(a, 3) else {
         panic!("a holds only 2")
     };
@@ -45,10 +46,12 @@ fn a_rejection_lists_the_holders_and_their_amounts() {
         answer.to_string(),
         "cannot decide here: 3 asked, rights for 2 here; ask b@1 (5) or c@1 (5)"
     );
+
     let Err(RightsError::Insufficient(answer)) = stock.transfer(a, b, 13) else {
         panic!("12 in all")
     };
     assert!(answer.is_total_too_small());
+
     let Err(RightsError::Insufficient(all)) = stock.transfer(a, b, 12) else {
         panic!("a holds only 2")
     };
@@ -60,6 +63,7 @@ fn a_rejection_lists_the_holders_and_their_amounts() {
         answer.to_string(),
         "13 asked, but only 12 known to exist, 2 of them here"
     );
+
     assert_eq!(stock, before, "a rejection changes nothing");
     assert_eq!(stock.holders(), [(b, 5), (c, 5), (a, 2)]);
 }
@@ -91,11 +95,13 @@ fn a_delta_carries_only_the_rows_it_depends_on() {
     stock.increment(a, 9).expect("fits");
     stock.increment(c, 9).expect("fits");
     stock.increment(d, 9).expect("fits");
+
     assert_eq!(
         rows(&stock.transfer(a, b, 4).expect("held")),
         [a],
         "own creations cover it"
     );
+
     stock.transfer(c, b, 2).expect("held");
     assert_eq!(
         rows(&stock.decrement(b, 3).expect("got 6")),
@@ -107,9 +113,11 @@ fn a_delta_carries_only_the_rows_it_depends_on() {
         [a, b],
         "and enough to its last right"
     );
+
     let both = stock.decrement(b, 1).expect("2 are left");
     assert_eq!(rows(&both), [a, b, c], "now it takes both gifts");
     assert_eq!((both.value(), both.rights(b), both.rights(a)), (13, 1, 5));
+
     stock.transfer(b, d, 1).expect("held");
     let chain = stock.decrement(d, 10).expect("9 of its own and 1 from b");
     assert_eq!(
@@ -130,8 +138,10 @@ fn a_late_reader_sees_no_right_used_before_it_was_created() {
     let mut at_a = BoundedCounter::default();
     let created = at_a.increment(a, 5).expect("fits");
     let given = at_a.transfer(a, b, 5).expect("held");
+
     let mut at_b = BoundedCounter::default().joined(&given);
     let used = at_b.decrement(b, 4).expect("got 5");
+
     for deltas in [
         vec![&used],
         vec![&used, &created],
@@ -152,6 +162,7 @@ fn a_late_reader_sees_no_right_used_before_it_was_created() {
             (1, 0, 1, 0)
         );
     }
+
     // A difference for a replica that knows the supporting rows is still valid by itself, if another one
     // receives it.
     let astray = at_b.difference(&given);
@@ -166,10 +177,12 @@ fn what_does_not_fit_is_an_error_and_changes_nothing() {
     stock.increment(b, u64::MAX).expect("fits exactly");
     stock.transfer(a, b, u64::MAX).expect("held");
     stock.transfer(b, a, 1).expect("held");
+
     assert_eq!(
         (stock.value(), stock.rights(b)),
         (2 * u128::from(u64::MAX), 2 * u128::from(u64::MAX) - 1)
     );
+
     let before = stock.clone();
     assert_eq!(stock.increment(a, 1), Err(Overflow));
     assert_eq!(
@@ -183,6 +196,7 @@ fn what_does_not_fit_is_an_error_and_changes_nothing() {
         "too many for one move"
     );
     assert_eq!(stock, before);
+
     stock.decrement(b, u64::MAX).expect("held");
     let before = stock.clone();
     assert_eq!(
@@ -208,6 +222,7 @@ fn what_no_replica_writes_is_refused() {
             "{text}"
         );
     }
+
     let accepted = r#"{"b@1":[0,1,{}],"a@1":[1,0,{"b@1":1}]}"#;
     let state: BoundedCounter = serde_json::from_str(accepted).expect("b lives on what a gave");
     let sorted = r#"{"a@1":[1,0,{"b@1":1}],"b@1":[0,1,{}]}"#;
@@ -215,12 +230,11 @@ fn what_no_replica_writes_is_refused() {
         serde_json::to_string(&state).expect("serializes to JSON"),
         sorted
     );
+
     // Version and kind, then two rows: name, incarnation, created, consumed, gifts.
     let bytes = wire::encode(&state);
-    let (a_row, b_row) = (
-        *b"\x01a\x01\x01\x00\x01\x01b\x01\x01",
-        *b"\x01b\x01\x00\x01\x00",
-    );
+    let a_row = *b"\x01a\x01\x01\x00\x01\x01b\x01\x01";
+    let b_row = *b"\x01b\x01\x00\x01\x00";
     assert_eq!(bytes[2..], [&[2][..], &a_row, &b_row].concat());
     let other_order = [&bytes[..2], &[2], &b_row, &a_row].concat();
     assert_eq!(wire::decode::<BoundedCounter>(&bytes), Ok(state));

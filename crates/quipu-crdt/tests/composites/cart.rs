@@ -19,6 +19,7 @@ fn concurrent_changes_end_as_the_table_says() {
     let remove: Change = |cart, id| Ok(cart.remove(id, &"tea"));
     let set_0: Change = |cart, id| cart.set_quantity(id, "tea", 0);
     let order: Change = |cart, id| cart.checkout(id);
+
     let table: [(&str, Change, Change, u128, usize); 12] = [
         ("add add", add_1, add_3, 6, 0),
         ("set add", set_5, add_3, 8, 0),
@@ -33,13 +34,17 @@ fn concurrent_changes_end_as_the_table_says() {
         ("order order", order, order, 0, 2),
         ("set 0 add", set_0, add_1, 1, 0),
     ];
-    let (alice, bob, carol) = (replica("alice"), replica("bob"), replica("carol"));
+
+    let alice = replica("alice");
+    let bob = replica("bob");
+    let carol = replica("carol");
     for (name, alices, bobs, expected, open) in table {
         let mut start = Tea::default();
         let unrelated = start.add(carol, "cups", 4).expect("fits");
         let tea = start.add(carol, "tea", 2).expect("fits");
         let one = alices(&mut start.clone(), alice).expect("fits");
         let two = bobs(&mut start.clone(), bob).expect("fits");
+
         for order in orders(4) {
             let mut state = Tea::default();
             for at in order {
@@ -70,8 +75,10 @@ fn one_after_another_it_is_a_plain_cart() {
         cart.set_note(alice, "tea", "green".into()),
         Err(CartError::NotInCart)
     );
+
     cart.add(alice, "tea", 0).expect("no change");
     assert!(cart.is_bottom());
+
     cart.add(alice, "tea", 2).expect("fits");
     cart.set_quantity(alice, "tea", 5).expect("fits");
     cart.add(alice, "tea", u32::MAX).expect("fits");
@@ -81,11 +88,13 @@ fn one_after_another_it_is_a_plain_cart() {
         [(&"tea", 5 + u128::from(u32::MAX))]
     );
     assert_eq!(cart.notes(&"tea"), ["green"]);
+
     cart.set_quantity(alice, "tea", 1).expect("fits");
     assert_eq!(
         (cart.quantity(&"tea"), cart.notes(&"tea")),
         (1, vec!["green"])
     );
+
     let order = cart.checkout(alice).expect("something");
     let (id, taken) = order.orders().next().expect("the order");
     assert_eq!(
@@ -93,11 +102,13 @@ fn one_after_another_it_is_a_plain_cart() {
         (1, &["green".to_string()][..])
     );
     assert_eq!((cart.lines().count(), cart.notes(&"tea").len()), (0, 0));
+
     cart.close(alice, id).expect("open");
     assert_eq!(
         (cart.orders().count(), cart.close(alice, id)),
         (0, Err(CartError::NoSuchOrder))
     );
+
     cart.add(alice, "tea", 1).expect("fits");
     assert_eq!(
         (cart.quantity(&"tea"), cart.notes(&"tea").len()),
@@ -108,7 +119,8 @@ fn one_after_another_it_is_a_plain_cart() {
 
 #[test]
 fn a_double_order_is_seen_and_one_is_closed() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Tea::default();
     at_alice.add(alice, "tea", 2).expect("fits");
     let mut at_bob = at_alice.clone();
@@ -130,7 +142,8 @@ fn a_double_order_is_seen_and_one_is_closed() {
 
 #[test]
 fn a_note_beside_a_removal_shows_no_product() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Tea::default();
     at_alice.add(alice, "tea", 2).expect("fits");
     let mut at_bob = at_alice.clone();
@@ -183,14 +196,17 @@ mod wire {
         };
         let tea =
             |quantity: u32| format!(r#"{{"product": "tea", "quantity": {quantity}, "notes": []}}"#);
+
         assert!(from_str::<Cart<String>>(&line(r#"[{"n@1": [[1,1,2]]}, [], []]"#)).is_ok());
         assert!(from_str::<Cart<String>>(&order(&tea(1))).is_ok());
+
         let noted = |notes: &str| {
             order(&format!(
                 r#"{{"product": "tea", "quantity": 1, "notes": [{notes}]}}"#
             ))
         };
         assert!(from_str::<Cart<String>>(&noted(r#""green", "loose""#)).is_ok());
+
         for text in [
             noted(r#""loose", "green""#),
             noted(r#""green", "green""#),

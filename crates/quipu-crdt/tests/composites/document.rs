@@ -33,6 +33,7 @@ fn one_author_edits_a_plain_document() {
         .expect("writable");
     doc.insert(alice, &path!["a", "b", 0], Float::new(0.5).expect("finite"))
         .expect("writable");
+
     let list = Json::List(vec![
         Float::new(0.5).expect("finite").into(),
         field("deep", true),
@@ -44,6 +45,7 @@ fn one_author_edits_a_plain_document() {
         field("a", Json::from_iter([("b", list.clone()), ("c", 1.into())]))
     );
     assert_eq!(doc.get(&path!["a", "b"]), Some(list));
+
     doc.remove(alice, &path!["a", "b", 1]).expect("there");
     doc.set(alice, &path!["a", "c"], Json::Counter(40))
         .expect("writable");
@@ -53,6 +55,7 @@ fn one_author_edits_a_plain_document() {
         .expect("a counter");
     assert_eq!(doc.get(&path!["a", "c"]), Some(Json::Counter(42)));
     assert_eq!(doc.get(&path!["a", "b", 1]), Some("y".into()));
+
     doc.remove(alice, &path!["a"]).expect("there");
     assert_eq!(
         (doc.value(), DotStore::is_empty(doc.store())),
@@ -71,6 +74,7 @@ fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
     ]);
     doc.set(alice, &path!["root"], start).expect("writable");
     let before = doc.clone();
+
     let conflict = || Json::Conflict(vec![1.into(), 2.into()]);
     let refused = [
         (doc.set(alice, &[], 1), DocumentError::NotInRoot),
@@ -143,10 +147,12 @@ fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
             DocumentError::NotWritable,
         ),
     ];
+
     for (number, (result, error)) in refused.into_iter().enumerate() {
         assert_eq!(result, Err(error), "{number}");
         assert!(!error.to_string().is_empty());
     }
+
     assert_eq!(doc, before);
     assert_eq!(
         (Float::new(f64::NAN), Float::new(f64::INFINITY)),
@@ -260,7 +266,9 @@ fn rows_of_counters_and_lists() -> Vec<Row> {
 /// Checks the table in the documentation in every order of delivery, with another field beside.
 #[test]
 fn concurrent_changes_end_as_the_table_says() {
-    let (alice, bob, carol) = (replica("alice"), replica("bob"), replica("carol"));
+    let alice = replica("alice");
+    let bob = replica("bob");
+    let carol = replica("carol");
     for (name, value, alices, bobs, expected) in rows_of_objects()
         .into_iter()
         .chain(rows_of_counters_and_lists())
@@ -283,7 +291,8 @@ fn concurrent_changes_end_as_the_table_says() {
 
 #[test]
 fn a_conflict_is_resolved_alike_everywhere_and_ended_by_a_write() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Doc::default();
     let mut at_bob = Doc::default();
     at_alice.set(alice, &path!["a"], "text").expect("writable");
@@ -304,7 +313,8 @@ fn a_conflict_is_resolved_alike_everywhere_and_ended_by_a_write() {
 /// Two replicas insert eight items each at one position, forwards or backwards. The result is two runs.
 #[test]
 fn runs_inserted_at_the_same_time_are_not_interleaved() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     for around in ["", "< >", "<", ">"] {
         for (forwards, bob_forwards) in [(true, true), (false, false), (true, false), (false, true)]
         {
@@ -375,12 +385,14 @@ fn the_depth_is_limited_for_every_change() {
     doc.set(alice, &path!["a"], nested(max, true))
         .expect("as deep as can be");
     let before = doc.clone();
+
     let bottom: Vec<Step<'_>> = [Step::Key("a")]
         .into_iter()
         .chain((1..max).map(|_| Step::At(0)))
         .collect();
     assert_eq!(doc.get(&bottom), Some(Json::Null));
     assert_eq!(doc.set(alice, &bottom, Json::list()).map(|_| ()), Ok(()));
+
     let deeper: Vec<Step<'_>> = bottom.iter().copied().chain([Step::At(0)]).collect();
     assert_eq!(
         doc.set(alice, &bottom, Json::List(vec![1.into()])),
@@ -395,6 +407,7 @@ fn the_depth_is_limited_for_every_change() {
         doc.set(alice, &path!["b"], nested(max + 1, false)),
         Err(DocumentError::TooDeep)
     );
+
     let very = vec![Step::Key("a"); 100_000];
     assert_eq!(doc.set(alice, &very, 1), Err(DocumentError::TooDeep));
     assert_eq!(doc.get(&very), None);
@@ -483,7 +496,9 @@ mod wire {
         };
         let position = |rank: i64, number: u64| format!(r#"[[{rank}, ["n@1", 1]], 0, {number}]"#);
         let items = |items: &str| node(&format!(r#""items": [{items}]"#));
+
         assert!(from_str::<Document>(&items(&item(&position(0, 0), 1))).is_ok());
+
         let twice = format!("{}, {}", item(&position(0, 0), 1), item(&position(0, 0), 2));
         let backwards = format!("{}, {}", item(&position(1, 0), 2), item(&position(0, 0), 1));
         let one_dot = format!("{}, {}", item(&position(0, 0), 1), item(&position(0, 1), 1));
@@ -506,11 +521,13 @@ mod wire {
         ] {
             assert!(from_str::<Document>(&text).is_err(), "{text}");
         }
+
         let fields_in_any_order =
             node(r#""steps": {"n@1": [[2, 2, 1]]}, "is": [[["n@1", 1], "counter"]]"#);
         for text in [fields_in_any_order, items(&backwards)] {
             assert!(from_str::<Document>(&text).is_ok(), "{text}");
         }
+
         let unseen = r#"{"seen": {}, "alive": {"a": {"is": [[["n@1", 1], "null"]]}}}"#;
         assert!(from_str::<Doc>(unseen).is_err());
     }

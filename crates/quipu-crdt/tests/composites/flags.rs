@@ -8,7 +8,8 @@ use crate::replica;
 #[test]
 fn flags_start_off_and_follow_a_single_writer() {
     let alice = replica("alice");
-    let (mut ew, mut dw) = (Causal::<EwFlag>::default(), Causal::<DwFlag>::default());
+    let mut ew = Causal::<EwFlag>::default();
+    let mut dw = Causal::<DwFlag>::default();
     assert_eq!((ew.value(), dw.value()), (false, false));
     for on in [true, true, false, false, true, false, true] {
         if on {
@@ -26,7 +27,8 @@ fn flags_start_off_and_follow_a_single_writer() {
 /// it. Tests all orders of delivery.
 #[test]
 fn every_order_of_enable_and_disable_ends_as_the_names_say() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     for bob_enables in [false, true] {
         let mut ew = Causal::<EwFlag>::default();
         let start = ew.enable(alice).expect("fits");
@@ -38,6 +40,7 @@ fn every_order_of_enable_and_disable_ends_as_the_names_say() {
         } else {
             bobs.disable(bob)
         };
+
         for order in orders(4) {
             let mut state = Causal::<EwFlag>::default();
             let mut seen = [false; 4];
@@ -56,7 +59,8 @@ fn every_order_of_enable_and_disable_ends_as_the_names_say() {
 
 #[test]
 fn every_order_of_marks_ends_with_the_disable_unless_it_was_seen() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     for bob_enables in [false, true] {
         let mut dw = Causal::<DwFlag>::default();
         let start = dw.enable(alice).expect("fits");
@@ -68,8 +72,10 @@ fn every_order_of_marks_ends_with_the_disable_unless_it_was_seen() {
             bobs.disable(bob)
         }
         .expect("fits");
+
         let mut all = dw.clone().joined(&other);
         let on = all.enable(alice).expect("fits");
+
         for order in orders(4) {
             let mut state = Causal::<DwFlag>::default();
             let mut seen = [false; 4];
@@ -88,8 +94,10 @@ fn every_order_of_marks_ends_with_the_disable_unless_it_was_seen() {
 /// flag before, and if both sides of the join hold the flag on under different dots.
 #[test]
 fn a_disable_covers_the_enables_that_it_saw_and_no_other() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
-    let (mut at_alice, mut at_bob) = (Causal::<EwFlag>::default(), Causal::<EwFlag>::default());
+    let alice = replica("alice");
+    let bob = replica("bob");
+    let mut at_alice = Causal::<EwFlag>::default();
+    let mut at_bob = Causal::<EwFlag>::default();
     at_alice.enable(alice).expect("fits");
     at_bob.enable(bob).expect("fits");
     at_alice.join(&at_bob);
@@ -132,7 +140,8 @@ fn the_set_keeps_one_dot_for_a_removed_element_until_it_is_added_again() {
 /// it. Another element stays as it is.
 #[test]
 fn every_order_of_remove_add_and_add_again_ends_as_specified() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     for bob_adds in [false, true] {
         let mut set = Causal::<RwSet<&str>>::default();
         let start = set.add(alice, "milk").expect("fits");
@@ -146,6 +155,7 @@ fn every_order_of_remove_add_and_add_again_ends_as_specified() {
             bobs.remove(bob, "milk")
         }
         .expect("fits");
+
         for order in orders(5) {
             let mut state = Causal::<RwSet<&str>>::default();
             let mut seen = [false; 5];
@@ -189,20 +199,24 @@ mod wire {
             to_string(&ew).expect("text"),
             r#"{"seen":{"alice@1":[[1,1]]},"alive":[["alice@1",1]]}"#
         );
+
         let mut dw = Causal::<DwFlag>::default();
         dw.disable(alice).expect("fits");
         assert_eq!(
             to_string(dw.store()).expect("text"),
             r#"[[["alice@1",1],false]]"#
         );
+
         let mut set = Causal::<RwSet<String>>::default();
         set.add(alice, "milk".into()).expect("fits");
         set.remove(alice, "tea".into()).expect("fits");
         let text = r#"[[["alice@1",1],{"added":"milk"}],[["alice@1",2],{"removed":"tea"}]]"#;
         assert_eq!(to_string(set.store()).expect("text"), text);
+
         crate::composites::both_encodings(&ew);
         crate::composites::both_encodings(&dw);
         crate::composites::both_encodings(&set);
+
         for text in [
             r#"[["a@1",2],["a@1",1]]"#,
             r#"[["a@1",1],["a@1",1]]"#,
@@ -223,6 +237,7 @@ mod wire {
         ] {
             assert!(from_str::<RwSet<String>>(text).is_err(), "{text}");
         }
+
         let unseen = r#"{"seen":{"a@1":[[1,1]]},"alive":[["a@1",2]]}"#;
         assert!(from_str::<Causal<EwFlag>>(unseen).is_err());
     }

@@ -23,7 +23,8 @@ struct Nested<S> {
 /// change 10. A second key takes part throughout. In every order of delivery, after every step, the key must
 /// have the expected value, and must exist exactly if the value is not empty.
 fn table<S: DotStore + Debug>(nested: &Nested<S>) {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut map: Causal<OrMap<&str, S>> = Causal::default();
     let unrelated = map.update(alice, "unrelated", |value, writer| {
         (nested.update)(value, writer, 1)
@@ -31,6 +32,7 @@ fn table<S: DotStore + Debug>(nested: &Nested<S>) {
     let start = map.update(alice, "key", |value, writer| {
         (nested.update)(value, writer, 1)
     });
+
     let mut bobs = map.clone();
     let removed = map.remove(alice, &"key");
     let again = map.update(alice, "key", |value, writer| {
@@ -39,6 +41,7 @@ fn table<S: DotStore + Debug>(nested: &Nested<S>) {
     let other = bobs.update(bob, "key", |value, writer| {
         (nested.update)(value, writer, 10)
     });
+
     let deltas = [start, Ok(removed), again, other, unrelated].map(|delta| delta.expect("fits"));
     for order in orders(5) {
         let mut state = Causal::<OrMap<&str, S>>::default();
@@ -207,7 +210,8 @@ fn a_read_context_of_another_key_does_the_same_everywhere() {
 /// Such a read context removes nothing else, not even under the key of the writes that it names.
 #[test]
 fn a_read_context_of_another_key_takes_nothing_else() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut map: Causal<OrMap<&str, MvRegister<u8>>> = Causal::default();
     let first = map
         .update(alice, "a", |register, writer| register.write(writer, 1))
@@ -239,7 +243,8 @@ mod wire {
 
     #[test]
     fn it_comes_back_from_both_encodings() {
-        let (alice, bob) = (replica("alice"), replica("bob"));
+        let alice = replica("alice");
+        let bob = replica("bob");
         let mut map: Causal<Counters> = Causal::default();
         map.update(alice, "b".into(), |counter, writer| counter.add(writer, 2))
             .expect("fits");

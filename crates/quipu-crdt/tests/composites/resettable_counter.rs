@@ -17,7 +17,8 @@ fn counter(replica: ReplicaId, steps: &[i64]) -> Counter {
 
 #[test]
 fn it_counts_and_a_reset_removes_what_was_seen() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = counter(alice, &[2, 2, -1]);
     let mut at_bob = at_alice.clone();
     assert_eq!(at_alice.value(), 3);
@@ -48,6 +49,7 @@ fn a_reset_is_exact_for_every_part_of_the_steps() {
             .iter()
             .map(|step| whole.add(alice, *step).expect("fits"))
             .collect();
+
         for seen in 0..64_u32 {
             let is_seen = |number: usize| seen >> number & 1 == 1;
             let mut resetter = Counter::default();
@@ -69,9 +71,11 @@ fn a_reset_is_exact_for_every_part_of_the_steps() {
 /// Every order of a reset, an add that it has not seen, and a later add.
 #[test]
 fn every_order_of_reset_add_and_add_again_ends_in_the_same_value() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let start = counter(alice, &[5]);
-    let (mut at_alice, mut at_bob) = (start.clone(), start.clone());
+    let mut at_alice = start.clone();
+    let mut at_bob = start.clone();
     let reset = at_alice.reset(alice);
     let again = at_alice.add(alice, 100).expect("fits");
     let concurrent = at_bob.add(bob, 20).expect("fits");
@@ -82,7 +86,8 @@ fn every_order_of_reset_add_and_add_again_ends_in_the_same_value() {
         first + if has(2) { 100 } else { 0 } + if has(3) { 20 } else { 0 }
     };
     for order in orders(4) {
-        let (mut state, mut seen) = (Counter::default(), 0);
+        let mut state = Counter::default();
+        let mut seen = 0;
         for number in order {
             state.join(deltas[number]);
             seen |= 1 << number;
@@ -168,8 +173,10 @@ mod wire {
         ] {
             assert!(from_str::<ResettableCounter>(text).is_err(), "{text}");
         }
+
         let keys_in_any_order = r#"{"n1@1": [[1, 1, 1]], "n0@1": [[1, 1, 1]]}"#;
         assert!(from_str::<ResettableCounter>(keys_in_any_order).is_ok());
+
         let row = |name: u8| [2, b'n', name, 1, 1, 0, 0, 2];
         let rows = |one, two| [&[2][..], &row(one), &row(two)].concat();
         let decoded = postcard::from_bytes::<ResettableCounter>(&rows(b'0', b'1'));
@@ -182,6 +189,7 @@ mod wire {
             postcard::from_bytes::<ResettableCounter>(&rows(b'0', b'0')).is_err(),
             "twice"
         );
+
         let unseen = r#"{"seen": {"n0@1": [[1, 2]]}, "alive": {"n0@1": [[1, 3, 1]]}}"#;
         assert!(from_str::<Counter>(unseen).is_err());
     }

@@ -21,7 +21,8 @@ fn others(members: &[Set], but: usize) -> Vec<Version> {
 
 #[test]
 fn only_a_replica_without_anything_alive_is_forgotten() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Set::default();
     at_alice.add(alice, 1).expect("fits");
     let late = at_alice.add(alice, 2).expect("fits");
@@ -71,14 +72,18 @@ fn only_a_replica_without_anything_alive_is_forgotten() {
 /// Each state has a twin that never forgets a replica. Both must have the same elements at all times.
 #[test]
 fn forgetting_changes_no_element() {
-    let (mut forgotten, mut refused) = (0, 0);
+    let mut forgotten = 0;
+    let mut refused = 0;
     for seed in 0..500 {
         let mut rng = Rng::with_seed(seed);
-        let (mut members, mut twins) = (vec![Set::default(); 3], vec![Set::default(); 3]);
+        let mut members = vec![Set::default(); 3];
+        let mut twins = vec![Set::default(); 3];
         let mut incarnations = [1_u64; 3];
+
         for _ in 0..60 {
             let at = rng.usize(..3);
-            let (id, element) = (replica_id(at, incarnations[at]), rng.u64(..6));
+            let id = replica_id(at, incarnations[at]);
+            let element = rng.u64(..6);
             match rng.u8(..8) {
                 0..3 => {
                     members[at].add(id, element).expect("fits");
@@ -111,6 +116,7 @@ fn forgetting_changes_no_element() {
             assert_eq!(members[at].store(), twins[at].store(), "seed {seed}");
         }
     }
+
     assert!(
         forgotten > 1_000 && refused > 1_000,
         "{forgotten} forgotten, {refused} refused"
@@ -124,7 +130,10 @@ fn restarts(seed: u64, check: bool) -> (usize, usize) {
     let mut rng = Rng::with_seed(seed);
     let mut members = vec![Set::default(); 3];
     let mut saved = members.clone();
-    let (mut incarnations, mut newest, mut continued) = ([1_u64; 3], [1_u64; 3], 0);
+    let mut incarnations = [1_u64; 3];
+    let mut newest = [1_u64; 3];
+    let mut continued = 0;
+
     for element in 0..80 {
         let at = rng.usize(..3);
         match rng.u8(..8) {
@@ -152,6 +161,7 @@ fn restarts(seed: u64, check: bool) -> (usize, usize) {
             }
         }
     }
+
     let known: BTreeSet<u64> = members
         .iter()
         .flat_map(|member| member.iter().copied())

@@ -43,11 +43,13 @@ fn errors(body: &str) -> String {
         .arg(library.parent().expect("a directory"))
         .arg("--extern");
     command.arg(format!("quipu_crdt={}", library.display()));
+
     let mut process = command
         .stdin(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .expect("the compiler is installed");
+
     let mut source = process.stdin.take().expect("piped");
     write!(
         source,
@@ -55,6 +57,7 @@ fn errors(body: &str) -> String {
     )
     .expect("it reads");
     drop(source);
+
     let output = process.wait_with_output().expect("it ends");
     assert!(!output.status.success(), "{body} compiles");
     String::from_utf8(output.stderr).expect("text")

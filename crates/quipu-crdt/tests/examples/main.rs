@@ -29,19 +29,21 @@ fn blocks(example: &str) -> Vec<String> {
         .collect()
 }
 
-/// The program of an example in a directory; arguments can follow. `cargo test` has built it beside this test, unless only
-/// this test was selected. Then the command line builds it.
+/// The program of an example in a directory; arguments can follow. `cargo test` has built it beside this test, unless
+/// only this test was selected. Then the command line builds it.
 fn command(line: &str, directory: &Path) -> Command {
     let test = env::current_exe().expect("this test");
     let profile = test.ancestors().nth(2).expect("target/debug/deps/examples");
     let example = line.strip_prefix("cargo run --package quipu-crdt --all-features --example ");
     let example = example.unwrap_or_else(|| panic!("{line}"));
     let built = profile.join("examples").join(example);
+
     let changed = |path: &Path| path.metadata().and_then(|data| data.modified()).ok();
     let source = Path::new(PACKAGE)
         .join("examples")
         .join(example)
         .with_extension("rs");
+
     let mut command = if changed(&built) > changed(&source).max(changed(&hints::library())) {
         Command::new(built)
     } else {
@@ -55,6 +57,7 @@ fn command(line: &str, directory: &Path) -> Command {
         cargo.args(["--all-features", "--example", example, "--"]);
         cargo
     };
+
     command.current_dir(directory);
     command
 }

@@ -27,7 +27,8 @@ fn a_change_a_delta_and_a_join_of_known_replicas_allocate_nothing() {
     });
     assert_eq!(alone, 0, "a counter with one slot has it inline");
 
-    let (mut up, mut both) = (GCounter::default(), PnCounter::default());
+    let mut up = GCounter::default();
+    let mut both = PnCounter::default();
     let first = up.increment(ids[7], 1).expect("fits");
     for id in &ids {
         up.increment(*id, 5).expect("fits");

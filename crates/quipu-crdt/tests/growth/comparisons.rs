@@ -54,24 +54,28 @@ fn a_large_set_finds_elements_by_their_hashes() {
     let (mut set, building) = comparisons(large);
     // Up to 32 elements are a list, which is searched one by one.
     assert!(building < 32 * 32, "{building} to add all");
+
     let (all_found, found) =
         comparisons(|| (0..ELEMENTS).all(|element| set.contains(&Counted(element))));
     assert!(all_found && found <= ELEMENTS, "{found} to find all");
     let (any, others) =
         comparisons(|| (ELEMENTS..2 * ELEMENTS).any(|element| set.contains(&Counted(element))));
     assert!(!any && others < 10, "{others} to find none");
+
     let dots_of = |element| set.dots_of(&Counted(element)).count() as u64;
     let (dots, looked) = comparisons(|| (0..ELEMENTS).map(dots_of).sum::<u64>());
     assert!(
         dots == ELEMENTS && looked <= ELEMENTS,
         "{looked} for all dots"
     );
+
     let (count, listed) = comparisons(|| set.iter().count());
     assert_eq!(
         (count as u64, listed),
         (ELEMENTS, 0),
         "no element is under two dots"
     );
+
     let (_, replaced) = comparisons(|| set.add(replica(0), Counted(7)).expect("fits"));
     let (_, removed) = comparisons(|| set.remove(replica(0), &Counted(8)));
     assert!(

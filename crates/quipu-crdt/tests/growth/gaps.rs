@@ -26,7 +26,8 @@ fn assert_gaps_are_cheap<S: DotStore>(
 ) {
     let work = format!("{name}: n deltas, every other one first");
     assert_growth(&work, "bytes allocated", Growth::Linear, 1_000, |count| {
-        let (deltas, mut state) = (deltas(count, change), Causal::<S>::default());
+        let deltas = deltas(count, change);
+        let mut state = Causal::<S>::default();
         let in_order = deltas
             .iter()
             .skip(1)
@@ -36,9 +37,11 @@ fn assert_gaps_are_cheap<S: DotStore>(
         assert_eq!(state.context().ranges().count(), 1);
         cost
     });
+
     let work = format!("{name}: 100 deltas in the midst of n gaps");
     assert_growth(&work, "bytes allocated", Growth::Flat, 1_000, |gaps| {
-        let (deltas, mut state) = (deltas(2 * gaps, change), Causal::<S>::default());
+        let deltas = deltas(2 * gaps, change);
+        let mut state = Causal::<S>::default();
         deltas.iter().step_by(2).for_each(|delta| state.join(delta));
         let midst = usize::try_from(gaps).expect("few");
         allocated(|| {

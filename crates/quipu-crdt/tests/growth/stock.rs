@@ -52,6 +52,7 @@ fn a_sale_of_a_right_that_was_passed_on() {
             sale(stock, shop(count % 3))
         },
     );
+
     // Each row in a delta depends on the next one.
     assert_growth(
         "the same through n different shops",

@@ -48,12 +48,14 @@ pub(crate) fn assert_growth(
         .windows(2)
         .map(|pair| pair[1].max(1) as f64 / pair[0].max(1) as f64)
         .collect();
+
     let mut row = format!("| {work} | {unit} | {first} | {} |", costs[0]);
     for factor in &factors {
         write!(row, " {factor:.2} |").expect("a string takes all");
     }
     // Starts a new line, because the test runner has written the name of the test into this one.
     println!("\n{row} {} |", costs[costs.len() - 1]);
+
     let factor: f64 = factors.iter().product();
     assert!(
         factor <= growth.factor_max(doublings()),

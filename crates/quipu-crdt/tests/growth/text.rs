@@ -25,7 +25,8 @@ fn assert_joining_is_cheap(position: &str, at: fn(usize, u64) -> usize) {
             let mut base = Text::default();
             base.insert(replica("a"), Offset::Chars(0), "Diary\nthe end\n")
                 .expect("at the start");
-            let (mut here, mut there) = (base.clone(), base);
+            let mut here = base.clone();
+            let mut there = base;
             write(&mut here, replica("a"), lines, at);
             write(&mut there, replica("b"), lines, at);
             let joined = here.clone().joined(&there);

@@ -29,6 +29,7 @@ fn a_version_and_its_answer() {
         4_000,
         |elements| bytes(&set(elements).version()),
     );
+
     assert_growth(
         "answer to it, 10 adds and removes later",
         "bytes",
@@ -46,6 +47,7 @@ fn a_version_and_its_answer() {
             bytes(&answer)
         },
     );
+
     assert_growth(
         "making both",
         "bytes allocated",

@@ -13,7 +13,8 @@ type Lines = BTreeMap<String, (u128, Vec<String>)>;
 
 /// True if the later command undoes the earlier one.
 fn undoes(later: Args, earlier: Args) -> bool {
-    let (same, all) = (later[1] == earlier[1], later[0] == "checkout");
+    let same = later[1] == earlier[1];
+    let all = later[0] == "checkout";
     match earlier[0] {
         "add" | "set" => all || same && matches!(later[0], "set" | "remove"),
         "note" => all || same && matches!(later, ["note" | "remove", ..] | ["set", _, "0", _]),
@@ -25,6 +26,7 @@ fn lines(past: Past<'_, Command>) -> Lines {
     let mut added: BTreeMap<String, u128> = BTreeMap::new();
     let mut set: BTreeMap<String, u128> = BTreeMap::new();
     let mut notes: BTreeMap<String, Vec<String>> = BTreeMap::new();
+
     // A command undoes those that were in force where it was made, if it was not refused.
     let standing = past
         .filter(|record| record.told)
@@ -42,9 +44,11 @@ fn lines(past: Past<'_, Command>) -> Lines {
             _ => {}
         }
     }
+
     for (product, quantity) in set {
         *added.entry(product).or_default() += quantity;
     }
+
     let mut lines = Lines::new();
     for (product, quantity) in added.into_iter().filter(|(_, quantity)| *quantity > 0) {
         let mut notes = notes.remove(&product).unwrap_or_default();

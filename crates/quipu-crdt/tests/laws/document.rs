@@ -17,7 +17,8 @@ fn location(args: Args) -> &'static str {
     &args[1][..1]
 }
 
-/// A command on a location undoes everything in it. A command on its field `x` undoes only what was written to the field.
+/// A command on a location undoes everything in it. A command on its field `x` undoes only what was written to the
+/// field.
 fn undoes(later: Args, earlier: Args) -> bool {
     let writes = matches!(later[0], "set" | "remove");
     writes && (later[1] == earlier[1] || later[1] == location(earlier))
@@ -42,6 +43,7 @@ fn view(past: Past<'_, Command>) -> View {
     let standing = past
         .filter(|record| record.told)
         .standing(|later, earlier| undoes(later.0, earlier.0));
+
     for args in standing
         .iter()
         .map(|id| past.record(id).operation.0)
@@ -61,6 +63,7 @@ fn view(past: Past<'_, Command>) -> View {
             [_, _, int, _] => _ = location.ints.insert(number(int)),
         }
     }
+
     view
 }
 
@@ -180,7 +183,8 @@ impl Kind for Causal<Document> {
     }
 
     fn is_sound(&self) -> Result<(), String> {
-        let (value, resolved) = (self.value(), self.value().resolved());
+        let value = self.value();
+        let resolved = self.value().resolved();
         let is_empty = DotStore::is_empty(self.store());
         let sound =
             (value == Json::object()) == is_empty && resolved.clone().resolved() == resolved;

@@ -202,7 +202,8 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {
-        let (a, b) = (&self.state, &other.state);
+        let a = &self.state;
+        let b = &other.state;
         let order = a.compare(b);
         if order.is_some_and(Ordering::is_eq) != (a == b) {
             return Err(format!("{a:?} compared with {b:?} is {order:?}"));

@@ -83,7 +83,8 @@ impl Kind for Windows {
 
     /// The events in the four newest buckets that were not late where they were received.
     fn specification(past: Past<'_, Command>) -> Self::View {
-        let (mut buckets, mut too_late) = (BTreeMap::new(), 0);
+        let mut buckets = BTreeMap::new();
+        let mut too_late = 0;
         let late = late(past);
         for (id, record) in past.iter() {
             let (amount, bucket) = event(record.operation);

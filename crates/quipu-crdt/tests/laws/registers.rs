@@ -206,10 +206,12 @@ impl Kind for LwwRegister<String> {
                 .filter_map(|earlier| times.get(&earlier))
                 .max()
                 .copied();
+
             let [verb, _, _, now] = record.operation.0;
             let now = number(now);
             let refused = verb == "try" && seen.is_some_and(|(millis, ..)| millis > now + DRIFT);
             assert_eq!(record.told, !refused, "{record:?}");
+
             let (millis, counter) = match seen {
                 Some((millis, counter, _)) if now <= millis => (millis, counter + 1),
                 // A clock that has seen nothing still starts after time 0.
@@ -220,6 +222,7 @@ impl Kind for LwwRegister<String> {
                 times.insert(id, (millis, counter, record.replica));
             }
         }
+
         let writes = past.iter().filter(|(id, _)| times.contains_key(id));
         writes
             .max_by_key(|(id, _)| times[id])

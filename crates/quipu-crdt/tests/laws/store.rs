@@ -84,7 +84,8 @@ pub(crate) fn dots_agree<S: DotStore + Debug>(
     state: &Causal<S>,
     other: &Causal<S>,
 ) -> Result<(), String> {
-    let (store, known) = (state.store(), other.context());
+    let store = state.store();
+    let known = other.context();
     let mut dots = CausalContext::default();
     store.for_each_dot(&mut |dot| dots.insert(dot));
     let agree = store.dots() == dots
@@ -210,7 +211,8 @@ impl<A: Store, B: Store> Store for (A, B) {
 
     fn undoes(later: Args, earlier: Args) -> bool {
         let part = |[_, verb, one, other]: Args| [verb, one, other, ""];
-        let (new, old) = (part(later), part(earlier));
+        let new = part(later);
+        let old = part(earlier);
         later[0] == earlier[0]
             && if later[0] == "left" {
                 A::undoes(new, old)

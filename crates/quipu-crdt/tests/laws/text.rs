@@ -37,7 +37,8 @@ impl Kind for Text {
 
     /// The text must be that of its characters, whatever they are.
     fn is_sound(&self) -> Result<(), String> {
-        let (ours, expected) = (self.to_string(), shown(self));
+        let ours = self.to_string();
+        let expected = shown(self);
         if ours == expected {
             Ok(())
         } else {
@@ -88,7 +89,8 @@ impl Subject for Typist {
     const ALWAYS_JOINS: bool = true;
 
     fn new(replica: Replica) -> Self {
-        let (text, plain) = (Text::default(), Plain::default());
+        let text = Text::default();
+        let plain = Plain::default();
         Self {
             id: id_of(replica),
             text,
@@ -122,6 +124,7 @@ impl Subject for Typist {
                 return None;
             }
         };
+
         let delta = if text.is_empty() {
             (
                 self.text
@@ -139,6 +142,7 @@ impl Subject for Typist {
                 plain,
             )
         };
+
         self.last = from
             + if command.0[0] == "type-back" {
                 0
@@ -163,7 +167,8 @@ impl Subject for Typist {
 
     fn check_oracle(&self) -> Result<(), String> {
         let shown = self.text.to_string();
-        let (plain, editor) = (self.plain.to_text(), String::from_utf16_lossy(&self.editor));
+        let plain = self.plain.to_text();
+        let editor = String::from_utf16_lossy(&self.editor);
         if shown != plain || shown != editor {
             return Err(format!(
                 "the text is {shown:?}, its twin {plain:?}, an editor that followed {editor:?}"

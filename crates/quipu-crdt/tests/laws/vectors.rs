@@ -30,11 +30,13 @@ pub(crate) fn check<T: Kind>(name: &str) {
         .map(str::trim)
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
     assert_eq!(lines.next(), Some(name), "the first line names the type");
+
     let steps: Vec<String> = run::<T>(lines).iter().map(Value::to_string).collect();
     let result = format!(
         "{{\"type\":\"{name}\",\"steps\":[\n{}\n]}}\n",
         steps.join(",\n")
     );
+
     let path = path(name, "json");
     if std::env::var("QUIPU_VECTORS").is_ok_and(|what| what == "write") {
         fs::write(&path, &result).expect("can be written");
@@ -53,6 +55,7 @@ fn run<T: Kind>(steps: impl Iterator<Item = &'static str>) -> Vec<Value> {
     let mut replicas: BTreeMap<ReplicaId, T> = BTreeMap::new();
     let mut deltas: Vec<T> = Vec::new();
     let mut results = Vec::new();
+
     for step in steps {
         let (who, what) = step
             .split_once(' ')
@@ -60,6 +63,7 @@ fn run<T: Kind>(steps: impl Iterator<Item = &'static str>) -> Vec<Value> {
         let who: ReplicaId = who
             .parse()
             .unwrap_or_else(|error| panic!("`{step}`: {error}"));
+
         let mut result = json!({ "step": step });
         if let Some(sources) = what.strip_prefix("< ") {
             for source in sources.split(' ') {
@@ -80,9 +84,11 @@ fn run<T: Kind>(steps: impl Iterator<Item = &'static str>) -> Vec<Value> {
             result["delta"] = both_encodings(&delta);
             deltas.push(delta);
         }
+
         result["state"] = both_encodings(&replicas[&who]);
         results.push(result);
     }
+
     results
 }
 

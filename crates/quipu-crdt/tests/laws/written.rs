@@ -28,7 +28,7 @@ struct Run {
 /// A character, and the two characters between which it was inserted.
 #[derive(Clone, Copy)]
 struct Character {
-    character: char,
+    value: char,
     left: Option<Id>,
     right: Option<Id>,
 }
@@ -54,22 +54,23 @@ pub(crate) fn shown(text: &Text) -> String {
         .rev()
         .map(|(_, id)| id)
         .filter(|id| !is_deleted(id));
-    visible.map(|id| walk.characters[id].character).collect()
+    visible.map(|id| walk.characters[id].value).collect()
 }
 
 fn characters(runs: &[Run]) -> BTreeMap<Id, Character> {
     let mut characters = BTreeMap::new();
     for run in runs {
-        let characters = run
+        let text = run
             .text
             .clone()
             .unwrap_or_else(|| "?".repeat(run.dropped.unwrap_or_default()));
-        let (mut id, mut left) = (run.id, run.left);
-        for character in characters.chars() {
+        let mut id = run.id;
+        let mut left = run.left;
+        for character in text.chars() {
             characters.insert(
                 id,
                 Character {
-                    character,
+                    value: character,
                     left,
                     right: run.right,
                 },

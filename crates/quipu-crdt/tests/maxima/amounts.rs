@@ -57,7 +57,8 @@ proptest! {
         let amount = Amount::<Eur>::from_minor(minor);
         let parts: Vec<_> = amount.split(NonZeroU32::new(parts).expect("above zero")).collect();
         prop_assert_eq!(Amount::checked_sum(parts.iter().copied()), Ok(amount));
-        let (min, max) = (parts.iter().min().expect("one"), parts.iter().max().expect("one"));
+let min = parts.iter().min().expect("one");
+let max = parts.iter().max().expect("one");
         prop_assert!(max.minor() - min.minor() <= 1);
     }
 
@@ -120,6 +121,7 @@ fn what_is_no_amount_is_named() {
             "{text:?}"
         );
     }
+
     for text in ["12.345", "12.340"] {
         assert_eq!(
             text.parse::<Amount<Eur>>(),
@@ -130,6 +132,7 @@ fn what_is_no_amount_is_named() {
         "1.0".parse::<Amount<Yen>>(),
         Err(ParseAmountError::TooManyDecimals { scale: 0 })
     );
+
     for text in [
         "1",
         "1 ",
@@ -145,6 +148,7 @@ fn what_is_no_amount_is_named() {
             "{text:?}"
         );
     }
+
     for text in ["1 USD", "1.234 USD", "1 eur", "1 EUR USD"] {
         assert_eq!(
             text.parse::<Amount<Eur>>(),
@@ -152,7 +156,9 @@ fn what_is_no_amount_is_named() {
             "{text:?}"
         );
     }
-    let (largest, smallest) = (i128::MAX.to_string(), i128::MIN.to_string());
+
+    let largest = i128::MAX.to_string();
+    let smallest = i128::MIN.to_string();
     assert_eq!(
         largest.parse::<Amount<Yen>>().map(Amount::minor),
         Ok(i128::MAX)
@@ -161,6 +167,7 @@ fn what_is_no_amount_is_named() {
         smallest.parse::<Amount<Yen>>().map(Amount::minor),
         Ok(i128::MIN)
     );
+
     for text in [
         format!("{largest}0"),
         "170141183460469231731687303715884105728".into(),
@@ -177,10 +184,8 @@ fn what_is_no_amount_is_named() {
 
 #[test]
 fn arithmetic_that_does_not_fit_is_an_error() {
-    let (largest, smallest) = (
-        Amount::<Eur>::from_minor(i128::MAX),
-        Amount::<Eur>::from_minor(i128::MIN),
-    );
+    let largest = Amount::<Eur>::from_minor(i128::MAX);
+    let smallest = Amount::<Eur>::from_minor(i128::MIN);
     assert_eq!(largest.checked_add(eur("0.01")), Err(AmountOverflow));
     assert_eq!(smallest.checked_sub(eur("0.01")), Err(AmountOverflow));
     assert_eq!(smallest.checked_mul(-1), Err(AmountOverflow));
@@ -198,19 +203,23 @@ fn splits_give_what_is_left_to_the_largest_remainders_earlier_ones_first() {
     let three = NonZeroU32::new(3).expect("above zero");
     assert_eq!(minor(eur("-0.05").split(three).collect()), [-2, -2, -1]);
     assert_eq!(minor(eur("0.01").split(three).collect()), [1, 0, 0]);
+
     // The shares are 1.25, 3.75 and 5. The rest goes to the second part.
     assert_eq!(
         minor(eur("0.10").split_by_ratio(&[1, 3, 4]).expect("weights")),
         [1, 4, 5]
     );
+
     // The shares are 2.5 and 2.5. The remainders are equal, so the earlier part gets the rest. A part of
     // weight zero gets nothing.
     assert_eq!(
         minor(eur("0.05").split_by_ratio(&[0, 1, 0, 1]).expect("weights")),
         [0, 3, 0, 2]
     );
+
     assert_eq!(eur("1").split_by_ratio(&[]), Err(NoWeight));
     assert_eq!(eur("1").split_by_ratio(&[0, 0]), Err(NoWeight));
+
     for extreme in [i128::MIN, i128::MAX] {
         let amount = Amount::<Eur>::from_minor(extreme);
         assert_eq!(
@@ -267,10 +276,8 @@ fn states_of_another_unit_or_scale_are_refused() {
     assert!(postcard::from_bytes::<AmountCounter<Dollar>>(&bytes).is_err());
     assert!(postcard::from_bytes::<AmountCounter<Mill>>(&bytes).is_err());
 
-    let (text, bytes) = (
-        r#""-12.30 EUR""#,
-        postcard::to_allocvec(&eur("-12.3")).expect("is bytes"),
-    );
+    let text = r#""-12.30 EUR""#;
+    let bytes = postcard::to_allocvec(&eur("-12.3")).expect("is bytes");
     assert_eq!(serde_json::to_string(&eur("-12.3")).expect("is text"), text);
     assert_eq!(
         serde_json::from_str::<Amount<Eur>>(text).expect("comes back"),

@@ -29,7 +29,8 @@ fn a_clock_that_jumps_back_stands_still_until_time_has_caught_up() {
 #[test]
 fn a_clock_a_year_ahead_is_refused_and_nobody_follows() {
     const YEAR: u64 = 365 * 24 * 3600 * 1000;
-    let (mut ahead, mut right) = (HybridClock::new(500), HybridClock::new(500));
+    let mut ahead = HybridClock::new(500);
+    let mut right = HybridClock::new(500);
     let theirs = ahead
         .tick(1000 + YEAR)
         .expect("its own clock is never refused");

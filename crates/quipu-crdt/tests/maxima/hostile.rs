@@ -31,11 +31,13 @@ fn a_windowed_counter_that_no_replica_has_is_refused() {
             format!(r#"{{"width":10,"window":3,"lateness":1,"buckets":{buckets},"late":{{}}}}"#);
         serde_json::from_str::<Windows>(&text)
     };
+
     let whole = with(r#"{"2":{"n0@1":1},"5":{"n0@1":1}}"#).expect("four buckets");
     assert_eq!(whole.value(50), Ok(1));
     let last =
         with(r#"{"1844674407370955161":{"n0@1":1}}"#).expect("the bucket in which time ends");
     assert_eq!(last.value(u64::MAX), Ok(1));
+
     for buckets in [
         r#"{"1":{"n0@1":1},"5":{"n0@1":1}}"#,
         r#"{"5":{}}"#,
@@ -47,10 +49,9 @@ fn a_windowed_counter_that_no_replica_has_is_refused() {
     ] {
         assert!(with(buckets).is_err(), "{buckets}");
     }
-    let (with_width, empty) = (
-        |width: u64, window: u64, lateness: u64| json!({ "width": width, "window": window, "lateness": lateness, "buckets": {}, "late": {} }),
-        json!({}),
-    );
+
+    let with_width = |width: u64, window: u64, lateness: u64| json!({ "width": width, "window": window, "lateness": lateness, "buckets": {}, "late": {} });
+    let empty = json!({});
     refused::<Windows>([
         with_width(11, 3, 1),
         with_width(10, 4, 1),
@@ -65,10 +66,12 @@ fn a_sketch_that_no_replica_has_is_refused() {
         |entries: Value| json!({ "precision": 4, "key": 7, "registers": { "listed": entries } });
     let all = |ranks: &[u8]| json!({ "precision": 4, "key": 7, "registers": { "all": ranks } });
     let full: [u8; 16] = core::array::from_fn(|register| u8::try_from(register).expect("small"));
+
     for text in [listed(json!([[3, 1], [15, 61]])), all(&full)] {
         let sketch: Tiny = serde_json::from_value(text.clone()).expect("possible");
         assert_eq!(serde_json::to_value(&sketch).expect("is text"), text);
     }
+
     refused::<Tiny>([
         listed(json!([[3, 0]])),
         listed(json!([[3, 62]])),
@@ -84,6 +87,7 @@ fn a_sketch_that_no_replica_has_is_refused() {
         json!({ "precision": 4, "key": 8, "registers": { "listed": [] } }),
         json!({ "precision": 4, "key": 7 }),
     ]);
+
     // The same in binary: a gap past the end, a rank of 0, a list too long, too few bytes.
     for bytes in [
         &[4, 7, 0, 1, 0x81, 8][..],
@@ -93,6 +97,7 @@ fn a_sketch_that_no_replica_has_is_refused() {
     ] {
         assert!(postcard::from_bytes::<Tiny>(bytes).is_err(), "{bytes:?}");
     }
+
     let endless = [4, 7, 0, 2, 1, 0xff, 0xff, 0xff, 0xff, 0x0f];
     assert!(
         postcard::from_bytes::<Tiny>(&endless).is_err(),
@@ -128,6 +133,7 @@ fn bytes_of_other_parameters_are_refused_as_such() {
         wire::decode::<HyperLogLog<4, 8>>(&bytes),
         Err(DecodeError::Parameters)
     );
+
     let bytes = wire::encode(&Windows::default());
     assert_eq!(
         wire::decode::<WindowedCounter<10, 3, 2>>(&bytes),
@@ -137,6 +143,7 @@ fn bytes_of_other_parameters_are_refused_as_such() {
         wire::decode::<WindowedCounter<300, 3, 1>>(&bytes),
         Err(DecodeError::Parameters)
     );
+
     let bytes = wire::encode(&AmountCounter::<Eur>::default());
     assert_eq!(
         wire::decode::<AmountCounter<Mill>>(&bytes),

@@ -8,8 +8,10 @@ use crate::replica;
 
 #[test]
 fn a_write_wins_over_what_its_writer_saw_even_if_the_clock_is_behind() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
-    let (mut alices_clock, mut bobs_clock) = (HybridClock::new(1000), HybridClock::new(1000));
+    let alice = replica("alice");
+    let bob = replica("bob");
+    let mut alices_clock = HybridClock::new(1000);
+    let mut bobs_clock = HybridClock::new(1000);
     let mut at_alice = LwwRegister::default();
     at_alice
         .set(alice, &mut alices_clock, 5000, "a")
@@ -31,7 +33,8 @@ fn a_write_wins_over_what_its_writer_saw_even_if_the_clock_is_behind() {
 
 #[test]
 fn concurrent_writes_of_one_time_are_decided_by_the_replica_and_equally_everywhere() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let [mut at_alice, mut at_bob] = [LwwRegister::default(), LwwRegister::default()];
     at_alice
         .set(alice, &mut HybridClock::new(0), 7, 2)
@@ -70,7 +73,8 @@ fn a_join_copies_no_value_that_is_known() {
             .expect("first");
         register
     };
-    let (here, there) = (written(), written());
+    let here = written();
+    let there = written();
     let value = here.value().cloned().expect("just written");
     let joined = here.joined(&there);
     assert!(joined == there && joined.value().is_some_and(|kept| Rc::ptr_eq(kept, &value)));
@@ -79,7 +83,8 @@ fn a_join_copies_no_value_that_is_known() {
 #[test]
 fn a_writer_a_year_ahead_is_an_error_here_and_can_be_overwritten_on_purpose() {
     const YEAR: u64 = 365 * 24 * 3600 * 1000;
-    let (wrong, right) = (replica("wrong"), replica("right"));
+    let wrong = replica("wrong");
+    let right = replica("right");
     let mut register = LwwRegister::default();
     register
         .set(

@@ -48,7 +48,9 @@ impl Errors {
             "{} elements: bias {mean}",
             self.size
         );
-        let (size, error, bias) = (self.size, 100.0 * square.sqrt(), 100.0 * mean);
+        let size = self.size;
+        let error = 100.0 * square.sqrt();
+        let bias = 100.0 * mean;
         format!("{size:>9} elements, {SEEDS} seeds: error {error:.3} %, bias {bias:+.3} %")
     }
 }
@@ -188,6 +190,7 @@ fn the_smallest_and_the_largest_precision_estimate_within_theory_as_well() {
         });
         (square.sum::<f64>() / seeds as f64).sqrt()
     }
+
     let smallest = root_of_mean_square::<4>(1000, 1000);
     let largest = root_of_mean_square::<18>(5, 300_000);
     println!(
@@ -195,6 +198,7 @@ fn the_smallest_and_the_largest_precision_estimate_within_theory_as_well() {
         100.0 * smallest,
         100.0 * largest
     );
+
     // The theory is for many registers; for 16 the error is some per cent larger.
     assert!(
         smallest < HyperLogLog::<4>::STANDARD_ERROR * 1.15,

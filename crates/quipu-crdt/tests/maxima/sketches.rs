@@ -32,11 +32,10 @@ fn assert_estimates_its_registers<const P: u8, const K: u64>(sketch: &HyperLogLo
 /// Ertl's improved raw estimate, term by term: the sum over all registers, with `sigma` for the empty and
 /// `tau` for the full.
 fn defined_estimate(registers: &[usize], precision: i32) -> f64 {
-    let (count, full) = (
-        registers.len() as f64,
-        usize::try_from(65 - precision).expect("above 0"),
-    );
+    let count = registers.len() as f64;
+    let full = usize::try_from(65 - precision).expect("above 0");
     let share = |rank| registers.iter().filter(|other| **other == rank).count() as f64 / count;
+
     let sigma: f64 = share(0)
         + (1..60)
             .map(|k| share(0).powi(1 << k.min(20)) * 2_f64.powi(k - 1))
@@ -47,6 +46,7 @@ fn defined_estimate(registers: &[usize], precision: i32) -> f64 {
             .map(|k| (1.0 - root(k)).powi(2) * 2_f64.powi(-k))
             .sum::<f64>())
         / 3.0;
+
     let is_between = |rank: &&usize| **rank > 0 && **rank < full;
     let power = |rank: &usize| 2_f64.powi(-i32::try_from(*rank).expect("small"));
     let between: f64 = registers.iter().filter(is_between).map(power).sum();
@@ -55,6 +55,7 @@ fn defined_estimate(registers: &[usize], precision: i32) -> f64 {
     } else {
         f64::INFINITY
     };
+
     let mean = empty + between + count * tau * 2_f64.powi(precision - 64);
     count * count / (2.0 * std::f64::consts::LN_2 * mean)
 }
@@ -141,6 +142,7 @@ fn the_representation_is_a_function_of_the_registers() {
                 .expect("one")
                 .clone()
         };
+
         // Adds one register after another, in an order that is not theirs.
         let hash = |register: u64| (register * 5 % (1 << P)) << (64 - P) | 1;
         let mut grown = HyperLogLog::<P>::default();
@@ -148,6 +150,7 @@ fn the_representation_is_a_function_of_the_registers() {
             grown.add_hash(hash(register));
         }
         assert_eq!(encoding(&grown), "listed");
+
         let mut other = HyperLogLog::<P>::default();
         let delta = other.add_hash(hash(max));
         let joined = grown.clone().joined(&delta);
@@ -163,6 +166,7 @@ fn the_representation_is_a_function_of_the_registers() {
             "listed"
         );
     }
+
     at::<4>(2);
     at::<8>(16);
     at::<11>(128);
@@ -210,6 +214,7 @@ fn registers_that_crowd_at_the_end_are_found() {
     let hash = |register: u64, rank: u64| register << (64 - 18) | 1 << (64 - 18 - rank);
     let registers = || ((1 << 18) - 1000_u64..1 << 18).rev();
     let mut sketch = HyperLogLog::<18>::default();
+
     for (added, register) in (1..).zip(registers()) {
         assert!(!sketch.add_hash(hash(register, 2)).is_bottom());
         assert!(
@@ -222,10 +227,12 @@ fn registers_that_crowd_at_the_end_are_found() {
             assert_eq!(written.iter().filter(|rank| **rank > 0).count(), added);
         }
     }
+
     for register in registers().step_by(7) {
         assert!(!sketch.add_hash(hash(register, 3)).is_bottom());
         assert!(sketch.add_hash(hash(register, 3)).is_bottom());
     }
+
     let raised = registers_of(&sketch)
         .iter()
         .filter(|rank| **rank == 3)
@@ -274,10 +281,8 @@ fn adding_what_is_known_returns_nothing() {
 
 #[test]
 fn the_key_is_part_of_every_hash() {
-    let (mut one, mut other) = (
-        HyperLogLog::<11, 1>::default(),
-        HyperLogLog::<11, 2>::default(),
-    );
+    let mut one = HyperLogLog::<11, 1>::default();
+    let mut other = HyperLogLog::<11, 2>::default();
     for element in 0..200 {
         one.add_number(element);
         other.add_number(element);

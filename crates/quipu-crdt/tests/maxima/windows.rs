@@ -27,6 +27,7 @@ fn joins_with_dropping_are_exhaustively_associative() {
             states.push(state);
         }
     }
+
     let mut triples = 0;
     for a in &states {
         for b in &states {
@@ -39,6 +40,7 @@ fn joins_with_dropping_are_exhaustively_associative() {
             laws(a, b, a);
         }
     }
+
     println!(
         "exhausted: {triples} triples of {} windowed states, 7 buckets of which 4 are kept",
         states.len()
@@ -50,7 +52,8 @@ fn joins_with_dropping_are_exhaustively_associative() {
 
 #[test]
 fn whether_an_event_is_late_is_decided_by_the_one_that_takes_it() {
-    let (n0, n1) = (replica("n0"), replica("n1"));
+    let n0 = replica("n0");
+    let n1 = replica("n1");
     let [mut at_n0, mut at_n1] = [Small::default(), Small::default()];
     assert!(matches!(at_n0.add(n0, 57, 1, 100), Ok(Added::Counted(_))));
     assert!(matches!(at_n1.add(n1, 12, 1, 100), Ok(Added::Counted(_))));
@@ -100,6 +103,7 @@ fn the_ends_of_time_and_of_counting_are_errors_or_exact() {
     let _ = counter
         .add(n0, u64::MAX, u64::MAX, u64::MAX)
         .expect("fits exactly");
+
     let before = counter.clone();
     assert_eq!(counter.add(n0, u64::MAX, 1, u64::MAX), Err(Overflow.into()));
     assert_eq!(counter, before);
@@ -114,6 +118,7 @@ fn the_ends_of_time_and_of_counting_are_errors_or_exact() {
         Err(Overflow.into()),
         "late ones are counted and bounded as well"
     );
+
     let mut endless = WindowedCounter::<1, { u64::MAX }, { u64::MAX }>::default();
     let _ = endless.add(n0, u64::MAX, 1, u64::MAX).expect("fits");
     assert!(matches!(

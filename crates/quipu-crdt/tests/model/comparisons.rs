@@ -101,7 +101,9 @@ fn contexts_are_ordered_by_inclusion() {
                 .collect::<Dots>(),
         )
     };
-    let (one, gap, both) = (context(&[1]), context(&[3]), context(&[1, 3]));
+    let one = context(&[1]);
+    let gap = context(&[3]);
+    let both = context(&[1, 3]);
     assert_eq!(one.partial_cmp(&both), Some(Ordering::Less));
     assert_eq!(both.partial_cmp(&gap), Some(Ordering::Greater));
     assert_eq!(one.partial_cmp(&gap), None);
@@ -128,15 +130,18 @@ fn elements_with_the_same_hash_stay_distinct() {
         assert!(set.contains(&Alike(element)), "{element}");
         assert_eq!(set.len() as u64, element + 1);
     }
+
     let again = Causal::<OrSet<Alike>>::default()
         .add(replica(2), Alike(5))
         .expect("fits");
     set.join(&again);
     assert_eq!((set.len(), set.dots_of(&Alike(5)).count()), (120, 2));
+
     for element in (0..120).filter(|element| element % 2 == 0) {
         set.remove(replica(0), &Alike(element));
         assert!(!set.contains(&Alike(element)), "{element}");
     }
+
     let rest: Vec<u64> = set
         .value()
         .into_iter()

@@ -27,17 +27,20 @@ fn contexts_are_sets() {
     for seed in 0..4_000 {
         let mut rng = Rng::with_seed(seed);
         let replicas = if seed % 5 == 0 { 30 } else { 3 };
-        let (a, b) = (some_dots(&mut rng, replicas), some_dots(&mut rng, replicas));
-        let (mut shuffled, mut real): (Vec<_>, _) =
-            (a.iter().copied().collect(), CausalContext::default());
+        let a = some_dots(&mut rng, replicas);
+        let b = some_dots(&mut rng, replicas);
+        let mut shuffled: Vec<_> = a.iter().copied().collect();
+        let mut real = CausalContext::default();
         rng.shuffle(&mut shuffled);
         for dot in &shuffled {
             real.insert(*dot);
         }
+
         let other = context_of(&b);
-        assert_eq!(real, context_of(&a), "one form for each set");
+        assert_eq!(real, context_of(&a), "one representation for each set");
         assert_eq!(dots_of(&real), a);
         assert_eq!(real.len(), a.len() as u64);
+
         let union: Dots = a.union(&b).copied().collect();
         let common: Dots = a.intersection(&b).copied().collect();
         let rest: Dots = a.difference(&b).copied().collect();
@@ -50,6 +53,7 @@ fn contexts_are_sets() {
         assert_eq!(real.difference(&other), context_of(&rest));
         assert_eq!(real.includes(&other), a.is_superset(&b));
         assert!(context_of(&union).includes(&real));
+
         let mut numbered = real.clone();
         let who = replica(rng.u64(..replicas));
         match numbered.next_dot(who) {

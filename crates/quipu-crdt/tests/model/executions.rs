@@ -123,17 +123,20 @@ impl<S: Set> Both<S> {
     }
 
     fn check_beside(&self, other: &Self) {
-        let (real, reference) = (&self.real, &self.reference);
+        let real = &self.real;
+        let reference = &self.reference;
         assert_eq!(*real == other.real, *reference == other.reference);
         assert_eq!(
             real.includes(&other.real),
             reference.includes(&other.reference)
         );
+
         let lacking = Both {
             real: other.real.difference(real),
             reference: other.reference.difference(reference),
         };
         lacking.check();
+
         let mut joined = self.clone();
         joined.join(other);
         joined.check();
@@ -143,6 +146,7 @@ impl<S: Set> Both<S> {
             joined.real
         );
         assert_eq!(other.real.clone().joined(real), joined.real);
+
         let alive: Dots = reference.alive.keys().copied().collect();
         let within: Dots = alive.intersection(&other.reference.seen).copied().collect();
         assert_eq!(
@@ -246,12 +250,14 @@ impl<S: Set> Execution<S> {
                 self.replicas[at].join(&other);
             }
         }
+
         at
     }
 
     fn edit(&mut self, at: usize, times: usize) {
         let id = replica(at as u64);
         let adds_in_ten = self.rng.u8(1..10);
+
         for _ in 0..times {
             let here = &mut self.replicas[at];
             let known = self.rng.usize(..here.reference.alive.len().max(1));
@@ -275,6 +281,7 @@ impl<S: Set> Execution<S> {
                     reference: here.reference.remove(element),
                 }
             };
+
             assert_eq!(delta.real.context(), &context_of(&delta.reference.seen));
             if times == 1 || self.rng.u8(..) < 20 {
                 self.deltas.push(delta);

@@ -19,7 +19,8 @@ fn siblings(writers: std::ops::Range<u64>) -> Register {
 #[test]
 fn any_number_of_siblings_stands_until_it_is_read_and_replaced() {
     for count in [1, 2, 16, 31, 32, 33, 128] {
-        let (mut left, mut right) = (siblings(0..count), siblings(count..2 * count));
+        let mut left = siblings(0..count);
+        let mut right = siblings(count..2 * count);
         let read = left.read_context();
         left.join(&right);
         right.join(&left);

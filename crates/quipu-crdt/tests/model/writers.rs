@@ -73,7 +73,8 @@ fn a_delta_claims_what_was_made_and_removed_in_any_order_and_no_more() {
 /// A removal may arrive before the change that it removes.
 #[test]
 fn what_is_removed_before_it_arrives_stays_away() {
-    let (alice, bob) = (replica(1), replica(2));
+    let alice = replica(1);
+    let bob = replica(2);
     let added = Causal::<OrSet<u8>>::default().add(alice, 1).expect("fits");
     let mut at_bob = Causal::<OrSet<u8>>::default();
     at_bob.apply(bob, |_, writer| {

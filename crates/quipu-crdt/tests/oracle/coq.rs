@@ -281,6 +281,7 @@ fn enter(
     let Value::Function(function) = function else {
         panic!("a value that is not a function is applied")
     };
+
     match *function {
         Function::Plain {
             parameters,

@@ -87,7 +87,7 @@ impl<T: Twin, const LARGE: bool> Beside<T, LARGE> {
     fn edit_twin(&mut self, command: Command) -> Option<Value> {
         let mut deltas = Self::ask("bottom", vec![]);
         for args in expanded(command) {
-            let (definition, mut arguments) = question(T::TWIN, self.id, args);
+            let (definition, mut arguments) = twin_call(T::TWIN, self.id, args);
             arguments.push(self.twin.clone());
             let answer = Self::ask(definition, arguments);
             let delta = match answer.parts() {
@@ -131,7 +131,7 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
         });
         all.retain(|command| {
             expanded(*command).into_iter().all(|args| {
-                coq::is_defined(&format!("{}_{}", T::TWIN, question(T::TWIN, id, args).0))
+                coq::is_defined(&format!("{}_{}", T::TWIN, twin_call(T::TWIN, id, args).0))
             })
         });
         all
@@ -208,9 +208,10 @@ fn equal<T: PartialEq + Debug>(what: &str, ours: &T, by_the_twin: &T) -> Result<
 }
 
 /// The definition that a command stands for, and its arguments before the state.
-fn question(twin: &str, replica: ReplicaId, args: Args) -> (&'static str, Vec<Value>) {
+fn twin_call(twin: &str, replica: ReplicaId, args: Args) -> (&'static str, Vec<Value>) {
     let me = number(replica).value();
     let integer = |word: &str| word.parse::<i64>().expect("a number").value();
+
     match (twin, args) {
         ("bounded_counter", ["give", to, amount, _]) => {
             let to = number(to.parse().expect("a replica"));

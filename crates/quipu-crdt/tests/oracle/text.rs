@@ -44,7 +44,8 @@ fn id((replica, counter): (ReplicaId, u64)) -> Id {
 /// Each character of a run but the first comes after the one before it.
 fn characters_of(run: &Run) -> impl Iterator<Item = Character> {
     let (replica, first) = id(run.id);
-    let (left, right) = (run.left.map(id), run.right.map(id));
+    let left = run.left.map(id);
+    let right = run.right.map(id);
     (first..)
         .zip(run.text.chars())
         .map(move |(counter, character)| {
@@ -117,6 +118,7 @@ impl Twin for Text {
         let ("Text", [inserted, deleted]) = twin.parts() else {
             panic!("{twin:?} is not a text")
         };
+
         let nodes: Vec<Node> = inserted
             .items()
             .expect("a list")
@@ -134,6 +136,7 @@ impl Twin for Text {
                 )
             })
             .collect();
+
         let written: Written = through_json(self);
         let mut characters: Vec<Character> = written.runs.iter().flat_map(characters_of).collect();
         for (ours, theirs) in characters.iter_mut().zip(&twin_characters) {
@@ -142,6 +145,7 @@ impl Twin for Text {
             }
         }
         equal("the characters are", &characters, &twin_characters)?;
+
         let ranges = written.deleted.iter();
         let gone = ranges
             .flat_map(|(id, first, end)| (*first..*end).map(|counter| (number(*id), counter)));

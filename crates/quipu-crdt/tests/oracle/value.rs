@@ -78,7 +78,8 @@ impl Value {
 
     /// The value as a list.
     pub(crate) fn items(&self) -> Option<Vec<&Self>> {
-        let (mut items, mut rest) = (Vec::new(), self);
+        let mut items = Vec::new();
+        let mut rest = self;
         while let Self::Data(data) = rest {
             match (data.0, &data.1[..]) {
                 ("Nil", _) => return Some(items),

@@ -13,7 +13,9 @@ impl Store for Document {
         if dice.below(2) == 0 {
             return insert_in_turn(self, &value, writer, dice).unwrap_or_default();
         }
-        let (mut path, mut target) = (Vec::new(), &value);
+
+        let mut path = Vec::new();
+        let mut target = &value;
         while let Some(step) = step_into(target, dice) {
             path.push(step.0);
             target = step.1;
@@ -21,6 +23,7 @@ impl Store for Document {
                 break;
             }
         }
+
         let new = json(dice, 2);
         let within: Vec<Step<'_>> = path.iter().map(|step| step.as_step()).collect();
         let end = [
@@ -34,6 +37,7 @@ impl Store for Document {
             ])],
         ]
         .concat();
+
         match dice.below(9) {
             0 => self.remove(writer, &within),
             1 => self.set(writer, &within, &new),

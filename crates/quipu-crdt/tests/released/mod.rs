@@ -68,8 +68,10 @@ fn every_released_state_is_read_as_then() {
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
         record();
     }
+
     let sets: Vec<_> = sets().collect();
     assert!(sets.len() >= 2, "the sets are missing");
+
     for (commit, samples) in sets {
         let mut histories: BTreeMap<(&str, u64), Vec<Sample>> = BTreeMap::new();
         for sample in &samples {
@@ -78,6 +80,7 @@ fn every_released_state_is_read_as_then() {
                 .or_default()
                 .push(sample.clone());
         }
+
         for ((name, history), then) in histories {
             let kind = kinds()
                 .into_iter()

@@ -125,6 +125,7 @@ pub(crate) fn kinds() -> Vec<Kind> {
         Kind::of::<Causal<OrMap<String, Document>>, Wired>("OrMap of documents"),
         Kind::of::<Causal<OrMap<String, (DwFlag, Document)>>, Plain>("OrMap of pairs"),
     ]);
+
     kinds.push(Kind {
         name: "Anchor",
         record: record_anchors,
@@ -156,8 +157,10 @@ fn history<S: Subject>(seed: u64) -> Vec<S> {
     let many = dice.pick(&[1, 2, 3, 6]);
     let mut replicas = vec![S::default(); many];
     let mut states = vec![S::default()];
+
     for _ in 0..dice.pick(&[3, 10, 40, 150]) {
-        let (at, peer) = (dice.below(many), dice.below(many));
+        let at = dice.below(many);
+        let peer = dice.below(many);
         let delta = replicas[at].vary(ids()[at], &mut dice);
         match dice.below(6) {
             0 => replicas[peer].join(&delta),
@@ -174,6 +177,7 @@ fn history<S: Subject>(seed: u64) -> Vec<S> {
             _ => {}
         }
     }
+
     states.extend(replicas);
     states.dedup();
     let skipped = states.len().saturating_sub(8);
@@ -202,7 +206,8 @@ fn observe<S: Subject>(states: &[S]) -> Vec<Read> {
     let mut all = S::default();
     let read = |state: &S| {
         all.join(state);
-        let (mut changed, mut dice) = (state.clone(), Dice(1));
+        let mut changed = state.clone();
+        let mut dice = Dice(1);
         (0..4).for_each(|_| drop(changed.vary(ReplicaId::new(NodeName::new("new"), 1), &mut dice)));
         Read {
             value: state.show(),
@@ -242,6 +247,7 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
     let texts = history::<Text>(seed);
     let mut dice = Dice(seed);
     let mut samples = Vec::new();
+
     for text in texts.iter().filter(|text| !text.is_empty()) {
         let len = text.len(Unit::Chars);
         for (position, bias) in [
@@ -266,6 +272,7 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
             });
         }
     }
+
     samples
 }
 
@@ -276,10 +283,13 @@ fn resolve(text: &Text, anchor: Anchor) -> Read {
             [Unit::Chars, Unit::Utf16, Unit::Bytes].map(|unit| text.resolve(anchor, unit))
         )
     };
-    let (mut changed, mut less) = (text.clone(), text.clone());
+
+    let mut changed = text.clone();
+    let mut less = text.clone();
     let by = ReplicaId::new(NodeName::new("new"), 1);
     let position = text.resolve(anchor, Unit::Chars).unwrap_or_default();
     let end = text.len(Unit::Chars);
+
     // The characters beside the anchor go, and then something comes to the beginning of the text.
     let _ = less.delete(
         by,
@@ -289,6 +299,7 @@ fn resolve(text: &Text, anchor: Anchor) -> Read {
     let mut seen = positions(&less);
     let _ = less.insert(by, Offset::Chars(0), "in front");
     let _ = write!(seen, " {}", positions(&less));
+
     Read {
         value: positions(text),
         joined: seen,
@@ -322,6 +333,7 @@ fn record_names(name: &'static str, seed: u64) -> Vec<Sample> {
             .take(dice.below(7))
             .collect::<CausalContext>(),
     );
+
     let names: Names = (
         ids().into(),
         dots.into(),
@@ -329,7 +341,9 @@ fn record_names(name: &'static str, seed: u64) -> Vec<Sample> {
         read,
         dice.pick(&[Bias::Left, Bias::Right]),
     );
-    let (postcard, json) = (postcard::to_allocvec(&names), serde_json::to_string(&names));
+
+    let postcard = postcard::to_allocvec(&names);
+    let json = serde_json::to_string(&names);
     Vec::from([Sample {
         kind: name.into(),
         history: seed,

@@ -142,7 +142,8 @@ impl Subject for CausalContext {
 
 impl Subject for BoundedCounter {
     fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        let (amount, others) = (dice.amount(), self.replicas().collect::<Vec<_>>());
+        let amount = dice.amount();
+        let others = self.replicas().collect::<Vec<_>>();
         match dice.below(4) {
             0 => self.decrement(by, amount).unwrap_or_default(),
             1 if !others.is_empty() => self
@@ -248,7 +249,8 @@ impl Subject for Text {
     fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
         let len = self.len(text::Unit::Chars);
         let at = |position| text::Offset::Chars(position);
-        let (from, many) = (dice.below(len + 1), dice.below(6));
+        let from = dice.below(len + 1);
+        let many = dice.below(6);
         match dice.below(4) {
             0 => self.delete(by, at(from)..at((from + many).min(len))),
             1 => self.delete(by, at(len.saturating_sub(many))..at(len)),

@@ -100,7 +100,8 @@ impl Editor {
 
 #[test]
 fn undo_removes_own_characters_and_keeps_those_that_another_typed_inside() {
-    let (mut alice, mut bob) = (Editor::new("alice", ""), Editor::new("bob", ""));
+    let mut alice = Editor::new("alice", "");
+    let mut bob = Editor::new("bob", "");
     bob.text.join(&alice.replace(0, 0, "milk"));
     alice.text.join(&bob.replace(2, 2, "TEA"));
     assert_eq!(
@@ -137,10 +138,8 @@ fn earlier_steps_follow_the_new_ids() {
 
 #[test]
 fn a_word_that_two_delete_and_restore_is_there_twice() {
-    let (mut alice, mut bob) = (
-        Editor::new("alice", "a cd tea"),
-        Editor::new("bob", "a cd tea"),
-    );
+    let mut alice = Editor::new("alice", "a cd tea");
+    let mut bob = Editor::new("bob", "a cd tea");
     bob.text.join(&alice.replace(3, 3, "ol"));
     for editor in [&mut alice, &mut bob] {
         editor.replace(2, 7, "");
@@ -168,7 +167,8 @@ fn edits_within_500_ms_of_each_other_are_one_step() {
 
 #[test]
 fn the_last_100_steps_are_kept_over_all_texts() {
-    let (id, mut texts) = (replica("alice"), BTreeMap::<&str, Text>::new());
+    let id = replica("alice");
+    let mut texts = BTreeMap::<&str, Text>::new();
     let mut history = History::new(id);
     for key in ["title", "body"].repeat(52) {
         let text = texts.entry(key).or_default();
@@ -188,7 +188,8 @@ fn the_last_100_steps_are_kept_over_all_texts() {
 
 #[test]
 fn steps_without_a_visible_effect_are_skipped() {
-    let (mut alice, mut bob) = (Editor::new("alice", ""), Editor::new("bob", ""));
+    let mut alice = Editor::new("alice", "");
+    let mut bob = Editor::new("bob", "");
     bob.text.join(&alice.replace(0, 0, "tea"));
     bob.text.join(&alice.replace(3, 3, " rum"));
     alice.text.join(&bob.replace(3, 7, ""));
@@ -201,10 +202,8 @@ fn steps_without_a_visible_effect_are_skipped() {
 
 #[test]
 fn undo_restores_the_selection_and_redo_puts_the_caret_after_the_change() {
-    let (mut alice, mut bob) = (
-        Editor::new("alice", "a cold tea"),
-        Editor::new("bob", "a cold tea"),
-    );
+    let mut alice = Editor::new("alice", "a cold tea");
+    let mut bob = Editor::new("bob", "a cold tea");
     alice.edit((6, 2), 2, 6, "hot");
     alice.edit((9, 9), 8, 9, ""); // Backspace
     alice.edit((0, 0), 0, 1, ""); // Delete
@@ -245,9 +244,11 @@ fn random_edit(editor: &mut Editor, random: &mut fastrand::Rng) -> Text {
 #[test]
 fn alone_undo_and_redo_walk_through_the_earlier_texts() {
     for seed in 0..300 {
-        let (mut alice, mut random) =
-            (Editor::new("alice", "abab"), fastrand::Rng::with_seed(seed));
-        let (mut past, mut future) = (Vec::new(), Vec::new());
+        let mut alice = Editor::new("alice", "abab");
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut past = Vec::new();
+        let mut future = Vec::new();
+
         for _ in 0..60 {
             let before = alice.shown();
             match random.u8(..4) {
@@ -285,6 +286,7 @@ fn replicas_that_undo_concurrently_converge() {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut editors = ["alice", "bob", "carol"].map(|name| Editor::new(name, "abab"));
         let mut deltas = Vec::new();
+
         for _ in 0..60 {
             let editor = &mut editors[random.usize(..3)];
             let delta = match random.u8(..6) {
@@ -297,10 +299,11 @@ fn replicas_that_undo_concurrently_converge() {
                 _ => Some(random_edit(editor, &mut random)),
             };
             deltas.extend(delta.map(|delta| wire::decode::<Text>(&wire::encode(&delta)).unwrap()));
-            deltas
-                .iter()
-                .filter(|_| random.u8(..3) == 0)
-                .for_each(|delta| editor.text.join(delta));
+            for delta in &deltas {
+                if random.u8(..3) == 0 {
+                    editor.text.join(delta);
+                }
+            }
             if random.u8(..8) == 0 {
                 let dropped = editor.text.without_deleted_text();
                 assert_eq!(
@@ -311,6 +314,7 @@ fn replicas_that_undo_concurrently_converge() {
                 editor.text = dropped;
             }
         }
+
         for editor in &mut editors {
             random.shuffle(&mut deltas);
             for delta in &deltas {
@@ -318,6 +322,7 @@ fn replicas_that_undo_concurrently_converge() {
             }
             assert!(!editor.text.has_gaps());
         }
+
         let copy: Text = wire::decode(&wire::encode(&editors[0].text)).unwrap();
         assert!(
             editors.iter().all(|editor| editor.text == copy),

@@ -28,20 +28,21 @@ fn texts_that_say_different_things_are_not_equal() {
         delete(&mut text, gone, 1);
         text
     };
+
     let mut longer = typed("m", "abc", 0);
     insert(&mut longer, "m", 2, "d");
     delete(&mut longer, 2, 1);
+
     let after = |left: &str, right: &str| {
         let run = format!(r#"{{"id":["n@1",1]{left}{right},"text":"x"}}"#);
         from_json(&format!(
             r#"{{"runs":[{{"id":["m@1",1],"text":"ab"}},{run}],"deleted":[["m@1",1,2]]}}"#
         ))
     };
-    let (left_a, left_b, right_b) = (
-        r#","left":["m@1",1]"#,
-        r#","left":["m@1",2]"#,
-        r#","right":["m@1",2]"#,
-    );
+    let left_a = r#","left":["m@1",1]"#;
+    let left_b = r#","left":["m@1",2]"#;
+    let right_b = r#","right":["m@1",2]"#;
+
     let mut different = vec![
         Text::default(),
         typed("m", "abc", 0),
@@ -55,6 +56,7 @@ fn texts_that_say_different_things_are_not_equal() {
         after(left_b, ""),
         after("", ""),
     ];
+
     // Texts that wait for others. The content of deleted text does not count, so there is no y among these.
     for (what, deleted) in [
         ("x", ""),
@@ -68,6 +70,7 @@ fn texts_that_say_different_things_are_not_equal() {
             from_json(&format!(r#"{{"runs":[{run}],"deleted":[{deleted}]}}"#))
         }));
     }
+
     for (at, one) in different.iter().enumerate() {
         assert_eq!(*one, one.clone().joined(one));
         for other in &different[at + 1..] {

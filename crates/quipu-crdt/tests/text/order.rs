@@ -133,7 +133,8 @@ fn permutations(count: usize) -> Vec<Vec<usize>> {
 
 #[test]
 fn six_changes_in_all_orders_make_one_state() {
-    let (mut here, mut there) = (Text::default(), Text::default());
+    let mut here = Text::default();
+    let mut there = Text::default();
     let mut deltas = vec![insert(&mut here, "m", 0, "abcd")];
     there.join(&deltas[0]);
     deltas.push(delete(&mut here, "m", 1, 2));
@@ -141,6 +142,7 @@ fn six_changes_in_all_orders_make_one_state() {
     deltas.push(insert(&mut there, "n", 2, "xy"));
     deltas.push(insert(&mut there, "n", 2, "z"));
     deltas.push(delete(&mut there, "n", 3, 2));
+
     let whole = here.joined(&there);
     for order in permutations(deltas.len()) {
         let mut text = Text::default();
@@ -153,6 +155,7 @@ fn six_changes_in_all_orders_make_one_state() {
                 "{order:?}"
             );
         }
+
         assert_eq!(text, whole, "{order:?}");
         assert_eq!(
             postcard::to_allocvec(&text),
@@ -217,8 +220,10 @@ fn what_another_deleted_stays_deleted() {
 #[test]
 fn edits_beside_tombstones_at_both_ends() {
     for seed in 0..6 {
-        let (mut text, mut plain) = (Text::default(), Plain::default());
+        let mut text = Text::default();
+        let mut plain = Plain::default();
         let who = replica("m");
+
         for round in 0..40 {
             let len = text.len(Unit::Chars);
             let at = [
@@ -279,12 +284,12 @@ fn anchors_move_with_the_text() {
     let right = text
         .anchor(Offset::Utf16(2), Bias::Right)
         .expect("in range");
-    let (start, end) = (
-        text.anchor(Offset::Chars(0), Bias::Left).expect("in range"),
-        text.anchor(Offset::Chars(4), Bias::Right)
-            .expect("in range"),
-    );
+    let start = text.anchor(Offset::Chars(0), Bias::Left).expect("in range");
+    let end = text
+        .anchor(Offset::Chars(4), Bias::Right)
+        .expect("in range");
     assert_eq!((at(left, &text), at(right, &text)), (2, 2));
+
     let mut other = text.clone();
     insert(&mut other, "n", 2, "XY");
     insert(&mut other, "n", 0, "Z");
@@ -301,9 +306,11 @@ fn anchors_move_with_the_text() {
         (3, 5, 0, 8)
     );
     assert_eq!(text.resolve(right, Unit::Bytes), Some(6));
+
     delete(&mut text, "m", 1, 6);
     assert_eq!((at(left, &text), at(right, &text)), (1, 1));
     assert_eq!(Text::default().resolve(left, Unit::Chars), None);
+
     let json = serde_json::to_string(&left).expect("serialises");
     assert_eq!(
         serde_json::from_str::<Anchor>(&json).expect("comes back"),
@@ -343,15 +350,18 @@ fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
         let anchor = text.anchor(Offset::Chars(2), bias).expect("in range");
         let mut there = text.clone();
         let mut late = text.clone();
+
         delete(&mut text, "m", gone, 1);
         let hole = text.resolve(anchor, Unit::Chars).expect("known");
         assert_eq!(hole, gone, "{bias:?}");
+
         let mut after = text.clone();
         insert(&mut after, "n", hole, "XY");
         assert_eq!(
             after.resolve(anchor, Unit::Chars),
             Some(expected + usize::from(bias == Bias::Right))
         );
+
         // The text was typed at another replica that does not know the deletion yet.
         insert(&mut there, "n", 2, "X");
         there.join(&text);
@@ -360,6 +370,7 @@ fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
             Some(expected),
             "{bias:?} in {there}"
         );
+
         insert(&mut late, "n", 2, "X");
         delete(&mut late, "m", gone + usize::from(bias == Bias::Right), 1);
         assert_eq!(
@@ -420,6 +431,7 @@ fn a_failed_edit_changes_nothing() {
     insert(&mut text, "m", 0, "a🪢");
     let before = text.clone();
     let m = replica("m");
+
     let inside = Offset::Utf16(2);
     assert_eq!(
         text.insert(m, inside, "x"),
@@ -431,6 +443,7 @@ fn a_failed_edit_changes_nothing() {
             offset: Offset::Bytes(3)
         })
     );
+
     let far = Offset::Chars(3);
     assert_eq!(
         text.insert(m, far, ""),
@@ -446,12 +459,15 @@ fn a_failed_edit_changes_nothing() {
             len: 2
         })
     );
-    let (start, end) = (Offset::Chars(2), Offset::Bytes(1));
+
+    let start = Offset::Chars(2);
+    let end = Offset::Bytes(1);
     assert_eq!(
         text.delete(m, start..end),
         Err(TextError::Reversed { start, end })
     );
     assert_eq!(text, before);
+
     assert!(
         text.insert(m, Offset::Chars(1), "")
             .expect("in range")

@@ -39,7 +39,8 @@ pub(crate) fn follow(shown: &mut Vec<u16>, edits: &[Edit]) {
 
 fn replay_sequential(name: &str) {
     let trace = traces::read(name);
-    let (mut here, mut there) = (Text::default(), Text::default());
+    let mut here = Text::default();
+    let mut there = Text::default();
     let mut shown = Vec::new();
     for transaction in &trace.transactions {
         for patch in &transaction.patches {
@@ -69,7 +70,8 @@ struct Agent {
 impl Agent {
     /// Joins these transactions and all that they had seen, in their order.
     fn merge(&mut self, upto: &[usize], trace: &Trace, deltas: &[Vec<Text>]) {
-        let (mut open, mut missing) = (upto.to_vec(), Vec::new());
+        let mut open = upto.to_vec();
+        let mut missing = Vec::new();
         while let Some(number) = open.pop() {
             if !std::mem::replace(&mut self.seen[number], true) {
                 missing.push(number);
@@ -93,6 +95,7 @@ fn replay_concurrent(name: &str) {
         seen: vec![false; count],
         ..Agent::default()
     });
+
     let mut deltas: Vec<Vec<Text>> = Vec::new();
     for (number, transaction) in trace.transactions.iter().enumerate() {
         let agent = &mut agents[transaction.agent];
@@ -106,6 +109,7 @@ fn replay_concurrent(name: &str) {
         agent.seen[number] = true;
         deltas.push(made);
     }
+
     for agent in &mut agents {
         agent.merge(&(0..count).collect::<Vec<_>>(), &trace, &deltas);
         assert_eq!(agent.text.to_string(), trace.end, "{name}");
@@ -115,10 +119,12 @@ fn replay_concurrent(name: &str) {
             "{name}"
         );
     }
+
     let mut backwards = Text::default();
     for delta in deltas.iter().flatten().rev() {
         backwards.join(delta);
     }
+
     for agent in &agents {
         assert_eq!(agent.text, agents[0].text, "{name}");
         assert_eq!(
@@ -147,7 +153,9 @@ fn full_histories_stay_small() {
     for (name, max) in sessions.into_iter().take(if long() { 4 } else { 2 }) {
         let trace = traces::read(&format!("sequential/{name}"));
         let mut text = Text::default();
-        let (mut bytes, mut deltas, mut inserted) = (0, 0, 0);
+        let mut bytes = 0;
+        let mut deltas = 0;
+        let mut inserted = 0;
         for patch in trace
             .transactions
             .iter()
@@ -159,19 +167,23 @@ fn full_histories_stay_small() {
                 deltas += 1;
             }
         }
+
         let full = postcard::to_allocvec(&text).expect("serialises");
         assert!(
             full.len() <= max,
             "{name}: {} bytes instead of at most {max}",
             full.len()
         );
+
         let back: Text = postcard::from_bytes(&full).expect("comes back");
         assert_eq!(back, text);
         assert_eq!(back.to_string(), trace.end);
+
         let without = postcard::to_allocvec(&text.without_deleted_text()).expect("serialises");
         assert!(without.len() < full.len());
         let back: Text = postcard::from_bytes(&without).expect("comes back");
         assert_eq!(back, text);
+
         // A delta has the name of the replica, here in 8 bytes, and up to 11 bytes beside its text.
         assert!(
             bytes - inserted <= deltas * (8 + 11),

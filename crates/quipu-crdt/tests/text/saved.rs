@@ -14,10 +14,8 @@ const DIGEST: usize = 5;
 fn shared() -> Text {
     let mut text = Text::default();
     for round in 0..20 {
-        let (author, at) = (
-            replica(["m", "n"][round % 2]),
-            text.len(Unit::Chars) / (2 + round % 3),
-        );
+        let author = replica(["m", "n"][round % 2]);
+        let at = text.len(Unit::Chars) / (2 + round % 3);
         text.insert(author, Offset::Chars(at), ["ab", "é", "日本語"][round % 3])
             .expect("within the text");
         if round % 4 == 3 {
@@ -82,7 +80,8 @@ fn a_loaded_text_is_like_the_saved_one() {
             (text.is_bottom(), text.is_empty())
         );
 
-        let (mut here, mut there) = (text, load());
+        let mut here = text;
+        let mut there = load();
         let read_before = there.clone();
         assert_eq!(read_before, here);
         for text in [&mut here, &mut there] {
@@ -116,7 +115,8 @@ fn corruption_is_detected() {
 /// Somebody may make up a history and its digest. Then the visible text is all that can be used.
 #[test]
 fn a_made_up_history_is_dropped_and_the_text_stays() {
-    let (honest, mut dropped) = (shared(), 0);
+    let honest = shared();
+    let mut dropped = 0;
     let bytes = honest.save();
     assert_eq!(bytes[DIGEST - 1], 3, "the form");
     for at in DIGEST + 8..bytes.len() {

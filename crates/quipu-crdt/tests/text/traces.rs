@@ -29,6 +29,7 @@ pub(crate) fn read(name: &str) -> Trace {
     let packed = std::fs::read(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
     let json: serde_json::Value =
         serde_json::from_slice(&gunzip(&packed)).expect("the trace is JSON");
+
     let number = |value: &serde_json::Value| {
         usize::try_from(value.as_u64().expect("a number")).expect("small")
     };
@@ -52,6 +53,7 @@ pub(crate) fn read(name: &str) -> Trace {
             .map(patch)
             .collect(),
     };
+
     Trace {
         end: json["endContent"].as_str().expect("a text").to_owned(),
         agents: json["numAgents"]

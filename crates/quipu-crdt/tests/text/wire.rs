@@ -29,8 +29,11 @@ pub(crate) fn recoded_binary(text: &Text) -> Text {
 
 /// A text of two replicas with everything that an encoding can hold: many pieces, deleted text, and waiting parts.
 pub(crate) fn rich() -> Text {
-    let (mut here, mut there) = (Text::default(), Text::default());
-    let (m, n) = (replica("m"), replica("n"));
+    let mut here = Text::default();
+    let mut there = Text::default();
+    let m = replica("m");
+    let n = replica("n");
+
     for round in 0..12 {
         let at = Offset::Chars(here.len(Unit::Chars) / 2);
         here.insert(m, at, ["ab", "é", "日本語", "🪢"][round % 4])
@@ -44,6 +47,7 @@ pub(crate) fn rich() -> Text {
                 .expect("within the text");
         }
     }
+
     let lost = there
         .insert(n, Offset::Chars(0), "lost")
         .expect("at the start");
@@ -56,6 +60,7 @@ pub(crate) fn rich() -> Text {
             .delete(n, Offset::Chars(0)..Offset::Chars(1))
             .expect("within the text"),
     );
+
     assert!(!here.includes(&lost));
     here
 }
@@ -88,7 +93,9 @@ fn corrupt_bytes_are_rejected_or_are_a_text() {
         .clone()
         .delete(replica("m"), Offset::Chars(0)..Offset::Chars(4))
         .expect("within the text");
-    let (mut refused, mut taken) = (0, 0);
+
+    let mut refused = 0;
+    let mut taken = 0;
     for text in [
         &honest,
         &honest.without_deleted_text(),
@@ -114,6 +121,7 @@ fn corrupt_bytes_are_rejected_or_are_a_text() {
             accepted(&doubled, &honest);
         }
     }
+
     assert!(
         refused > 1000 && taken > 100,
         "{refused} refused, {taken} taken"
@@ -165,9 +173,11 @@ fn the_readable_encoding_is_as_documented() {
         .expect("within the text");
     text.delete(replica("n"), Offset::Chars(0)..Offset::Chars(1))
         .expect("within the text");
+
     let json = r#"{"runs":[{"id":["m@1",1],"text":"ab"},{"id":["n@1",1],"left":["m@1",1],"right":["m@1",2],"text":"é"}],"deleted":[["m@1",1,2]]}"#;
     assert_eq!(serde_json::to_string(&text).expect("serialises"), json);
     assert_eq!(recoded_json(&text), text);
+
     for (part, broken) in [
         (r#""text":"ab""#, r#""text":"""#),
         (r#""text":"ab""#, r#""text":"ab","dropped":2"#),
@@ -188,7 +198,8 @@ fn the_readable_encoding_is_as_documented() {
 
 #[test]
 fn dropped_text_that_waits_is_equal_to_kept_text_that_waits() {
-    let (m, n) = (replica("m"), replica("n"));
+    let m = replica("m");
+    let n = replica("n");
     let mut text = Text::default();
     let first = text.insert(m, Offset::Chars(0), "a").expect("at the start");
     text.insert(n, Offset::Chars(1), "bcd")

@@ -11,6 +11,7 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
     let mut logs: Vec<Vec<Message>> = vec![Vec::new(); 10];
     let mut positions = vec![[0; 10]; clients as usize];
     let mut history = Vec::new();
+
     let mut add = |process, action| {
         let at = 2 * history.len() as u64;
         history.push(Operation::ok(process, at, at + 1, action));
@@ -28,6 +29,7 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
             messages: polled.collect(),
         }
     };
+
     for number in 0..count {
         let process = rng.u32(0..clients);
         if rng.bool() {
@@ -47,8 +49,10 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
             add(process, rest(&logs, &mut positions[process as usize], 5));
         }
     }
+
     for (process, positions) in (0..).zip(&mut positions) {
         add(process, rest(&logs, positions, usize::MAX));
     }
+
     history
 }

@@ -46,11 +46,13 @@ fn print_seconds() {
     let lists = transactions::history(100_000, 10, 1, <[i64]>::to_vec);
     let logs = logs::history(100_000, 10, 1, 1);
     let model = ConsistencyModel::STRICT_SERIALIZABLE;
+
     let seconds = |check: &dyn Fn() -> usize| {
         let begin = Instant::now();
         assert!(check() > 0, "the histories are not empty");
         begin.elapsed().as_secs_f64()
     };
+
     println!(
         "10,000 operations on 100 registers: {}",
         seconds(&|| register::check(&registers).len())
@@ -76,6 +78,7 @@ fn time_registers() {
         seed: 1,
     };
     let mut history = registers::history(&load);
+
     let reads = || {
         history
             .iter()
@@ -89,6 +92,7 @@ fn time_registers() {
     if let (Some(old), Some(last)) = (old, last) {
         last.action.action = old;
     }
+
     let begin = Instant::now();
     if let Some(register::Verdict::Impossible(violation)) = register::check(&history).remove(&0) {
         println!(
@@ -97,6 +101,7 @@ fn time_registers() {
             violation.reason
         );
     }
+
     let seed = 1;
     for (operations, keys, clients, values, lost) in [
         (10_000, 100, 10, 5, 0.0),
@@ -118,6 +123,7 @@ fn time_registers() {
             lost,
             seed,
         });
+
         let begin = Instant::now();
         let (verdicts, steps) = register::check_within(&history, register::MAX_STEPS);
         let taken = begin.elapsed();
@@ -125,6 +131,7 @@ fn time_registers() {
             .values()
             .filter(|verdict| **verdict == register::Verdict::Unknown)
             .count();
+
         println!(
             "registers: {operations} operations, {keys} keys, {clients} clients, {values} values, {lost} lost: \
              {taken:.1?}, {steps} steps, {unknown} unknown"
@@ -144,6 +151,7 @@ fn time_transactions() {
             result.pop();
         }
     }
+
     for model in [
         "strict-serializable",
         "snapshot-isolation",
@@ -154,15 +162,14 @@ fn time_transactions() {
         };
         let begin = Instant::now();
         let report = check_lists(&history, &model).unwrap_or_default();
-        let (found, all) = (
-            report.findings.len(),
-            if report.is_complete { "all" } else { "not all" },
-        );
+        let found = report.findings.len();
+        let all = if report.is_complete { "all" } else { "not all" };
         println!(
             "lists: 1% old reads, {model}: {:.1?}, {found} findings, {all} groups searched",
             begin.elapsed()
         );
     }
+
     for (count, clients, model) in [
         (100_000, 10, "strict-serializable"),
         (100_000, 10, "snapshot-isolation"),
@@ -180,6 +187,7 @@ fn time_transactions() {
                 report.findings.len()
             );
         };
+
         let lists = transactions::history(count, clients, 1, <[i64]>::to_vec);
         let begin = Instant::now();
         print(
@@ -187,6 +195,7 @@ fn time_transactions() {
             begin,
             check_lists(&lists, &model).unwrap_or_default(),
         );
+
         let registers = transactions::history(count, clients, 1, |list| list.last().copied());
         let begin = Instant::now();
         print(

@@ -25,17 +25,22 @@ pub(crate) fn history(load: &Load) -> Vec<Operation<Access>> {
     let mut rng = Rng::with_seed(load.seed);
     let mut history = Vec::with_capacity(load.operations);
     let mut registers = vec![None; usize::try_from(load.keys).unwrap_or(0)];
+
     for number in 0..load.operations as u64 {
         let key = number % load.keys;
         let value = &mut registers[usize::try_from(key).unwrap_or(0)];
+
         // Each operation takes effect at `at`. It overlaps with as many others of its key as there are clients.
-        let (at, width) = (1_000_000 + 10 * number, 5 * load.clients * load.keys);
-        let (from, to) = (rng.i64(0..load.values), rng.i64(0..load.values));
+        let at = 1_000_000 + 10 * number;
+        let width = 5 * load.clients * load.keys;
+        let from = rng.i64(0..load.values);
+        let to = rng.i64(0..load.values);
         let action = match rng.u8(0..6) {
             0..3 => Action::Read(*value),
             3 => Action::Write(to),
             _ => Action::CompareAndSwap { from, to },
         };
+
         let is_refused =
             matches!(action, Action::CompareAndSwap { from, .. } if *value != Some(from));
         let is_lost = rng.f64() < load.lost;
@@ -45,6 +50,7 @@ pub(crate) fn history(load: &Load) -> Vec<Operation<Access>> {
                 Action::Write(to) | Action::CompareAndSwap { to, .. } => Some(to),
             };
         }
+
         let completion = match () {
             () if is_lost => Completion::Indeterminate,
             () if is_refused => Completion::Failed,
@@ -58,5 +64,6 @@ pub(crate) fn history(load: &Load) -> Vec<Operation<Access>> {
             action: Access { key, action },
         });
     }
+
     history
 }

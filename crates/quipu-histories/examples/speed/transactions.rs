@@ -15,6 +15,7 @@ pub(crate) fn history<R>(
     let mut keys: Vec<(u64, Vec<i64>)> = (0..10).map(|key| (key, Vec::new())).collect();
     let mut next_key = 10;
     let mut history = Vec::new();
+
     for number in 0..count {
         let action = (0..rng.usize(1..=4)).map(|_| {
             let index = rng.usize(0..keys.len());
@@ -34,8 +35,10 @@ pub(crate) fn history<R>(
             Action::Write { key: *key, value }
         });
         let action = action.collect();
+
         // Each transaction takes effect at `at`.
-        let (at, width) = (1_000_000 + 10 * number, 5 * clients);
+        let at = 1_000_000 + 10 * number;
+        let width = 5 * clients;
         let process = u32::try_from(number).unwrap_or(0);
         let invoked = at - rng.u64(0..width);
         history.push(Transaction::ok(
@@ -45,5 +48,6 @@ pub(crate) fn history<R>(
             action,
         ));
     }
+
     history
 }

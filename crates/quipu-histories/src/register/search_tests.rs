@@ -9,9 +9,12 @@ use super::tasks::Task;
 const MAX_STEPS: u64 = 1_000_000;
 
 fn tasks(rng: &mut Rng) -> Vec<Task> {
-    let (length, lost, span) = (rng.usize(4..16), rng.u8(1..8), rng.u64(10..100));
+    let length = rng.usize(4..16);
+    let lost = rng.u8(1..8);
+    let span = rng.u64(10..100);
     let task = |index| {
-        let (from, to) = (rng.i64(0..3), rng.i64(0..3));
+        let from = rng.i64(0..3);
+        let to = rng.i64(0..3);
         let action = match rng.u8(0..6) {
             0..3 => Action::Read(Some(from)),
             3 | 4 => Action::Write(to),
@@ -35,6 +38,7 @@ fn tasks(rng: &mut Rng) -> Vec<Task> {
 fn all_scopes_agree_where_they_are_certain() {
     let mut rng = Rng::with_seed(1);
     let mut certain = [[0; 2]; 4];
+
     for _ in 0..2_000 {
         let tasks = tasks(&mut rng);
         let is_possible = |outcome| match outcome {
@@ -42,9 +46,11 @@ fn all_scopes_agree_where_they_are_certain() {
             Outcome::Impossible { .. } => false,
             Outcome::Unknown => panic!("small histories are always decided"),
         };
+
         let (full, is_certain, _) = run_within(&tasks, Scope::Full, MAX_STEPS);
         assert!(is_certain);
         assert_eq!(is_possible(run(&tasks, MAX_STEPS).0), is_possible(full));
+
         let scopes = [
             Scope::Narrow(1),
             Scope::Narrow(2),
@@ -63,6 +69,7 @@ fn all_scopes_agree_where_they_are_certain() {
             }
         }
     }
+
     assert!(
         certain.as_flattened().iter().all(|count| *count > 20),
         "each scope is useful: {certain:?}"

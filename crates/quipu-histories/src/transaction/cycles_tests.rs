@@ -63,11 +63,15 @@ fn the_worst_cycle_is_found_exactly_if_one_exists() {
         "snapshot-isolation",
         "serializable",
     ];
+
     let mut found = [0; 5];
     for _ in 0..4_000 {
-        let (mut edges, mut relations) = (Edges::default(), [EMPTY; 3]);
+        let mut edges = Edges::default();
+        let mut relations = [EMPTY; 3];
         for _ in 0..rng.usize(2..12) {
-            let (from, to, kind) = (rng.usize(0..6), rng.usize(0..6), rng.usize(0..3));
+            let from = rng.usize(0..6);
+            let to = rng.usize(0..6);
+            let kind = rng.usize(0..3);
             let cause = match kind {
                 0 => Cause::Overwrite {
                     key: 0,
@@ -80,10 +84,12 @@ fn the_worst_cycle_is_found_exactly_if_one_exists() {
             edges.add(from, to, cause);
             relations[kind][from][to] |= from != to;
         }
+
         let graph = edges.into_graph(6);
         let worst = Cycle::ALL
             .iter()
             .position(|kind| exists(*kind, &relations[0], &relations[1], &relations[2]));
+
         for (level, name) in names.into_iter().enumerate() {
             let model: ConsistencyModel = name.parse().unwrap();
             let (findings, is_complete) = find(&graph, &model);
@@ -101,10 +107,12 @@ fn the_worst_cycle_is_found_exactly_if_one_exists() {
                 .map(|worst| Cycle::ALL[worst]);
             assert_eq!(kind.min(), expected, "{name}: {relations:?}");
         }
+
         if let Some(worst) = worst {
             found[worst] += 1;
         }
     }
+
     assert!(
         found.into_iter().all(|count| count > 4),
         "each kind occurs: {found:?}"

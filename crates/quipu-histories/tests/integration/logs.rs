@@ -214,6 +214,7 @@ fn committed_offsets_from_nowhere() {
     let words =
         "the committed offset of log 1 was past message 15 at offset 5, which nobody had committed";
     let offsets = |offset| [(1, offset)].into();
+
     let script = |listed| {
         all(three())
             .add(
@@ -235,6 +236,7 @@ fn committed_offsets_from_nowhere() {
                 },
             )
     };
+
     script(6).has_exactly("uncommitted-offset", words);
     // New clients begin at the committed offset, so a server may also list the next one.
     script(5).is_fine();

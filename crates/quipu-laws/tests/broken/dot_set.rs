@@ -103,6 +103,7 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
             .chain(other.alive.keys())
             .copied()
             .collect();
+
         for element in elements {
             let nothing = BTreeSet::new();
             let mine = ours.alive.get(&element).unwrap_or(&nothing);
@@ -114,6 +115,7 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
                 (false, true) => both || !Self::has_seen(&seen_here, *dot),
                 (here, there) => here && there,
             };
+
             let kept: BTreeSet<Dot> = mine.union(theirs).copied().filter(live).collect();
             if kept.is_empty() {
                 self.state.alive.remove(&element);
@@ -124,6 +126,7 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
                 seen_here.seen.extend(&other.seen);
             }
         }
+
         self.state.seen.extend(&other.seen);
     }
 

@@ -180,6 +180,7 @@ mod tests {
                 .to_string()
                 .contains("not a lock-step command")
         );
+
         let pieces = [
             "step ",
             "start ",
@@ -190,6 +191,7 @@ mod tests {
             "-",
             INIT,
         ];
+
         for seed in 0..500 {
             let mut rng = Rng::new(seed);
             let noise: String = (0..8).map(|_| pieces[rng.index(pieces.len())]).collect();

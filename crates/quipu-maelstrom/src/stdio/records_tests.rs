@@ -87,10 +87,12 @@ fn corruption_before_the_end_is_an_error_with_a_hint() {
     written(&directory);
     let bytes = fs::read(directory.file()).expect("it is there");
     let last_frame = bytes.len() - HEADER_BYTES - 4 - 2;
+
     for at in 0..bytes.len() {
         let mut corrupt = bytes.clone();
         corrupt[at] ^= 0x41;
         fs::write(directory.file(), &corrupt).expect("it can be written");
+
         match directory.open() {
             Ok((_, recovered)) => {
                 assert!(

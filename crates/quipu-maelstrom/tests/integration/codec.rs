@@ -39,6 +39,7 @@ fn requests_are_written_and_read_as_documented() {
         to,
         create_if_not_exists: false,
     };
+
     let cases = [
         (
             Request::Echo("hi".into()),
@@ -134,6 +135,7 @@ fn requests_are_written_and_read_as_documented() {
             r#"{"from":1,"key":3,"msg_id":1,"to":2,"type":"cas"}"#,
         ),
     ];
+
     for (request, expected) in cases {
         let written = text(&encode_request(&request, 1));
         assert_eq!(written, expected);
@@ -207,6 +209,7 @@ fn a_malformed_request_is_refused_with_the_name_of_the_field() {
             "`quantity` of `add_item` must be an integer from 0 to 2^64 - 1, but it holds 1.5",
         ),
     ];
+
     for (written, why) in cases {
         let incoming = decode_request(written);
         let malformed = incoming.request.unwrap_err();
@@ -223,6 +226,7 @@ fn a_malformed_request_is_refused_with_the_name_of_the_field() {
             }
         ));
     }
+
     assert_eq!(
         decode_request(r#"{"type":"read","msg_id":"x"}"#).msg_id,
         None
@@ -243,12 +247,14 @@ fn init_is_written_and_read_as_documented() {
         node: NodeId::new("n1"),
         nodes: [NodeId::new("n0"), NodeId::new("n1")].into(),
     };
+
     let written = text(&encode_init(&init, 1));
     assert_eq!(
         written,
         r#"{"msg_id":1,"node_id":"n1","node_ids":["n0","n1"],"type":"init"}"#
     );
     assert_eq!(decode_init(&written), Ok((1, init)));
+
     let cases = [
         (
             r#"{"type":"init","node_id":"n0","node_ids":["n0"]}"#,
@@ -271,6 +277,7 @@ fn init_is_written_and_read_as_documented() {
             "`node_ids` of `init` does not name `n0` itself",
         ),
     ];
+
     for (written, why) in cases {
         assert_eq!(decode_init(written).unwrap_err().to_string(), why);
     }
@@ -334,6 +341,7 @@ fn replies_have_exactly_the_documented_keys_and_pass_the_strict_check() {
             r#"{"type":"init_ok","in_reply_to":3}"#,
         ),
     ];
+
     assert_written_and_read(&cases);
 }
 
@@ -397,6 +405,7 @@ fn replies_about_replicated_types_have_exactly_the_documented_keys_too() {
             r#"{"type":"delete_ok","in_reply_to":3,"text":"ab"}"#,
         ),
     ];
+
     assert_written_and_read(&cases);
 }
 
@@ -532,6 +541,7 @@ fn a_reply_that_maelstrom_would_refuse_is_refused_with_the_reason() {
             "the type is \"ok\" instead of \"init_ok\"",
         ),
     ];
+
     for (shape, got, why) in cases {
         let malformed = check_reply(shape, &body(got)).unwrap_err();
         assert_eq!(
@@ -541,6 +551,7 @@ fn a_reply_that_maelstrom_would_refuse_is_refused_with_the_reason() {
         );
         assert_eq!(body(&malformed.got), body(got));
     }
+
     assert_eq!(
         ReadCounter.to_string(),
         "{type: \"read_ok\", value: integer}"
@@ -576,9 +587,11 @@ fn what_maelstrom_lets_pass_passes() {
             Reply::error(ErrorKind::Crash, "code 1001: "),
         ),
     ];
+
     for (shape, got, reply) in allowed {
         assert_eq!(check_reply(shape, &body(got)), Ok(reply), "{got}");
     }
+
     let lenient = check_reply(
         ReplyShape::Init,
         &body(r#"{"type":"init_ok","in_reply_to":1,"hello":1}"#),
@@ -624,6 +637,7 @@ fn service_requests_are_written_and_read_as_documented() {
             r#"{"type":"ts","msg_id":5}"#,
         ),
     ];
+
     for (service, request, expected) in cases {
         let mut written = Vec::new();
         encode_kv_request(&request, 5, &mut written).unwrap();
@@ -688,26 +702,29 @@ fn a_service_stays_silent_at_a_type_it_does_not_know_and_takes_a_missing_field_f
         (Service::LinKv, r#"{"key":1}"#),
         (Service::LinKv, r#"{"type":7}"#),
     ];
-    for (service, question) in silent {
+
+    for (service, request) in silent {
         assert_eq!(
-            decode_kv_request(service, &body(question)),
+            decode_kv_request(service, &body(request)),
             None,
-            "{question}"
+            "{request}"
         );
     }
+
     let read = decode_kv_request(Service::SeqKv, &body(r#"{"type":"read"}"#));
     assert_eq!(read, Some(KvRequest::Read { key: Value::Null }));
+
     for (flag, expected) in [
         ("null", false),
         ("false", false),
         ("true", true),
         ("0", true),
     ] {
-        let question = format!(r#"{{"type":"cas","create_if_not_exists":{flag}}}"#);
+        let request = format!(r#"{{"type":"cas","create_if_not_exists":{flag}}}"#);
         let Some(KvRequest::CompareAndSwap {
             create_if_not_exists,
             ..
-        }) = decode_kv_request(Service::LinKv, &body(&question))
+        }) = decode_kv_request(Service::LinKv, &body(&request))
         else {
             panic!("not a cas");
         };
@@ -744,10 +761,12 @@ fn answers_of_services_are_written_and_read_as_documented() {
             r#"{"code":22,"in_reply_to":8,"text":"precondition failed","type":"error"}"#,
         ),
     ];
+
     for (answer, expected) in cases {
         assert_eq!(text(&encode_answer(&answer, &Value::Int(8))), expected);
         assert_eq!(decode_answer(expected), Some((8, answer)));
     }
+
     assert_eq!(
         encode_answer(&Ok(Answer::Written), &Value::Null)["in_reply_to"],
         Value::Null
@@ -759,6 +778,7 @@ fn an_error_of_a_service_is_typed_by_whether_the_operation_may_have_happened() {
     let refused = |text: &str| Err(KvError::Refused(text.into()));
     let unknown = |text: &str| Err(KvError::Unknown(text.into()));
     let malformed = |text: &str| Err(KvError::Malformed(text.into()));
+
     let cases = [
         (
             r#"{"type":"error","code":11,"text":"later"}"#,
@@ -804,6 +824,7 @@ fn an_error_of_a_service_is_typed_by_whether_the_operation_may_have_happened() {
             malformed("`type`: invalid type: integer `1`, expected a string"),
         ),
     ];
+
     for (answer, expected) in cases {
         let mut numbered = body(answer);
         numbered.insert("in_reply_to".into(), Value::Int(2));

@@ -82,6 +82,7 @@ fn body(rng: &mut Rng) -> Json {
         "node_id",
         "node_ids",
     ];
+
     let mut body = json!({"type": *rng.pick(&kinds).unwrap()});
     for field in fields {
         if rng.chance(0.4) {
@@ -92,6 +93,7 @@ fn body(rng: &mut Rng) -> Json {
             };
         }
     }
+
     for field in ["msg_id", "in_reply_to"] {
         if rng.chance(0.7) {
             body[field] = if rng.chance(0.9) {
@@ -101,6 +103,7 @@ fn body(rng: &mut Rng) -> Json {
             };
         }
     }
+
     body
 }
 
@@ -111,8 +114,9 @@ fn line(rng: &mut Rng, written: &[Json]) -> Vec<u8> {
     ];
     let mut message =
         json!({"id": 1, "src": *rng.pick(&names).unwrap(), "dest": "n1", "body": body(rng)});
+
     match rng.pick(written) {
-        // Answer a question of the node, sometimes wrongly.
+        // Answer an RPC of the node, sometimes wrongly.
         Some(asked) if rng.chance(0.4) && SERVICES.contains(&asked["dest"].as_str().unwrap()) => {
             message["src"] = asked["dest"].clone();
             message["body"]["in_reply_to"] = asked["body"]["msg_id"].clone();
@@ -122,9 +126,9 @@ fn line(rng: &mut Rng, written: &[Json]) -> Vec<u8> {
             }
         }
         // Return a message of the node as if a peer had sent it, with one field changed.
-        Some(said) if rng.chance(0.3) => {
+        Some(sent) if rng.chance(0.3) => {
             message["src"] = json!(*rng.pick(&NODES).unwrap());
-            message["body"] = said["body"].clone();
+            message["body"] = sent["body"].clone();
             let keys: Vec<String> = message["body"]
                 .as_object()
                 .unwrap()
@@ -135,6 +139,7 @@ fn line(rng: &mut Rng, written: &[Json]) -> Vec<u8> {
         }
         _ => {}
     }
+
     let mut line = serde_json::to_vec(&message).unwrap();
     if rng.chance(0.1) {
         let at = rng.index(line.len());
@@ -144,13 +149,15 @@ fn line(rng: &mut Rng, written: &[Json]) -> Vec<u8> {
             _ => drop(line.splice(at..at, [b'['; 200])),
         }
     }
+
     line
 }
 
-fn torment(kind: BuiltIn, seed: u64) {
+fn fuzz(kind: BuiltIn, seed: u64) {
     let mut rng = Rng::new(seed);
     let make = |_: &Identity| -> Box<dyn Node> { kind.build(&Settings::default()) };
     let mut session = Session::new(make, seed, false);
+
     let init = json!({"src": "c0", "dest": "n1", "body": {"type": "init", "msg_id": 1, "node_id": "n1", "node_ids": NODES}});
     let mut known: BTreeSet<String> = NODES
         .into_iter()
@@ -158,8 +165,10 @@ fn torment(kind: BuiltIn, seed: u64) {
         .map(str::to_owned)
         .collect();
     known.insert("c0".to_owned());
+
     let mut now = Time::ZERO;
     session.line(now, now, init.to_string().as_bytes());
+
     let mut written: Vec<Json> = Vec::new();
     for _ in 0..LINES {
         let line = line(&mut rng, &written);
@@ -169,9 +178,11 @@ fn torment(kind: BuiltIn, seed: u64) {
         {
             known.insert(src.to_owned());
         }
+
         session.line(now, now, &line);
         now = now + rng.exponential(Duration::from_millis(50));
         session.advance(now);
+
         let text = String::from_utf8(std::mem::take(session.output())).unwrap();
         session.log().clear();
         for line in text.lines() {
@@ -194,7 +205,7 @@ fn whatever_lines_come_all_that_is_written_is_a_message_to_somebody_known() {
         .map(|seed| seed.parse().unwrap());
     for seed in chosen.map_or(0..SEEDS, |seed: u64| seed..seed + 1) {
         for kind in BuiltIn::all() {
-            let run = catch_unwind(AssertUnwindSafe(|| torment(kind, seed)));
+            let run = catch_unwind(AssertUnwindSafe(|| fuzz(kind, seed)));
             assert!(
                 run.is_ok(),
                 "{kind} fails with seed {seed}, as said above; replay: QUIPU_SEED={seed} cargo test -p quipu-maelstrom --test integration hostile"

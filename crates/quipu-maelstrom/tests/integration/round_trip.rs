@@ -84,6 +84,7 @@ fn value(rng: &mut Rng, depth: u64) -> Value {
 
 fn request(rng: &mut Rng) -> Request {
     let quantity = |rng: &mut Rng| (text(rng).into(), rng.next_u64() >> rng.below(64));
+
     match rng.below(22) {
         0 => Request::Echo(value(rng, 3)),
         1 => Request::Generate,
@@ -172,6 +173,7 @@ fn reply(rng: &mut Rng) -> (ReplyShape, Reply) {
     let items = |rng: &mut Rng| (0..rng.below(5)).map(|_| value(rng, 2)).collect();
     let names = |rng: &mut Rng| (0..rng.below(3)).map(|_| text(rng).into()).collect();
     let side = |rng: &mut Rng| text(rng).chars().next();
+
     match rng.below(22) {
         0 => (ReplyShape::Echo, Reply::Echo(value(rng, 3))),
         1 => (ReplyShape::Generate, Reply::Id(value(rng, 3))),
@@ -344,6 +346,7 @@ fn hostile_line(rng: &mut Rng) -> Vec<u8> {
         })
         .unwrap(),
     };
+
     let mut line = format!(r#"{{"src":"{src}","dest":"n1","body":{body}}}"#).into_bytes();
     for _ in 0..rng.below(4) {
         let at = rng.index(line.len());
@@ -358,6 +361,7 @@ fn hostile_line(rng: &mut Rng) -> Vec<u8> {
             break;
         }
     }
+
     line
 }
 
@@ -368,6 +372,7 @@ fn nothing_that_arrives_crashes_a_reader_and_the_session_goes_on() {
         let mut session = Session::new(make, 1, false);
         let init = br#"{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n0","n1"]}}"#;
         session.line(Time::ZERO, Time::ZERO, init);
+
         for _ in 0..8 {
             let line = hostile_line(rng);
             session.line(Time::ZERO, Time::ZERO, &line);
@@ -395,6 +400,7 @@ fn nothing_that_arrives_crashes_a_reader_and_the_session_goes_on() {
                 decode_init(&text),
             );
         }
+
         session.output().clear();
         session.line(
             Time::ZERO,

@@ -203,8 +203,10 @@ fn an_answer_to_an_rpc_of_an_earlier_process_is_ignored() {
         let question = world.written()[1]["body"]["msg_id"].as_i64().unwrap();
         (world, question)
     };
+
     let (_, earlier) = rpc_of(1);
     let (mut world, _) = rpc_of(2);
+
     world.line(
         2,
         &format!(
@@ -294,6 +296,7 @@ fn peers_speak_through_their_own_messages_and_strangers_are_never_written_to() {
             cx.send(&NodeId::new("n9"), custom());
         }
     });
+
     world.line(
         0,
         r#"{"src":"n0","dest":"n1","body":{"type":"custom","content":[1,2]}}"#,
@@ -307,12 +310,14 @@ fn peers_speak_through_their_own_messages_and_strangers_are_never_written_to() {
             .log()
             .contains("n9, which is not a node of this cluster")
     );
+
     let content = Value::List([Value::from(1_i64), Value::from(2_i64)].into());
     let expected = Event::Peer {
         from: NodeId::new("n0"),
         message: PeerMessage::Custom { content },
     };
     assert_eq!(seen.lock().unwrap()[1], expected);
+
     world.line(1, r#"{"src":"n0","dest":"n1","body":{"type":"no such"}}"#);
     assert!(
         world
@@ -360,6 +365,7 @@ fn a_bad_line_is_logged_with_its_number_and_the_next_one_is_served() {
     let mut world = World::new(|_| Box::new(quipu_node::nodes::Echo));
     world.request(0, r#"{"type":"echo","echo":1,"msg_id":1}"#);
     assert_eq!(world.log(), "input line 1: came before `init`: ignored\n");
+
     world.line(
         0,
         r#"{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n0"]}}"#,
@@ -370,11 +376,13 @@ fn a_bad_line_is_logged_with_its_number_and_the_next_one_is_served() {
             .log()
             .contains("line 2: `node_ids` of `init` does not name `n1` itself")
     );
+
     world.line(
         0,
         r#"{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}"#,
     );
     world.written();
+
     let bad = [
         ("", "not JSON"),
         ("{", "not JSON"),
@@ -394,8 +402,10 @@ fn a_bad_line_is_logged_with_its_number_and_the_next_one_is_served() {
         let log = world.log();
         assert!(log.contains(why), "{line}: {log}");
     }
+
     world.session.line(Time::ZERO, Time::ZERO, b"\xff\xfe");
     assert!(world.log().starts_with("input line 10: not UTF-8"));
+
     world.request(2, r#"{"type":"echo","echo":[1.0,"\u0000\n"],"msg_id":2}"#);
     let expected = json!({"src":"n1","dest":"c5","body":{"type":"echo_ok","echo":[1.0,"\u{0}\n"],"in_reply_to":2}});
     assert_eq!(world.written(), [expected]);

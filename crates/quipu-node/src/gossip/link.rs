@@ -205,7 +205,8 @@ mod tests {
     #[test]
     fn receipts_owed_become_one_if_no_gap_lies_between_them() {
         let mut link = Link::default();
-        let (soon, later) = (Time::from_millis(1), Time::from_millis(2));
+        let soon = Time::from_millis(1);
+        let later = Time::from_millis(2);
         assert_eq!(link.schedule_receipt(receipt(3, 5), soon), None);
         assert_eq!(link.schedule_receipt(receipt(0, 3), later), None);
         assert_eq!(

@@ -164,6 +164,7 @@ mod tests {
         let mut stranger = names(&[3, 0, 6]);
         stranger.push(NodeId::new("c1"));
         let given = BTreeMap::from([(nodes[3].clone(), stranger), (nodes[4].clone(), Vec::new())]);
+
         for (overlay, me, expected) in [
             (Overlay::Star, 0, &[1, 2, 3, 4, 5, 6][..]),
             (Overlay::Star, 1, &[0]),
@@ -185,6 +186,7 @@ mod tests {
                 "{overlay} {me}"
             );
         }
+
         assert_eq!(Overlay::Given.neighbours(3, &nodes, None), [0]);
         assert!(Overlay::Star.neighbours(0, &nodes[..1], None).is_empty());
     }

@@ -12,14 +12,14 @@ use crate::value::Value;
 type Elements = GSet<Value>;
 
 /// One node of a cluster, with everything that it needs to act.
-struct Desk {
+struct Fixture {
     gossip: Gossip<Elements>,
     identity: Identity,
     rng: Rng,
     now: Time,
 }
 
-impl Desk {
+impl Fixture {
     fn new(count: usize, me: usize, seed: u64, settings: GossipSettings) -> Self {
         let nodes: Arc<[NodeId]> = (0..count)
             .map(|node| NodeId::new(format!("n{node}")))
@@ -29,14 +29,14 @@ impl Desk {
             nodes,
             boot: 1,
         };
-        let mut desk = Self {
+        let mut fixture = Self {
             gossip: Gossip::new(settings),
             identity,
             rng: Rng::new(seed),
             now: Time::ZERO,
         };
-        desk.act(|gossip, cx| gossip.start(cx, &Elements::default()));
-        desk
+        fixture.act(|gossip, cx| gossip.start(cx, &Elements::default()));
+        fixture
     }
 
     fn with_defaults(count: usize, me: usize) -> Self {
@@ -119,7 +119,8 @@ fn spans_between_tries_double_up_to_a_bound_and_are_never_quite_the_same() {
         retry_at_most: 8 * second,
         ..GossipSettings::default()
     };
-    let mut desk = Desk::new(2, 0, 1, settings);
+    let mut fixture = Fixture::new(2, 0, 1, settings);
+
     for (failures, seconds) in [
         (0, 1.0),
         (1, 2.0),
@@ -128,9 +129,10 @@ fn spans_between_tries_double_up_to_a_bound_and_are_never_quite_the_same() {
         (4, 8.0),
         (u32::MAX, 8.0),
     ] {
-        desk.gossip.links[1].failures = failures;
+        fixture.gossip.links[1].failures = failures;
         let mut span = || {
-            desk.act(|gossip, cx| gossip.retry_delay(cx, 1))
+            fixture
+                .act(|gossip, cx| gossip.retry_delay(cx, 1))
                 .0
                 .as_secs_f64()
         };
@@ -146,7 +148,7 @@ fn nodes_that_start_together_have_their_first_rounds_at_different_times() {
         ..GossipSettings::default()
     };
     let due = |seed| {
-        Desk::new(2, 0, seed, settings)
+        Fixture::new(2, 0, seed, settings)
             .gossip
             .rounds
             .due
@@ -161,50 +163,57 @@ fn rounds_come_often_while_a_neighbour_is_silent_and_seldom_while_nothing_change
         interval: Duration::from_secs(4),
         ..GossipSettings::default()
     };
-    let mut desk = Desk::new(3, 0, 1, settings);
+    let mut fixture = Fixture::new(3, 0, 1, settings);
+
     let about = |span: f64, seconds: f64| {
         assert!((0.9 * seconds..=1.1 * seconds).contains(&span), "{span}");
     };
+
     for seconds in [8.0, 16.0, 16.0, 16.0] {
-        about(desk.round().1, seconds);
+        about(fixture.round().1, seconds);
     }
     assert_spread(
-        &(0..100).map(|_| desk.round().1).collect::<Vec<_>>(),
+        &(0..100).map(|_| fixture.round().1).collect::<Vec<_>>(),
         0.9 * 16.0,
         1.1 * 16.0,
     );
-    desk.add(1);
-    about(desk.round().1, 4.0);
-    desk.gossip.links[2].failures = 1;
-    about(desk.round().1, 1.0);
-    desk.gossip.links[2].failures = 2;
-    desk.add(2);
-    about(desk.round().1, 1.0);
-    desk.gossip.links[2].failures = 0;
+
+    fixture.add(1);
+    about(fixture.round().1, 4.0);
+
+    fixture.gossip.links[2].failures = 1;
+    about(fixture.round().1, 1.0);
+    fixture.gossip.links[2].failures = 2;
+    fixture.add(2);
+    about(fixture.round().1, 1.0);
+
+    fixture.gossip.links[2].failures = 0;
     for seconds in [2.0, 4.0, 8.0, 16.0, 16.0] {
-        about(desk.round().1, seconds);
+        about(fixture.round().1, seconds);
     }
 }
 
 #[test]
 fn a_round_is_postponed_four_times_while_changes_arrive_unless_a_neighbour_is_silent() {
-    let mut desk = Desk::with_defaults(3, 0);
+    let mut fixture = Fixture::with_defaults(3, 0);
     let mut digests = |moves: bool, failures: u32| {
         let counts: Vec<usize> = (0..10)
             .map(|element| {
-                desk.gossip.rounds.has_changed = moves;
-                desk.gossip.links[1].failures = failures;
-                desk.now = Time::from_millis(element);
-                desk.round().0
+                fixture.gossip.rounds.has_changed = moves;
+                fixture.gossip.links[1].failures = failures;
+                fixture.now = Time::from_millis(element);
+                fixture.round().0
             })
             .collect();
         counts
     };
+
     assert_eq!(digests(true, 0), [0, 0, 0, 0, 1, 0, 0, 0, 0, 1]);
     assert_eq!(digests(false, 0), [1; 10]);
     assert_eq!(digests(true, 1), [1; 10]);
     assert_eq!(digests(false, 1), [1; 10]);
-    let mut desk = Desk::new(
+
+    let mut fixture = Fixture::new(
         3,
         0,
         1,
@@ -213,26 +222,26 @@ fn a_round_is_postponed_four_times_while_changes_arrive_unless_a_neighbour_is_si
             ..GossipSettings::default()
         },
     );
-    assert_eq!(desk.round().0, 2);
+    assert_eq!(fixture.round().0, 2);
 }
 
 #[test]
 fn a_round_goes_to_one_who_answers_and_lacks_something_and_now_and_then_to_anyone() {
-    let mut desk = Desk::with_defaults(4, 1);
-    desk.add(1);
-    desk.gossip.links[0].failures = 1;
-    desk.gossip.links[2].acknowledge(0, desk.gossip.log.head());
+    let mut fixture = Fixture::with_defaults(4, 1);
+    fixture.add(1);
+    fixture.gossip.links[0].failures = 1;
+    fixture.gossip.links[2].acknowledge(0, fixture.gossip.log.head());
     // One choice in four is among all peers.
-    let [silent, me, has_all, lacks] = desk.choices();
+    let [silent, me, has_all, lacks] = fixture.choices();
     assert_eq!(me, 0);
     assert!((100..240).contains(&silent) && (100..240).contains(&has_all) && lacks > 1500);
-    desk.gossip.links[3].acknowledge(0, desk.gossip.log.head());
-    let [silent, me, has_all, too] = desk.choices();
+    fixture.gossip.links[3].acknowledge(0, fixture.gossip.log.head());
+    let [silent, me, has_all, too] = fixture.choices();
     assert_eq!(me, 0);
     assert!((100..240).contains(&silent) && has_all > 800 && too > 800);
-    desk.gossip.links[2].failures = 1;
-    desk.gossip.links[3].failures = 1;
-    let [a, me, b, c] = desk.choices();
+    fixture.gossip.links[2].failures = 1;
+    fixture.gossip.links[3].failures = 1;
+    let [a, me, b, c] = fixture.choices();
     assert!(
         me == 0 && a > 550 && b > 550 && c > 550,
         "if nobody answers, anyone"
@@ -241,7 +250,7 @@ fn a_round_goes_to_one_who_answers_and_lacks_something_and_now_and_then_to_anyon
 
 #[test]
 fn a_node_alone_waits_for_nothing_and_a_quiet_one_for_its_next_round() {
-    let mut alone = Desk::with_defaults(1, 0);
+    let mut alone = Fixture::with_defaults(1, 0);
     assert_eq!(alone.act(Gossip::settle).1, []);
     alone.now = Time::from_millis(3_600_000);
     alone.add(1);
@@ -251,7 +260,7 @@ fn a_node_alone_waits_for_nothing_and_a_quiet_one_for_its_next_round() {
         "no round without peers"
     );
 
-    let mut quiet = Desk::with_defaults(2, 1);
+    let mut quiet = Fixture::with_defaults(2, 1);
     let ((), effects) = quiet.act(Gossip::settle);
     assert!(
         matches!(
@@ -267,66 +276,70 @@ fn a_node_alone_waits_for_nothing_and_a_quiet_one_for_its_next_round() {
 
 #[test]
 fn a_receipt_shows_liveness_and_releases_held_deltas() {
-    let mut desk = Desk::with_defaults(3, 0);
+    let mut fixture = Fixture::with_defaults(3, 0);
     let receipt = Receipt {
-        of: desk.identity.boot,
+        of: fixture.identity.boot,
         base: 0,
         upto: 0,
     };
     for failures in [1, 2] {
-        (desk.gossip.links[1].failures, desk.gossip.push_wanted) = (failures, false);
-        desk.act(|gossip, cx| gossip.on_receipt(cx, 1, receipt));
+        (fixture.gossip.links[1].failures, fixture.gossip.push_wanted) = (failures, false);
+        fixture.act(|gossip, cx| gossip.on_receipt(cx, 1, receipt));
         assert_eq!(
-            (desk.gossip.links[1].failures, desk.gossip.push_wanted),
+            (fixture.gossip.links[1].failures, fixture.gossip.push_wanted),
             (0, true)
         );
     }
-    desk.gossip.push_wanted = false;
-    desk.act(|gossip, cx| gossip.on_receipt(cx, 1, receipt));
-    assert!(!desk.gossip.push_wanted, "nothing was held back");
+    fixture.gossip.push_wanted = false;
+    fixture.act(|gossip, cx| gossip.on_receipt(cx, 1, receipt));
+    assert!(!fixture.gossip.push_wanted, "nothing was held back");
 }
 
 #[test]
 fn a_peer_that_is_met_again_makes_no_push_unless_it_was_restarted() {
-    let mut desk = Desk::with_defaults(3, 0);
+    let mut fixture = Fixture::with_defaults(3, 0);
     for (wanted, boot, then) in [
         (false, 5, false),
         (true, 5, true),
         (false, 5, false),
         (false, 6, true),
     ] {
-        desk.gossip.push_wanted = wanted;
-        desk.gossip.observe_boot(1, boot);
-        assert_eq!(desk.gossip.push_wanted, then);
+        fixture.gossip.push_wanted = wanted;
+        fixture.gossip.observe_boot(1, boot);
+        assert_eq!(fixture.gossip.push_wanted, then);
     }
 }
 
 #[test]
 fn a_retry_sends_what_is_open_to_a_neighbour_and_brings_rounds_forward() {
     let quarter = GossipSettings::default().interval / 4;
-    let tend = |desk: &mut Desk, peer: usize| {
-        (desk.now, desk.gossip.rounds.due) = (Time::from_millis(10_000), NEVER);
-        desk.gossip.links[peer].retry_at = Some(desk.now);
-        let ((), effects) = desk.act(Gossip::poll_links);
+    let tend = |fixture: &mut Fixture, peer: usize| {
+        (fixture.now, fixture.gossip.rounds.due) = (Time::from_millis(10_000), NEVER);
+        fixture.gossip.links[peer].retry_at = Some(fixture.now);
+        let ((), effects) = fixture.act(Gossip::poll_links);
         (
             messages(&effects),
-            desk.gossip.links[peer].failures,
-            desk.gossip.rounds.due,
+            fixture.gossip.links[peer].failures,
+            fixture.gossip.rounds.due,
         )
     };
+
     // The hub n0 is a neighbour of n1; n2 is not.
-    let mut desk = Desk::with_defaults(3, 1);
-    assert_eq!(tend(&mut desk, 0), (0, 0, NEVER), "nothing is open");
-    desk.add(1);
+    let mut fixture = Fixture::with_defaults(3, 1);
+    assert_eq!(tend(&mut fixture, 0), (0, 0, NEVER), "nothing is open");
+
+    fixture.add(1);
     for peer in [0, 2] {
-        desk.gossip.links[peer].sent = desk.gossip.log.seal();
+        fixture.gossip.links[peer].sent = fixture.gossip.log.seal();
     }
-    assert_eq!(tend(&mut desk, 2), (0, 0, NEVER));
+    assert_eq!(tend(&mut fixture, 2), (0, 0, NEVER));
+
     let soon = Time::from_millis(10_000) + quarter;
-    assert_eq!(tend(&mut desk, 0), (1, 1, soon));
-    desk.gossip.links[0].acknowledge(0, desk.gossip.log.head());
+    assert_eq!(tend(&mut fixture, 0), (1, 1, soon));
+
+    fixture.gossip.links[0].acknowledge(0, fixture.gossip.log.head());
     assert_eq!(
-        tend(&mut desk, 0),
+        tend(&mut fixture, 0),
         (0, 1, NEVER),
         "nothing is open any more"
     );
@@ -334,11 +347,11 @@ fn a_retry_sends_what_is_open_to_a_neighbour_and_brings_rounds_forward() {
 
 #[test]
 fn a_digest_is_a_request_to_all_but_neighbours() {
-    let mut desk = Desk::with_defaults(3, 1);
+    let mut fixture = Fixture::with_defaults(3, 1);
     for (peer, failures) in [(0, 0), (2, 1)] {
-        let ((), effects) = desk.act(|gossip, cx| gossip.send_digest(cx, peer));
+        let ((), effects) = fixture.act(|gossip, cx| gossip.send_digest(cx, peer));
         assert_eq!(
-            (messages(&effects), desk.gossip.links[peer].failures),
+            (messages(&effects), fixture.gossip.links[peer].failures),
             (1, failures)
         );
     }
@@ -346,15 +359,15 @@ fn a_digest_is_a_request_to_all_but_neighbours() {
 
 #[test]
 fn a_receipt_waits_for_a_message_that_it_can_ride_on() {
-    let mut desk = Desk::with_defaults(2, 0);
-    desk.act(Gossip::settle);
-    desk.now = Time::from_millis(500);
+    let mut fixture = Fixture::with_defaults(2, 0);
+    fixture.act(Gossip::settle);
+    fixture.now = Time::from_millis(500);
     let receipt = Receipt {
         of: 2,
         base: 0,
         upto: 1,
     };
-    let ((), effects) = desk.act(|gossip, cx| {
+    let ((), effects) = fixture.act(|gossip, cx| {
         gossip.schedule_receipt(cx, 1, receipt);
         gossip.settle(cx);
     });
@@ -362,18 +375,21 @@ fn a_receipt_waits_for_a_message_that_it_can_ride_on() {
     assert!(
         matches!(effects[..], [Effect::SetTimer { timer: Timer::Retry(1), after: span }] if span == after)
     );
-    desk.now = desk.now + after;
-    assert_eq!(messages(&desk.act(Gossip::settle).1), 1);
+    fixture.now = fixture.now + after;
+    assert_eq!(messages(&fixture.act(Gossip::settle).1), 1);
 }
 
 #[test]
 fn deltas_are_not_sent_back_to_their_sender() {
-    let mut desk = Desk::with_defaults(2, 0);
-    desk.add(1);
-    let head = desk.gossip.log.seal();
-    desk.gossip.links[1].acknowledge(0, head);
+    let mut fixture = Fixture::with_defaults(2, 0);
+    fixture.add(1);
+    let head = fixture.gossip.log.seal();
+    fixture.gossip.links[1].acknowledge(0, head);
+
     let state = Elements::from_iter([Value::from(2_i64)]);
-    let (boot, base, upto) = (5, 0, 1);
+    let boot = 5;
+    let base = 0;
+    let upto = 1;
     let sent = state.clone().into();
     let message = PeerMessage::GossipDelta {
         boot,
@@ -383,16 +399,18 @@ fn deltas_are_not_sent_back_to_their_sender() {
         pull: false,
         receipt: None,
     };
-    let peer = desk.identity.nodes[1].clone();
-    let (new_part, effects) = desk.act(|gossip, cx| {
+
+    let peer = fixture.identity.nodes[1].clone();
+    let (new_part, effects) = fixture.act(|gossip, cx| {
         let new_part = gossip.peer(cx, &peer, message);
         gossip.settle(cx);
         new_part
     });
+
     assert_eq!((new_part, messages(&effects)), (Some(state), 0));
     assert_eq!(
-        desk.gossip.links[1].acked(),
-        desk.gossip.log.head(),
+        fixture.gossip.links[1].acked(),
+        fixture.gossip.log.head(),
         "it has what it sent"
     );
 }
@@ -416,12 +434,15 @@ fn who_asks_for_what_it_lacks_is_answered_at_once_with_just_that() {
             .map(|element| Value::from(*element))
             .collect::<Elements>()
     };
-    let mut desk = Desk::with_defaults(2, 0);
-    desk.add(1);
-    desk.add(2);
+
+    let mut fixture = Fixture::with_defaults(2, 0);
+    fixture.add(1);
+    fixture.add(2);
     let asker = NodeId::new("n1");
+
     let mut answers = |known: &[i64]| {
-        let (_, effects) = desk.act(|gossip, cx| gossip.peer(cx, &asker, pulled(&elements(known))));
+        let (_, effects) =
+            fixture.act(|gossip, cx| gossip.peer(cx, &asker, pulled(&elements(known))));
         let answer = |effect| match effect {
             Effect::Send {
                 message:
@@ -434,6 +455,7 @@ fn who_asks_for_what_it_lacks_is_answered_at_once_with_just_that() {
         };
         effects.into_iter().filter_map(answer).collect::<Vec<_>>()
     };
+
     assert_eq!(answers(&[1]), [elements(&[2]).into()]);
     assert_eq!(answers(&[1, 2]), []);
 }

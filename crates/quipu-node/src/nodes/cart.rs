@@ -14,8 +14,8 @@ use crate::{Cx, Event, Node, Reply, Request};
 /// Additions add up. Setting a quantity, removing a product and checking out remove only what this node has seen in the
 /// cart. Replies name the additions and settings that were made and removed. Acknowledged changes are durable.
 ///
-/// *Without [`Safeguard::Additions`]*, a node adds by reading the quantity and setting a larger one. One of two concurrent
-/// additions is lost.
+/// *Without [`Safeguard::Additions`]*, a node adds by reading the quantity and setting a larger one. One of two
+/// concurrent additions is lost.
 #[derive(Debug)]
 pub struct CartNode {
     cart: Replica<Causal<Cart<Arc<str>>>>,

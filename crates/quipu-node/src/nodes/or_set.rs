@@ -14,8 +14,8 @@ use crate::{Cx, Event, Node, PeerMessage, Reply, Request, Value};
 /// A remove affects only the adds that this node has seen, so a concurrent add survives. Replies name the adds that
 /// were made and those that were replaced or removed. Acknowledged changes are durable.
 ///
-/// *Without [`Safeguard::Context`]*, a node takes only the elements from a peer's message and ignores its removals, like a
-/// plain union of sets. Elements that were removed elsewhere stay in its set.
+/// *Without [`Safeguard::Context`]*, a node takes only the elements from a peer's message and ignores its removals,
+/// like a plain union of sets. Elements that were removed elsewhere stay in its set.
 #[derive(Debug)]
 pub struct OrSetNode {
     set: Replica<Causal<OrSet<Value>>>,

@@ -1,5 +1,5 @@
-//! The node `text` without [`super::Safeguard::Origins`]: edits by character position, replayed in the same order at every
-//! node.
+//! The node `text` without [`super::Safeguard::Origins`]: edits by character position, replayed in the same order at
+//! every node.
 //!
 //! In the end, all nodes have the same edits and therefore the same text. But an edit is replayed on a different text
 //! than the one it was made for. So insertions end up between other characters, and deletions remove the wrong ones.

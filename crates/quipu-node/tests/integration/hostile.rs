@@ -59,6 +59,7 @@ impl World {
             nodes,
             boot: rng.next_u64() >> 1,
         };
+
         let settings = settings(&mut rng);
         let host = NodeHost::new(kind.build(&settings), identity, rng.fork());
         let mut world = Self {
@@ -76,6 +77,7 @@ impl World {
             requests: 0,
             records: 0,
         };
+
         let recovered = (0..world.rng.below(4))
             .map(|_| record(&mut world.rng))
             .collect();
@@ -103,6 +105,7 @@ impl World {
                 self.pass_time(until);
             }
         }
+
         self.pass_time(self.now + 2 * REPLY_WITHIN);
         assert!(
             self.unanswered.is_empty(),
@@ -146,6 +149,7 @@ impl World {
             "{} effects in one step",
             effects.len()
         );
+
         for effect in effects {
             match effect {
                 Effect::Reply { to, .. } => {
@@ -190,6 +194,7 @@ impl World {
                 Effect::Persist(_) => records += 1,
             }
         }
+
         if records > 0 {
             self.records += records;
             self.step(Event::Durable {
@@ -219,6 +224,7 @@ impl World {
         if !self.open.remove(question) {
             return None;
         }
+
         let result = match (rng.below(10), request) {
             (0..=4, KvRequest::Read { .. }) => match rng.pick(&self.stored).cloned() {
                 Some(value) => Ok(Answer::Value(if rng.chance(0.3) {
@@ -276,10 +282,10 @@ fn settings(rng: &mut Rng) -> Settings {
         settings.blind_retry = rng.chance(0.5);
         settings.fencing = rng.chance(0.5);
         settings.durable = rng.chance(0.5);
-        settings.without = rng
-            .pick(&Safeguard::ALL)
-            .copied()
-            .filter(|_| rng.chance(0.5));
+        settings.without = rng.pick(&Safeguard::ALL).copied();
+        if !rng.chance(0.5) {
+            settings.without = None;
+        }
         settings.attempts = u32::try_from(rng.below(20)).expect("below 20");
         settings.gossip.buffer = rng.index(4);
         settings.gossip.flush = Duration::from_millis(rng.below(100));
@@ -494,6 +500,7 @@ fn forged(rng: &mut Rng, own_boot: u64) -> PeerMessage {
         base: number(rng),
         upto: number(rng),
     };
+
     match rng.below(6) {
         0 => PeerMessage::GossipReceipt { boot, receipt },
         1 => PeerMessage::GossipDigest {
@@ -542,11 +549,13 @@ fn state(rng: &mut Rng, own_boot: u64) -> GossipState {
     if rng.chance(0.3) {
         return GossipState::Elements((0..rng.below(3)).map(|_| value(rng, 2)).collect());
     }
+
     let name = NodeName::new(rng.pick(&["n0", "n1", "x"]).expect("not empty"));
     let replica = ReplicaId::new(
         name,
         *rng.pick(&[0, own_boot, u64::MAX]).expect("not empty"),
     );
+
     match rng.below(5) {
         0 => {
             // The replica has used all its numbers, and the context has a gap.
@@ -569,6 +578,7 @@ fn state(rng: &mut Rng, own_boot: u64) -> GossipState {
         }
         _ => {}
     }
+
     let mut counter = PnCounter::default();
     for _ in 0..rng.below(4) {
         let name = NodeName::new(rng.pick(&["n0", "n1", "x"]).expect("not empty"));

@@ -20,7 +20,7 @@ const OVER_A_STORE: [NodeKind; 6] = [
 
 /// The network's current treatment of RPCs about the counter's own key.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Mood {
+enum Behaviour {
     /// Every message arrives once and is answered at once.
     Fair,
     /// No message arrives.
@@ -31,7 +31,7 @@ enum Mood {
 
 struct World {
     key: &'static str,
-    mood: Mood,
+    behaviour: Behaviour,
     now: Time,
     host: NodeHost,
     open: PendingRpcs,
@@ -59,7 +59,7 @@ impl World {
         };
         let mut world = Self {
             key: "",
-            mood: Mood::Fair,
+            behaviour: Behaviour::Fair,
             now: Time::ZERO,
             host: NodeHost::new(kind.build(settings), identity, Rng::new(1)),
             open: PendingRpcs::default(),
@@ -121,19 +121,19 @@ impl World {
 
     fn ask(&mut self, question: RpcId, request: &KvRequest, timeout: Duration) {
         let swaps = matches!(request, KvRequest::CompareAndSwap { .. });
-        let mood = if self.concerns(request) {
-            self.mood
+        let behaviour = if self.concerns(request) {
+            self.behaviour
         } else {
-            Mood::Fair
+            Behaviour::Fair
         };
-        let result = match mood {
-            Mood::SwapTwice if swaps => {
-                self.mood = Mood::Silent;
+        let result = match behaviour {
+            Behaviour::SwapTwice if swaps => {
+                self.behaviour = Behaviour::Silent;
                 let _ = self.serve(request);
                 Some(self.serve(request))
             }
-            Mood::Fair | Mood::SwapTwice => Some(self.serve(request)),
-            Mood::Silent => None,
+            Behaviour::Fair | Behaviour::SwapTwice => Some(self.serve(request)),
+            Behaviour::Silent => None,
         };
         match result {
             Some(result) => self.step(Event::Answer { question, result }),
@@ -217,19 +217,23 @@ fn an_add_whose_second_copy_was_refused_is_not_made_again_and_not_denied() {
     ] {
         let mut world = World::new(kind);
         world.key = key;
+
         // A read that makes no progress delays two adds, which are then carried out together.
-        world.mood = Mood::Silent;
+        world.behaviour = Behaviour::Silent;
         world.request(Request::Read);
         world.pass_time(Time::from_millis(1000));
         world.request(Request::Add(1));
         world.pass_time(Time::from_millis(3300));
         world.request(Request::Add(10));
         world.pass_time(Time::from_millis(3900));
-        world.mood = Mood::SwapTwice;
+
+        world.behaviour = Behaviour::SwapTwice;
         world.pass_time(Time::from_millis(fair_again_at));
+
         // `chain` now has time for one more attempt at the later add.
-        world.mood = Mood::Fair;
+        world.behaviour = Behaviour::Fair;
         world.pass_time(Time::from_millis(12_000));
+
         let Reply::Counter(sum) = world.reply_to(Request::Read) else {
             panic!("{kind}: {:?}", world.replies);
         };
@@ -261,6 +265,7 @@ fn a_node_that_finds_nonsense_in_the_store_says_so() {
                 .map(|(key, value)| (*key, Value::from(*value))),
         )
     };
+
     let nonsense = [
         Value::Null,
         Value::text("nonsense"),
@@ -272,6 +277,7 @@ fn a_node_that_finds_nonsense_in_the_store_says_so() {
     let keys = [
         "counter", "chain", "lock", "slot-n0", "slot-n1", "total-n0", "total-n1",
     ];
+
     for kind in OVER_A_STORE {
         for value in &nonsense {
             let mut world = World::of("n0", &["n0", "n1"], kind, &Settings::default());

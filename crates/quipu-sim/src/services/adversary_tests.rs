@@ -69,7 +69,10 @@ fn every_answer_is_explained_by_one_order_of_all_operations() {
     for seed in 0..3000 {
         let mut rng = Rng::new(seed);
         let mut store = Recorded::new();
-        let (callers, keys, values) = (2 + rng.below(3), 1 + rng.below(3), 2 + rng.below(6));
+        let callers = 2 + rng.below(3);
+        let keys = 1 + rng.below(3);
+        let values = 2 + rng.below(6);
+
         for step in 0..rng.below(60) {
             let caller = Endpoint::Node(u16::try_from(rng.below(callers)).unwrap());
             let key = ["a", "b", "c"][rng.index(usize::try_from(keys).unwrap())];
@@ -81,7 +84,8 @@ fn every_answer_is_explained_by_one_order_of_all_operations() {
                 })
                 .unwrap()
             };
-            let (from, to) = (value(), value());
+            let from = value();
+            let to = value();
             let request = match rng.below(4) {
                 0 => read(key),
                 1 => write(key, to),
@@ -90,6 +94,7 @@ fn every_answer_is_explained_by_one_order_of_all_operations() {
             };
             store.does(caller, &request).ok();
         }
+
         assert_eq!(store.check(), Ok(()), "seed {seed}");
     }
 }
@@ -110,6 +115,7 @@ impl Locker {
         } else {
             Intent::ReadsOnly
         };
+
         match self.step {
             0 => {
                 self.attempts += 1;
@@ -148,6 +154,7 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
         let mut rng = Rng::new(seed);
         let mut store = Recorded::new();
         store.does(N0, &create("lock", 0, 0)).unwrap();
+
         let locker = |number| Locker {
             me: Endpoint::Node(number),
             adds: false,
@@ -156,7 +163,9 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
             attempts: 0,
         };
         let mut lockers = [locker(0), locker(1), locker(2)];
-        let (mut written, mut turn) = (0, 0);
+
+        let mut written = 0;
+        let mut turn = 0;
         for _ in 0..200 {
             // Mostly without contention, so that refused lockers catch up.
             turn = if rng.chance(0.8) { turn } else { rng.index(3) };
@@ -178,13 +187,16 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
                 _ => {}
             }
         }
+
         for locker in &mut lockers {
             while locker.step != 0 {
                 locker.resume(&mut store);
             }
         }
+
         assert_eq!(store.check(), Ok(()), "seed {seed}");
     }
+
     assert!(stale > 500, "only {stale} stale reads");
 }
 
@@ -324,9 +336,11 @@ fn a_chain_of_swaps_to_fresh_values_stays_linearizable_and_live() {
     for seed in 0..200 {
         let mut rng = Rng::new(seed);
         let mut store = Recorded::new();
-        let (mut sum, mut tag) = (0, 0);
+        let mut sum = 0;
+        let mut tag = 0;
         let mut known: [Option<i64>; 3] = [None; 3];
         let mut in_vain = 0;
+
         for _ in 0..300 {
             let number = rng.index(3);
             let me = [N0, N1, N2][number];
@@ -352,6 +366,7 @@ fn a_chain_of_swaps_to_fresh_values_stays_linearizable_and_live() {
                 "seed {seed}: a rejection, a read and a swap make progress"
             );
         }
+
         assert!(sum > 50, "seed {seed}");
         assert_eq!(store.check(), Ok(()), "seed {seed}");
     }

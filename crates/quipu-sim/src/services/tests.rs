@@ -161,13 +161,12 @@ fn every_answer_of_a_strict_store_is_explained_by_the_order_of_its_states() {
         let mut rng = Rng::new(seed);
         let mut services = services(SeqKvModel::Strict, seed);
         let mut done = Vec::new();
+
         for serial in 0..200 {
             let caller = Endpoint::Node(u16::try_from(rng.below(3)).unwrap());
             let key = ["a", "b", "c"][rng.index(3)];
-            let (from, to) = (
-                i64::try_from(rng.below(4)).unwrap(),
-                i64::try_from(rng.below(4)).unwrap(),
-            );
+            let from = i64::try_from(rng.below(4)).unwrap();
+            let to = i64::try_from(rng.below(4)).unwrap();
             let request = match rng.below(5) {
                 0 => write(key, to),
                 1 => create(key, from, to),
@@ -186,6 +185,7 @@ fn every_answer_of_a_strict_store_is_explained_by_the_order_of_its_states() {
                 },
             ));
         }
+
         // The operation that created a state precedes all others that saw it.
         done.sort_by_key(|(state, done)| (*state, done.serial));
         let order: Vec<Done> = done.into_iter().map(|(_, done)| done).collect();
@@ -244,6 +244,7 @@ fn lin_kv_is_one_map_and_the_oracle_counts() {
             .handle(service, caller, request, Intent::Unknown)
             .answer
     };
+
     assert_eq!(
         ask(Service::LinKv, N0, &read("x")),
         Some(Err(KvError::KeyDoesNotExist))

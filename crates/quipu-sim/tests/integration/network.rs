@@ -208,6 +208,7 @@ fn loss_and_duplication_have_their_rates_and_spare_clients() {
         duplicate: 0.2,
         ..instant()
     };
+
     for (from, to, expected) in [
         (N0, N1, (0.1, 0.2)),
         (N0, SEQ_KV, (0.1, 0.2)),
@@ -217,7 +218,9 @@ fn loss_and_duplication_have_their_rates_and_spare_clients() {
         for payload in 0..10_000 {
             network.send(ms(0), from, to, payload);
         }
-        let (mut lost, mut copies) = (0, 0);
+
+        let mut lost = 0;
+        let mut copies = 0;
         while let Some(at) = network.next_due() {
             match network.poll(at) {
                 Some(Passage::Delivered(envelope)) => copies += u32::from(envelope.copy),
@@ -228,6 +231,7 @@ fn loss_and_duplication_have_their_rates_and_spare_clients() {
                 None => {}
             }
         }
+
         let rates = (f64::from(lost) / 10_000.0, f64::from(copies) / 10_000.0);
         assert!(
             (rates.0 - expected.0).abs() < 0.02 && (rates.1 - expected.1).abs() < 0.02,
@@ -334,6 +338,7 @@ fn messages_are_counted_as_the_original_counts_them() {
         network.send(ms(0), from, to, 0);
     }
     run(&mut network, ms(10));
+
     let stats = network.stats();
     assert_eq!(
         stats.all,

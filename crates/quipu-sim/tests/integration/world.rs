@@ -282,6 +282,7 @@ fn every_rpc_is_answered_exactly_once_whatever_the_network_does() {
     for (loss, duplicate) in [(0.0, 0.0), (0.3, 0.0), (0.0, 1.0), (0.2, 0.5)] {
         let answers = Arc::new(Mutex::new(Vec::new()));
         let shared = Arc::clone(&answers);
+
         let network = NetworkConfig {
             loss,
             duplicate,
@@ -291,6 +292,7 @@ fn every_rpc_is_answered_exactly_once_whatever_the_network_does() {
             network,
             ..SimConfig::default()
         };
+
         let make = move || -> Box<dyn Node> {
             Box::new(Asker {
                 open: Vec::new(),
@@ -298,6 +300,7 @@ fn every_rpc_is_answered_exactly_once_whatever_the_network_does() {
             })
         };
         let mut sim = Sim::new(config, 4, Box::new(make));
+
         for msg_id in 0..200 {
             let request = if msg_id % 10 == 0 {
                 Request::Generate
@@ -306,10 +309,12 @@ fn every_rpc_is_answered_exactly_once_whatever_the_network_does() {
             };
             sim.request(0, 0, msg_id, request);
         }
+
         let mut replies = 0;
         while sim.run_until(ms(5000)).is_some() {
             replies += 1;
         }
+
         let answers = answers.lock().unwrap();
         let unknown = answers
             .iter()
@@ -380,6 +385,7 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
         reorder: 0.02,
         ..NetworkConfig::default()
     };
+
     let mut sim = sim(
         SimConfig {
             network,
@@ -389,6 +395,7 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
         seed,
         Busy::default,
     );
+
     let faults = [
         Fault::Partition(Partition::isolating(&[2], 3)),
         Fault::Kill(vec![0]),
@@ -399,6 +406,7 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
         Fault::Resume(vec![1]),
         Fault::Fast,
     ];
+
     for (step, (now, msg_id)) in (0..2000).step_by(10).zip(0..).enumerate() {
         if step % 20 == 10 {
             sim.inject(&faults[step / 20 % faults.len()]);
@@ -411,6 +419,7 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
         );
         while sim.run_until(ms(now)).is_some() {}
     }
+
     sim.take_trace()
 }
 

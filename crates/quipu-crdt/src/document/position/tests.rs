@@ -96,11 +96,14 @@ fn a_position_lies_between_its_neighbours() {
             usize::try_from((random >> 33) % spread).expect("small"),
         )
     });
+
     // Comparing the segments one by one gives the same order.
     let segments: Vec<Vec<Segment>> = list.iter().map(Position::segments).collect();
     assert!(segments.is_sorted_by(|a, b| a < b) && deepest(&list) > 3);
+
     for at in (0..list.len()).step_by(7) {
-        let (one, other) = (at, (at * 31 + 5) % list.len());
+        let one = at;
+        let other = (at * 31 + 5) % list.len();
         let common = segments[one]
             .iter()
             .zip(&segments[other])
@@ -248,6 +251,7 @@ fn invalid_positions_are_rejected() {
         )
         .map(|path| path.depth())
     };
+
     let segment = |rank: i64, way: u64| format!(r#"[0,[[[{rank},["a@1",1]],{way},0]]]"#);
     let beside: String = "[0,[[null,4,3]]]".into();
     for good in [
@@ -260,6 +264,7 @@ fn invalid_positions_are_rejected() {
         assert_eq!(read(&good), Ok(1), "{good}");
     }
     assert_eq!(read(r#"[1,[[[0,["b@1",1]],0,0]]]"#), Ok(2));
+
     let bad: [String; 9] = [
         segment(MAX_RANK + 1, 0),
         segment(i64::MIN, 0),

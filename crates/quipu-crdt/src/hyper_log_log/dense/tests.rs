@@ -31,9 +31,11 @@ fn a_register_is_raised_and_joined_whatever_stands_beside_it() {
                     .map(|index: u8| seed.wrapping_add(index.wrapping_mul(11)) % (MAX_LEN + 1))
                     .collect()
             };
-            let (mut ours, mut theirs) = (fill(one), fill(other));
+            let mut ours = fill(one);
+            let mut theirs = fill(other);
             (ours[lane], theirs[lane]) = (one, other);
-            let (mut joined, right) = (packed(&ours), packed(&theirs));
+            let mut joined = packed(&ours);
+            let right = packed(&theirs);
             assert_eq!(unpacked(&joined), ours);
             let includes = ours.iter().zip(&theirs).all(|(our, their)| our >= their);
             assert_eq!(joined.includes(&right), includes, "{ours:?} {theirs:?}");
@@ -56,7 +58,8 @@ fn both_halves_of_a_block_are_compared() {
         for rank in 1..=MAX_LEN {
             let mut ranks = [0; 32];
             (ranks[lane], ranks[lane + 16]) = (rank, rank);
-            let (mut ours, theirs) = (Dense::new(), packed(&ranks));
+            let mut ours = Dense::new();
+            let theirs = packed(&ranks);
             assert!(!ours.includes(&theirs));
             ours.join(&theirs);
             assert!(ours == theirs);

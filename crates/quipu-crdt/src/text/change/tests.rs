@@ -87,6 +87,7 @@ fn a_run_takes_in_nothing_else() {
         ..next
     }
     .to_run();
+
     for next in [
         run(4, Some(id("m", 2)), "c"),
         run(3, Some(id("m", 1)), "c"),
@@ -99,6 +100,7 @@ fn a_run_takes_in_nothing_else() {
         assert!(!same.extend(&next), "{next:?}");
         assert_eq!(same, one);
     }
+
     assert!(!dropped(1, None, 2).extend(&run(3, Some(id("m", 2)), "c")));
 }
 
@@ -121,7 +123,8 @@ fn no_run_grows_beyond_what_a_span_holds() {
 fn a_text_is_the_same_however_it_is_kept() {
     for len in [0, 1, INLINE - 1, INLINE, INLINE + 1, 3 * INLINE] {
         for more in [0, 1, INLINE - 1, INLINE, INLINE + 1] {
-            let (text, end) = ("x".repeat(len), "y".repeat(more));
+            let text = "x".repeat(len);
+            let end = "y".repeat(more);
             let mut snippet = Snippet::new(&text);
             snippet.push_str(&end);
             let whole = text + &end;
@@ -145,7 +148,8 @@ fn ranges_in_any_order_are_a_list_that_is_as_short_as_can_be() {
         start,
         end,
     };
-    let (first, second) = (range("m", 2, 5), range("n", 5, 7));
+    let first = range("m", 2, 5);
+    let second = range("n", 5, 7);
     assert!(matches!(Ranges::of(vec![]), Ranges::None));
     assert!(matches!(Ranges::of(vec![first]), Ranges::One(only) if only == first));
     for (ranges, shortest) in [

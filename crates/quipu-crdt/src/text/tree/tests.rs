@@ -46,6 +46,7 @@ impl Tree {
                 .iter()
                 .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
         }
+
         let inner = &self.inner[node as usize];
         assert!((1..=INNER).contains(&inner.children.len()));
         let mut sum = Measure::default();
@@ -63,6 +64,7 @@ impl Tree {
             );
             sum = sum.plus(size);
         }
+
         assert_eq!(inner.children.len(), inner.sizes.len());
         sum
     }
@@ -92,6 +94,7 @@ impl Tree {
                 start = end;
             }
         }
+
         assert_eq!(
             before.and_then(|(leaf, index)| self.after(leaf, index)),
             None
@@ -125,6 +128,7 @@ fn span(number: u32) -> Span {
 fn a_tree_is_built_of_any_number_of_spans() {
     let filled = LEAF * 3 / 4;
     let node = filled * (INNER * 3 / 4);
+
     for count in [
         0,
         1,
@@ -155,7 +159,9 @@ fn a_tree_is_built_of_any_number_of_spans() {
 fn leaves_split_wherever_spans_come() {
     for seed in 0..6 {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let (mut tree, mut expected) = (Tree::new(), Vec::new());
+        let mut tree = Tree::new();
+        let mut expected = Vec::new();
+
         for number in 0..1800 {
             let at = match seed % 3 {
                 0 => 0,
@@ -183,6 +189,7 @@ fn leaves_split_wherever_spans_come() {
                 tree.assert_sound();
             }
         }
+
         tree.assert_sound();
         assert!(tree.iter().map(|span| span.id).eq(expected), "seed {seed}");
         assert!(tree.height >= 2, "there are inner nodes to split");

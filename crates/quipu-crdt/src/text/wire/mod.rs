@@ -10,8 +10,8 @@
 //!
 //! The *short* encoding is the delta encoding for bytes of its own. Only [`Text::encode_short`] writes it.
 //!
-//! Apart from that, the content determines the choice, so each state has one encoding (except for deleted text, which may have
-//! been dropped).
+//! Apart from that, the content determines the choice, so each state has one encoding (except for deleted text, which
+//! may have been dropped).
 //!
 //! Decoding trusts little. Memory grows as data arrives. A compressed column may expand only by a limited
 //! factor ([`columns::NUMBERS`], [`columns::TEXT`]), which the encoder observes. Each id may be used only

@@ -143,6 +143,7 @@ fn sets_and_registers_come_back() {
         &by_two(|state: &mut VersionVector, by| _ = state.next_dot(by).unwrap()),
         0,
     );
+
     // A list: serde cannot tag it, and cannot flatten it.
     check_state("GSet", &GSet::from_iter(["a", "b"].map(String::from)), 2);
     for elements in [3, 3000] {
@@ -150,6 +151,7 @@ fn sets_and_registers_come_back() {
         (0..elements).for_each(|element| _ = sketch.add_number(element));
         check_state("HyperLogLog", &sketch, 0);
     }
+
     let mut register = LwwRegister::<Option<String>>::default();
     register
         .set(
@@ -160,6 +162,7 @@ fn sets_and_registers_come_back() {
         )
         .unwrap();
     check_state("LwwRegister", &register, 0);
+
     check_state(
         "MvRegister",
         &by_two(|state: &mut Causal<MvRegister<Vec<(String, u8)>>>, by| {
@@ -209,6 +212,7 @@ fn dot_stores_come_back() {
         }),
         0,
     );
+
     let seen: CausalContext = [3, 4, ROUNDED + 1]
         .map(|counter| Dot::new(replicas()[1], NonZeroU64::new(counter).unwrap()))
         .into_iter()
@@ -286,7 +290,8 @@ fn documents_and_texts_come_back() {
         }),
         0,
     );
-    // One run, which has a form of its own, and many.
+
+    // One run, which has an encoding of its own, and many.
     check_state(
         "Text, little",
         &Text::default()
@@ -310,6 +315,7 @@ fn documents_and_texts_come_back() {
 #[test]
 fn values_come_back() {
     let [a, b] = replicas();
+
     // Text and lists: serde cannot tag them, and cannot flatten them.
     check("ReplicaId", &AnyState::of(a), 2);
     check("Dot", &AnyState::of(Dot::new(b, NonZeroU64::MAX)), 2);
@@ -325,8 +331,10 @@ fn values_come_back() {
     for minor in [0, -1, i128::from(i64::MIN)] {
         check("Amount", &AnyState::of(Amount::<Wei>::from_minor(minor)), 2);
     }
+
     let set = by_two(|state: &mut Causal<OrSet<u8>>, by| _ = state.add(by, 1).unwrap());
     check("Version", &AnyState::of(set.version()), 0);
+
     let mut text = Text::default();
     text.insert(a, Offset::Chars(0), "abc").unwrap();
     check(

@@ -23,6 +23,7 @@ fn search(
     if !required.iter().any(|index| is_left[*index]) {
         return true;
     }
+
     for next in 0..history.len() {
         if !is_left[next] {
             continue;
@@ -30,6 +31,7 @@ fn search(
         let Some(after) = apply(history[next].action.action, value) else {
             continue;
         };
+
         let mut rest = is_left.to_vec();
         rest[next] = false;
         let earlier: Vec<usize> = (0..history.len())
@@ -38,6 +40,7 @@ fn search(
         if earlier.iter().any(|other| required.contains(other)) {
             continue;
         }
+
         for other in earlier {
             rest[other] = false;
         }
@@ -45,6 +48,7 @@ fn search(
             return true;
         }
     }
+
     false
 }
 

@@ -16,7 +16,8 @@ fn successful(history: &[Operation<Access>]) -> Vec<usize> {
 
 fn action(rng: &mut Rng, values: i64) -> Action {
     let mut value = || rng.i64(0..values);
-    let (from, to) = (value(), value());
+    let from = value();
+    let to = value();
     match rng.u8(0..6) {
         0 => Action::Read(None),
         1 | 2 => Action::Read(Some(from)),
@@ -27,7 +28,9 @@ fn action(rng: &mut Rng, values: i64) -> Action {
 
 /// Operations with random times and results. Most of these histories have no order.
 fn arbitrary(rng: &mut Rng) -> Vec<Operation<Access>> {
-    let (length, span, values) = (rng.u32(1..8), rng.u64(2..40), rng.i64(1..5));
+    let length = rng.u32(1..8);
+    let span = rng.u64(2..40);
+    let values = rng.i64(1..5);
     (0..length)
         .map(|process| {
             let invoked = rng.u64(0..span);
@@ -48,15 +51,19 @@ fn arbitrary(rng: &mut Rng) -> Vec<Operation<Access>> {
 
 /// Operations on a real register, with at most one wrong result.
 fn nearly_right(rng: &mut Rng) -> Vec<Operation<Access>> {
-    let (length, values, width) = (rng.u64(3..9), rng.i64(1..5), rng.u64(1..40));
+    let length = rng.u64(3..9);
+    let values = rng.i64(1..5);
+    let width = rng.u64(1..40);
     let mut value = None;
     let mut history = Vec::new();
+
     for number in 0..length {
         let at = 100 + 10 * number;
         let mut wanted = action(rng, values);
         if let Action::Read(seen) = &mut wanted {
             *seen = value;
         }
+
         let after = apply(wanted, value);
         let completion = match rng.u8(0..10) {
             _ if after.is_none() => Completion::Failed,
@@ -64,6 +71,7 @@ fn nearly_right(rng: &mut Rng) -> Vec<Operation<Access>> {
             _ => Completion::Ok(at + rng.u64(0..width)),
         };
         value = after.unwrap_or(value);
+
         let invoked = at - rng.u64(0..width);
         history.push(Operation {
             process: 0,
@@ -72,10 +80,12 @@ fn nearly_right(rng: &mut Rng) -> Vec<Operation<Access>> {
             action: access(wanted),
         });
     }
+
     if rng.bool() {
         let changed = rng.usize(0..history.len());
         history[changed].action = access(action(rng, values));
     }
+
     history
 }
 

@@ -29,7 +29,8 @@ fn steps_grow_linearly_with_the_operations() {
             lost,
             seed: 3,
         };
-        let (small, large) = (steps(&load(2_000)), steps(&load(4_000)));
+        let small = steps(&load(2_000));
+        let large = steps(&load(4_000));
         assert!(
             large < 3 * small,
             "{clients} clients, {lost} lost: {small} steps, then {large}"

@@ -115,8 +115,10 @@ fn depends_on_order(name: &str, history: &History) {
 
 #[test]
 fn cycles_with_the_order_of_a_process_or_of_time() {
-    let (early, late) = ((0, 1), (3, 9));
+    let early = (0, 1);
+    let late = (3, 9);
     let reader = ok(5, late, vec![r(1, &[1, 2])]);
+
     depends_on_order(
         "G0",
         &vec![
@@ -133,6 +135,7 @@ fn cycles_with_the_order_of_a_process_or_of_time() {
         "G-single",
         &vec![ok(1, early, vec![w(1, 1)]), ok(1, late, vec![r(1, &[])])],
     );
+
     let fork = vec![
         ok(1, early, vec![w(2, 1)]),
         ok(1, late, vec![r(1, &[])]),
@@ -140,6 +143,7 @@ fn cycles_with_the_order_of_a_process_or_of_time() {
         ok(3, ALL, vec![r(1, &[1]), r(2, &[])]),
     ];
     depends_on_order("G-nonadjacent", &fork);
+
     let skew = vec![
         ok(1, early, vec![w(2, 1)]),
         ok(1, late, vec![r(1, &[])]),

@@ -16,7 +16,9 @@ const MODELS: [(&str, Order); 3] = [
 
 /// A history. `show` makes the result of a read from the list that the database has.
 fn history<R>(rng: &mut Rng, show: fn(&[i64]) -> R) -> Vec<Transaction<R>> {
-    let (keys, width, errors) = (rng.u64(1..4), rng.u64(1..60), rng.u8(0..3));
+    let keys = rng.u64(1..4);
+    let width = rng.u64(1..60);
+    let errors = rng.u8(0..3);
     let mut versions = vec![vec![Vec::new(); 3]];
     let mut next = 0;
     (0..rng.u64(2..7))

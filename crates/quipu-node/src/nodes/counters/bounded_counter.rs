@@ -183,8 +183,8 @@ impl Node for BoundedCounterNode {
     }
 }
 
-/// The node without [`Safeguard::Escrow`](crate::nodes::Safeguard::Escrow): it checks the sum before it sells. Two nodes that both see the last item
-/// both sell it.
+/// The node without [`Safeguard::Escrow`](crate::nodes::Safeguard::Escrow): it checks the sum before it sells. Two
+/// nodes that both see the last item both sell it.
 #[derive(Debug)]
 pub(in crate::nodes) struct Unguarded {
     counter: Replica<PnCounter>,

@@ -37,6 +37,7 @@ fn measure(settings: GossipSettings) -> Measured {
     for node in 0..25 {
         assert_eq!(world.ask(node, grid.clone()), Reply::TopologyOk);
     }
+
     let mut rng = Rng::new(7);
     let mut open: BTreeMap<i64, Time> = BTreeMap::new();
     let mut latencies = Vec::new();
@@ -54,11 +55,13 @@ fn measure(settings: GossipSettings) -> Measured {
             record_stable(&mut world, &mut open, &mut latencies);
         }
     }
+
     assert!(
         open.is_empty(),
         "{} messages did not arrive everywhere",
         open.len()
     );
+
     latencies.sort();
     Measured {
         messages_per_op: world.sent as f64 / 2000.0,

@@ -57,6 +57,7 @@ fn a_delta_that_one_peer_has_acknowledged_is_kept_for_the_other() {
     world.run(Duration::from_secs(1));
     ask(&mut world, 0, add(100));
     world.run(Duration::from_secs(1));
+
     // n0 pushes to both peers, but n2 receives nothing. No round of anti-entropy happens within this time.
     world.cut.insert((0, 2));
     for element in 0..5 {
@@ -67,6 +68,7 @@ fn a_delta_that_one_peer_has_acknowledged_is_kept_for_the_other() {
     world.run(Duration::from_millis(400));
     assert_eq!(elements(&mut world, 1), [0, 1, 2, 4, 100]);
     assert_eq!(elements(&mut world, 2), [100]);
+
     world.cut.clear();
     let before = world.trace.len();
     world.run(Duration::from_millis(2500));
@@ -82,6 +84,7 @@ fn a_delta_that_one_peer_has_acknowledged_is_kept_for_the_other() {
         retry.is_some_and(|(base, upto)| 0 < base && base < upto),
         "from the log, not the full state: {retry:?}"
     );
+
     assert_eq!(elements(&mut world, 2), [0, 1, 2, 4, 100]);
 }
 
@@ -97,6 +100,7 @@ fn a_log_too_short_for_one_peer_is_not_too_short_for_the_truth() {
     let mut world = World::new(3, 5, Network::constant(10), move || {
         OrSetNode::new(&settings)
     });
+
     world.cut_at(2);
     for round in 0..20 {
         ask(&mut world, 0, add(round));
@@ -104,6 +108,7 @@ fn a_log_too_short_for_one_peer_is_not_too_short_for_the_truth() {
         ask(&mut world, 1, remove(round));
         world.run(Duration::from_millis(100));
     }
+
     world.cut.clear();
     world.run(Duration::from_secs(10));
     let shown = elements(&mut world, 0);
@@ -135,6 +140,7 @@ fn two_updates_of_one_replica_may_arrive_in_either_order_and_twice() {
     ] {
         let mut world = World::new(2, 5, Network::constant(1), or_set);
         world.run(Duration::from_secs(1));
+
         world.cut_at(1);
         let before = deltas(&world, 0, 1).len();
         let added = changed(ask(&mut world, 0, add(7)));
@@ -145,6 +151,7 @@ fn two_updates_of_one_replica_may_arrive_in_either_order_and_twice() {
             added.added, removed.removed,
             "the remove names the add that it has seen"
         );
+
         let sent = deltas(&world, 0, 1).split_off(before);
         assert_eq!(sent.len(), 2, "a push for each");
         for index in &order {
@@ -164,6 +171,7 @@ fn replicas_of_a_set_converge_through_loss_duplication_reordering_and_kills() {
         let network = Network::exponential(30).with_faults(0.1, 0.1);
         let mut world = World::new(3, seed, network, or_set);
         world.sync_takes = Duration::from_millis(1);
+
         let mut rng = Rng::new(seed);
         for step in 0..300 {
             let element = rng.below(6);
@@ -187,6 +195,7 @@ fn replicas_of_a_set_converge_through_loss_duplication_reordering_and_kills() {
                 _ => {}
             }
         }
+
         world.cut.clear();
         world.run(Duration::from_secs(15));
         let shown = elements(&mut world, 0);
@@ -236,6 +245,7 @@ fn a_write_replaces_what_was_read_and_nothing_else_at_any_node() {
         MvRegisterNode::new(&Settings::default())
     });
     world.run(Duration::from_secs(1));
+
     ask(
         &mut world,
         0,
@@ -244,6 +254,7 @@ fn a_write_replaces_what_was_read_and_nothing_else_at_any_node() {
             context: None,
         },
     );
+
     let (_, context) = read(&mut world, 0);
     ask(
         &mut world,
@@ -254,6 +265,7 @@ fn a_write_replaces_what_was_read_and_nothing_else_at_any_node() {
         },
     );
     world.run(Duration::from_secs(1));
+
     let write = Request::Write {
         value: "later".into(),
         context: Some(context),
@@ -270,6 +282,7 @@ fn a_write_replaces_what_was_read_and_nothing_else_at_any_node() {
             [Value::from("later"), Value::from("unseen")]
         );
     }
+
     let (_, context) = read(&mut world, 1);
     assert_eq!(
         changed(ask(
@@ -284,6 +297,7 @@ fn a_write_replaces_what_was_read_and_nothing_else_at_any_node() {
         .len(),
         2
     );
+
     let odd = [
         Value::Null,
         Value::map([("n0", Value::Null)]),

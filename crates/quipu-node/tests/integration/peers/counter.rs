@@ -230,8 +230,10 @@ fn acknowledged_adds_survive_kills_if_and_only_if_durable() {
             values(&mut world),
         )
     };
+
     let (acknowledged, found) = survivors(durable());
     assert_eq!(found, [acknowledged; 3]);
+
     let (acknowledged, found) = survivors(GossipCounterSettings::default());
     assert!(
         found.iter().all(|value| *value == found[0]) && found[0] <= acknowledged,

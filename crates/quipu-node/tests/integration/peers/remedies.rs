@@ -143,7 +143,8 @@ fn a_receipt_for_an_earlier_incarnation_of_the_sender_does_not_count() {
 #[test]
 fn a_receipt_for_what_was_never_sent_does_not_count() {
     let mut world = without_rounds();
-    let (of, boot) = (world.boot(1), world.boot(0));
+    let of = world.boot(1);
+    let boot = world.boot(0);
     for (base, upto) in [(0, u64::MAX), (1, u64::MAX), (7, 3)] {
         let receipt = Receipt { of, base, upto };
         world.deliver(0, 1, PeerMessage::GossipReceipt { boot, receipt });
@@ -176,9 +177,12 @@ fn a_full_state_trimmed_for_the_old_incarnation_does_not_count_for_the_new_one()
     world.cut.insert((0, 1));
     broadcast(&mut world, 1, 1);
     world.run(100 * MILLISECOND);
+
     world.network.loss = 1.0;
     broadcast(&mut world, 0, 2);
-    let (boot, known) = (world.boot(1), GSet::from_iter([Value::from(1_i64)]));
+
+    let boot = world.boot(1);
+    let known = GSet::from_iter([Value::from(1_i64)]);
     let asks = PeerMessage::GossipDelta {
         boot,
         base: 0,
@@ -189,8 +193,10 @@ fn a_full_state_trimmed_for_the_old_incarnation_does_not_count_for_the_new_one()
     };
     world.deliver(1, 0, asks);
     let (.., answer) = world.trace.last().expect("an answer").clone();
+
     world.kill(1);
     world.start(1);
+
     // The first digest of the new incarnation is lost, but its receipt arrives.
     world.network.loss = 0.0;
     world.cut.clear();
@@ -200,6 +206,7 @@ fn a_full_state_trimmed_for_the_old_incarnation_does_not_count_for_the_new_one()
         1,
         "what the old incarnation had is left out"
     );
+
     world.run(Duration::from_mins(1));
     assert_eq!(messages(&mut world, 1), 2);
 }

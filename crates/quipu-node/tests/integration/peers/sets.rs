@@ -123,13 +123,17 @@ fn nonsense(rng: &mut Rng, world: &World, states: &[GossipState]) -> PeerMessage
         3 => world.boot(rng.index(world.count())),
         _ => rng.next_u64(),
     };
-    let (boot, base, upto) = (number(), number(), number());
+
+    let boot = number();
+    let base = number();
+    let upto = number();
     let receipt = Receipt {
         of: number(),
         base: number(),
         upto: number(),
     };
     let state = states[usize::try_from(number() % states.len() as u64).expect("small")].clone();
+
     match number() % 4 {
         0 => PeerMessage::GossipReceipt { boot, receipt },
         1 => PeerMessage::GossipDigest {
@@ -160,11 +164,13 @@ fn no_message_whatever_stops_a_node_or_keeps_it_from_converging() {
         GossipState::Counter(quipu_crdt::PnCounter::default()),
         GossipState::Elements(quipu_crdt::GSet::default()),
     ];
+
     for seed in 0..20 {
         let mut world = World::new(4, seed, Network::exponential(20), || {
             GSetNode::new(GossipSettings::default())
         });
         let mut rng = Rng::new(seed);
+
         for value in 0..200_i64 {
             world.ask(rng.index(4), Request::AddElement(value.into()));
             for _ in 0..3 {
@@ -173,6 +179,7 @@ fn no_message_whatever_stops_a_node_or_keeps_it_from_converging() {
             }
             world.run(Duration::from_millis(20));
         }
+
         world.run(Duration::from_secs(20));
         for node in 0..4 {
             assert_eq!(

@@ -45,6 +45,7 @@ fn messages_look_as_others_expect_them_and_come_back() {
             "state": {"counter": {"n0@1f": ["18446744073709551615", 1]}}, "receipt": {"of": 5, "base": 1, "upto": 2}
         }),
     );
+
     let state = GSet::from_iter([
         Value::text("a"),
         Value::from(-1_i64),
@@ -66,6 +67,7 @@ fn messages_look_as_others_expect_them_and_come_back() {
             "state": {"elements": [null, -1, 0.5, "a"]}
         }),
     );
+
     let replica = ReplicaId::new(NodeName::new("n0"), 0x1f);
     let mut set: Causal<OrSet<Value>> = Causal::default();
     set.add(replica, "tea".into()).expect("a first add");
@@ -85,6 +87,7 @@ fn messages_look_as_others_expect_them_and_come_back() {
             "state": {"or_set": {"seen": {"n0@1f": [[1, 2]]}, "alive": [[["n0@1f", 2], "milk"]]}}
         }),
     );
+
     round_trip(
         &PeerMessage::RightsWanted { replica, amount: 3 },
         &json!({"type": "rights_wanted", "replica": "n0@1f", "amount": 3}),
@@ -147,19 +150,23 @@ fn every_type_comes_back_from_a_message_as_it_was() {
     let replica = ReplicaId::new(NodeName::new("n0"), 0x1f);
     let mut register: Causal<MvRegister<Value>> = Causal::default();
     register.write(replica, Value::Null).expect("a first write");
+
     let mut cart: Causal<Cart<Arc<str>>> = Causal::default();
     cart.add(replica, "tea".into(), 2)
         .expect("a first addition");
     cart.checkout(replica).expect("there is something to order");
     cart.set_quantity(replica, "milk".into(), 3)
         .expect("a setting");
+
     let mut stock = BoundedCounter::default();
     stock.increment(replica, 5).expect("a first increment");
+
     let mut text = Text::default();
     text.insert(replica, Offset::Chars(0), "aé漢")
         .expect("a first insertion");
     text.delete(replica, Offset::Chars(1)..Offset::Chars(2))
         .expect("there is a second character");
+
     let states: [GossipState; 4] = [register.into(), cart.into(), stock.into(), text.into()];
     for state in states {
         let message = PeerMessage::GossipDelta {

@@ -107,6 +107,7 @@ impl World {
             disk: Vec::new(),
             held: Vec::new(),
         };
+
         let mut world = Self {
             now: Time::ZERO,
             network,
@@ -290,6 +291,7 @@ impl World {
     fn transmit(&mut self, from: usize, to: usize, message: &PeerMessage) {
         self.sent += 1;
         self.trace.push((self.now, from, to, message.clone()));
+
         let copies = if self.rng.chance(self.network.duplicate) {
             2
         } else {

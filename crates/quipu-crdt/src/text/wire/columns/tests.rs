@@ -20,7 +20,9 @@ fn is_packed(bytes: &[u8]) -> bool {
 
 #[test]
 fn a_column_is_packed_if_that_is_shorter_and_can_be_believed() {
-    let (mut just_believed, mut just_as_long) = (0, 0);
+    let mut just_believed = 0;
+    let mut just_as_long = 0;
+
     for len in (0..100).chain((100..600).step_by(7)) {
         let some_numbers: Vec<u8> = (0..len)
             .map(|at| [0, 3, 1, 4, 1, 5, 9][at * at % 7])
@@ -42,6 +44,7 @@ fn a_column_is_packed_if_that_is_shorter_and_can_be_believed() {
             }
         }
     }
+
     assert!(
         just_believed > 0 && just_as_long > 0,
         "the limits were tried"
@@ -66,8 +69,10 @@ fn a_packed_column_is_refused_if_anything_is_wrong_with_it() {
         bytes.extend_from_slice(packed);
         bytes
     };
+
     let enough = column.len() / packed.len() + 1;
     assert_eq!(read_all(&encoded(2000, &packed), enough), Ok(column));
+
     let with_more = [&packed[..], &[0]].concat();
     let cut = &packed[..packed.len() - 1];
     for (what, bytes, max_ratio) in [

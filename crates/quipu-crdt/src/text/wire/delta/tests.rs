@@ -60,6 +60,7 @@ fn each_change_is_these_bytes() {
         ..run(id("m", 1), None, None, "")
     };
     let deletions = |ranges| Change::Delete(Ranges::of(ranges));
+
     for (change, encoded) in [
         (Change::default(), bytes(0, &[0], &[])),
         (
@@ -152,6 +153,7 @@ fn contradictory_flags_are_rejected() {
 fn an_invalid_delta_encoding_fails_with_the_right_error() {
     let max = [0xfe, 0xff, 0xff, 0xff, 0x1f];
     let next_to_max = [0xfc, 0xff, 0xff, 0xff, 0x1f];
+
     for (encoded, error) in [
         (bytes(DELETED, &M, &[0]), Malformed::BadRange),
         (bytes(DELETED, &M, &[1, 4, 0]), Malformed::BadRange),

@@ -100,6 +100,7 @@ fn a_document_is_these_columns() {
         1, 0, 9, 2, 2, 1, 1, 5, 1, 4, 1, b'y', 3, 1, 7, 0, 7, 1, 4, 1, b'z',
     ];
     let dropped = [1, 1, 5, 2, 1, 7, 1, 5, 1, 4, 0, 2, 2];
+
     for (encoded, text) in [
         (Encoded::simple(), "axb"),
         (Encoded::simple().with(TEXT, "éx日".as_bytes()), "éx日"),
@@ -144,10 +145,12 @@ fn a_document_is_these_columns() {
             .read()
             .unwrap_or_else(|error| panic!("{:?}: {error}", encoded.0));
         assert_eq!(shown(&sequence), text);
+
         let mut written = Vec::new();
         write(&sequence, columns::write, &mut written);
         assert_eq!(written, encoded.bytes());
     }
+
     let kept = deleted()
         .with(KEPT, &[1, 2, 1])
         .with(DELETED_TEXT, b"ad")
@@ -167,6 +170,7 @@ fn what_follows_may_be_named() {
     let named = kind::REPLICA | kind::RIGHT_NAMED;
     let all_named = named | kind::LEFT_NAMED;
     let last = 1 << 4 | kind::CONTINUES;
+
     for encoded in [
         Encoded::simple()
             .with(KINDS, &[1, between, last])
@@ -207,6 +211,7 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
             .with(NAMED, &[&[0], left, &[1], right].concat())
     };
     let ahead = |by: &[u8]| kinds(1, kind::REPLICA | kind::RIGHT_AHEAD).with(RIGHTS, by);
+
     // "a", "x" before "c", "c", and "y" with the right origin of "x", but after "c".
     let inherited = Encoded::default()
         .with(
@@ -223,6 +228,7 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
         .with(RIGHTS, &[1])
         .with(NAMED, &[0, 1, 0])
         .with(TEXT, b"axcy");
+
     let max = [0xff, 0xff, 0xff, 0xff, 0x0f];
     for (encoded, error) in [
         (kinds(0x11, 5), Malformed::NoOrigin),
@@ -286,6 +292,7 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
     ] {
         assert_eq!(encoded.read().err(), Some(error), "{:?}", encoded.0);
     }
+
     let bytes = simple().bytes();
     assert_eq!(
         read(delta::FULL | 2, &mut Input::new(&bytes[1..])).err(),
@@ -303,6 +310,7 @@ fn contents_are_refused_that_are_not_those_of_the_pieces() {
             .with(DELETED_TEXT, b"axb")
     };
     assert!(deleted().read().is_ok());
+
     for (encoded, error) in [
         (simple().with(TEXT, b"ax"), Malformed::BadText),
         (simple().with(TEXT, b"axbc"), Malformed::BadText),
@@ -332,6 +340,7 @@ fn what_waits_is_refused_for_what_is_wrong_with_it() {
     let run = [1, 1, 5, 1, 4, 2, b'y', b'z'];
     let pending = |parts: &[&[u8]]| Encoded::simple().with(PENDING, &parts.concat());
     assert!(pending(&[&[0, 1], &run]).read().is_ok());
+
     for (encoded, error) in [
         (pending(&[&[1, 0, 9, 0, 0]]), Malformed::BadRange),
         (pending(&[&[1, 0], &max, &[1, 0]]), Malformed::BadRange),
@@ -430,6 +439,7 @@ fn far_down_the_stack_is_a_number_and_farther_is_a_name() {
         let text = after_a_tower(pops);
         let mut bytes = Vec::new();
         write(&text.read(), columns::write, &mut bytes);
+
         let mut input = Input::new(&bytes[1..]);
         input.replicas().expect("well formed");
         let columns = [(); COLUMNS].map(|()| columns::read(16, &mut input).expect("well formed"));
@@ -438,6 +448,7 @@ fn far_down_the_stack_is_a_number_and_farther_is_a_name() {
             (Some(&kind), &column[..]),
             "{pops}"
         );
+
         let back = read(bytes[0], &mut Input::new(&bytes[1..])).expect("well formed");
         assert!(
             Text {

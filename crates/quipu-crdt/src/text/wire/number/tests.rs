@@ -25,7 +25,8 @@ fn a_number_has_exactly_one_encoding() {
     ] {
         assert_eq!(written(value), encoded);
         assert_eq!(Input::new(&encoded).number(), Ok(value));
-        let (small, size) = (u32::try_from(value), usize::try_from(value));
+        let small = u32::try_from(value);
+        let size = usize::try_from(value);
         assert_eq!(
             Input::new(&encoded).small(),
             small.map_err(|_| Malformed::BadNumber)
@@ -35,6 +36,7 @@ fn a_number_has_exactly_one_encoding() {
             size.map_err(|_| Malformed::BadNumber)
         );
     }
+
     for (bytes, error) in [
         (vec![], Malformed::Truncated),
         (vec![0x80], Malformed::Truncated),
@@ -64,6 +66,7 @@ fn a_number_near_another_is_a_small_one() {
         assert_eq!(bytes, written(folded));
         assert_eq!(Input::new(&bytes).near(base), Ok(value));
     }
+
     for (folded, base) in [
         (1, 0),
         (2, u32::MAX),

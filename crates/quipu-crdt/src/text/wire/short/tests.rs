@@ -17,8 +17,10 @@ fn deltas() -> Vec<Text> {
     let mut text = Text::default();
     let mut random = fastrand::Rng::with_seed(21);
     let edit = |_| {
-        let (writer, len) = (writers[random.usize(..2)], text.to_string().chars().count());
-        let (start, typed) = (random.usize(..=len), ["a", "é€", "milk"][random.usize(..3)]);
+        let writer = writers[random.usize(..2)];
+        let len = text.to_string().chars().count();
+        let start = random.usize(..=len);
+        let typed = ["a", "é€", "milk"][random.usize(..3)];
         let removed = start..random.usize(start..=len.min(start + 2));
         let deleted = text.delete(writer, offsets(removed)).unwrap();
         let inserted = text.insert(writer, Offset::Chars(start), typed).unwrap();
@@ -40,7 +42,8 @@ fn offsets(chars: Range<usize>) -> Range<Offset> {
 #[test]
 fn it_says_the_same_in_fewer_bytes() {
     for delta in deltas() {
-        let (short, long) = (delta.encode_short(), encode(&delta));
+        let short = delta.encode_short();
+        let long = encode(&delta);
         assert_eq!(decode::<Text>(&short).as_ref(), Ok(&delta), "{short:?}");
         assert!(
             short == long || short.len() + 4 <= long.len(),

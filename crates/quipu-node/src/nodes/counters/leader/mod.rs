@@ -45,7 +45,8 @@ pub struct LeaderSettings {
     pub lease: Duration,
     /// True if the leader refuses the write of a holder whose lease has ended. Default: true.
     pub fencing: bool,
-    /// The span from which the pause after the first rejection is drawn. It doubles with each further one. Default: 10 ms.
+    /// The span from which the pause after the first rejection is drawn. It doubles with each further one. Default: 10
+    /// ms.
     pub backoff: Duration,
     /// The longest such span. Default: 160 ms.
     pub backoff_at_most: Duration,
