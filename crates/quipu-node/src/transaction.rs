@@ -48,13 +48,13 @@ impl MicroOperation {
         Value::List(operations.iter().cloned().map(Value::from).collect())
     }
 
-    /// Converts a list of lists to the operations of a transaction. Returns `None` if one of them has another form.
+    /// Converts a list of lists to the operations of a transaction. Returns `None` if one of them is invalid.
     pub fn from_value(value: &Value) -> Option<Arc<[Self]>> {
         value
             .as_list()?
             .iter()
             .cloned()
-            .map(|operation| Self::from_value(operation).ok())
+            .map(|operation| Self::parse(operation).ok())
             .collect()
     }
 
@@ -85,7 +85,7 @@ impl MicroOperation {
     ///
     /// # Errors
     /// Fails unless the value is a list of a known kind, a key and a value.
-    pub fn from_value(value: Value) -> Result<Self, NotAnOperation> {
+    pub fn parse(value: Value) -> Result<Self, NotAnOperation> {
         let kind_of = |name: &Value| {
             let kinds = [MicroKind::Read, MicroKind::Write, MicroKind::Append];
             kinds
@@ -109,13 +109,13 @@ impl MicroOperation {
 impl TryFrom<Value> for MicroOperation {
     type Error = String;
 
-    /// Like [`MicroOperation::from_value`], but returns the error as text.
+    /// Like [`MicroOperation::parse`], but returns the error as text.
     fn try_from(value: Value) -> Result<Self, String> {
-        Self::from_value(value).map_err(|error| error.to_string())
+        Self::parse(value).map_err(|error| error.to_string())
     }
 }
 
-/// The error of [`MicroOperation::from_value`].
+/// The error of [`MicroOperation::parse`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotAnOperation {
     value: Value,

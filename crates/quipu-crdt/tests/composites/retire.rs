@@ -140,7 +140,7 @@ fn restarts(seed: u64, check: bool) -> (usize, usize) {
             0..4 => {
                 _ = members[at]
                     .add(replica_id(at, incarnations[at]), element)
-                    .expect("fits")
+                    .expect("fits");
             }
             4 => saved[at] = members[at].clone(),
             5 => {

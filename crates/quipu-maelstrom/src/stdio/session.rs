@@ -18,8 +18,8 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use quipu_node::{
-    Effect, Event, Identity, KvError, Node, NodeHost, NodeId, PendingRpcs, REPLY_WITHIN, Record,
-    Reply, ReplyTo, Rng, RpcId, Service, Time, Timer,
+    Effect, Event, Identity, KvError, Node, NodeHost, NodeId, PendingRpcs, QuestionId,
+    REPLY_WITHIN, Record, Reply, ReplyTo, Rng, Service, Time, Timer,
 };
 
 use super::error::{InputError, OutputError, Rejection};
@@ -319,7 +319,7 @@ impl Running {
         if Service::from_name(src).is_some() {
             let (msg_id, result) =
                 decode_answer(body).ok_or_else(|| reject(Rejection::NotAnAnswer))?;
-            let question = RpcId(msg_id.wrapping_sub(self.rpc_base).cast_unsigned());
+            let question = QuestionId(msg_id.wrapping_sub(self.rpc_base).cast_unsigned());
             // An RPC that is not open was answered before, has expired, or belongs to an earlier process.
             if !self.rpcs.remove(question) {
                 return Ok(None);

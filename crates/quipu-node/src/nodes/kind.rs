@@ -264,7 +264,7 @@ impl NodeKind {
 
     /// The parts of the node that can be left out with [`Settings::without`].
     pub const fn remedies(self) -> &'static [Safeguard] {
-        use Safeguard::{
+        use super::settings::Remedy::{
             Additions, Barrier, Context, Escrow, Floors, Helping, Incarnation, Origins, Settling,
             Siblings,
         };

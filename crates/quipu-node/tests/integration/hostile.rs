@@ -17,8 +17,8 @@ use quipu_crdt::{
 use quipu_node::nodes::{BuiltIn, Fence, Safeguard, Settings};
 use quipu_node::{
     Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, NodeHost, NodeId,
-    PeerMessage, PendingRpcs, REPLY_WITHIN, Receipt, Record, ReplyTo, Request, Rng, RpcId, Time,
-    Timer, Value,
+    PeerMessage, PendingRpcs, QuestionId, REPLY_WITHIN, Receipt, Record, ReplyTo, Request, Rng,
+    Time, Timer, Value,
 };
 
 const SEEDS: u64 = 150;
@@ -35,7 +35,7 @@ struct World {
     now: Time,
     host: NodeHost,
     open: PendingRpcs,
-    asked: Vec<(RpcId, KvRequest)>,
+    asked: Vec<(QuestionId, KvRequest)>,
     timers: BTreeMap<(Time, u64), Timer>,
     timers_set: u64,
     wakes: usize,
@@ -250,7 +250,7 @@ impl World {
 
     /// An answer to a question that was never asked or is no longer open. A real world would drop it.
     fn forged_answer(&mut self) -> Option<Event> {
-        let question = RpcId(if self.rng.chance(0.5) {
+        let question = QuestionId(if self.rng.chance(0.5) {
             self.rng.below(100)
         } else {
             self.rng.next_u64()
@@ -484,7 +484,7 @@ fn timer(rng: &mut Rng) -> Timer {
         number(rng)
     };
     match rng.below(5) {
-        0 => Timer::Talk(RpcId(number | 1 << 40)),
+        0 => Timer::Talk(QuestionId(number | 1 << 40)),
         1 => Timer::Round(number),
         2 => Timer::Flush(number),
         3 => Timer::Retry(number),
