@@ -70,11 +70,11 @@ impl Service {
 
     /// Writes a delta to the disk, and only then joins it.
     fn take(&mut self, delta: &PnCounter) {
-        let news = delta.difference(&self.counter);
-        if news.is_bottom() {
+        let missing = delta.difference(&self.counter);
+        if missing.is_bottom() {
             return;
         }
-        let line = serde_json::to_string(&news).expect("counters have a JSON form") + "\n";
+        let line = serde_json::to_string(&missing).expect("counters have a JSON form") + "\n";
         if let Err(error) = self
             .log
             .write_all(line.as_bytes())
@@ -83,7 +83,7 @@ impl Service {
             eprintln!("cannot write the log: {error}");
             process::exit(1);
         }
-        self.counter.join(&news);
+        self.counter.join(&missing);
     }
 }
 
@@ -130,6 +130,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [name, port, peers @ ..] = &arguments[..] else {
         return Err("usage: counter NAME PORT [HOST:PORT]...".into());
     };
+
     let service = Mutex::new(Service::open(name)?);
     let listener = TcpListener::bind(("localhost", port.parse()?))?;
     println!(
@@ -137,6 +138,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         lock(&service).counter.value(),
         listener.local_addr()?
     );
+
     thread::scope(|scope| {
         for peer in peers {
             scope.spawn(|| {

@@ -1,4 +1,4 @@
-//! The bytes around a state: each refusal says what is wrong, and where.
+//! The bytes around a state: each error says what is wrong, and where.
 
 use quipu_crdt::wire::{DecodeError, Kind, decode, decode_at_most, encode};
 use quipu_crdt::{
@@ -37,18 +37,19 @@ fn a_version_travels_as_a_state_does() {
     );
     assert!(
         decode::<Causal<OrSet<u8>>>(&encode(&before)).is_err(),
-        "a version is no state"
+        "a version is not a state"
     );
 }
 
 #[test]
-fn a_refusal_says_what_is_there_and_at_which_byte() {
+fn an_error_names_the_content_and_its_byte_offset() {
     let refused = |bytes: &[u8]| decode::<GCounter>(bytes).expect_err("no state");
     let with = |at: usize, byte: u8| {
         let mut bytes = BYTES;
         bytes[at] = byte;
         bytes
     };
+
     assert_eq!(refused(&with(0, 2)), DecodeError::Version { found: 2 });
     assert_eq!(
         refused(&with(1, 3)),
@@ -68,12 +69,14 @@ fn a_refusal_says_what_is_there_and_at_which_byte() {
         refused(&with(1, 13)).to_string(),
         "expected GCounter, found Cart"
     );
+
     let is_unknown = |kind: &u8| {
         refused(&with(1, *kind))
             .to_string()
             .contains("the unknown kind")
     };
     assert_eq!((3..=25).filter(is_unknown).collect::<Vec<_>>(), [25]);
+
     for length in [0, 1, 2, 3, 4, 6, 7, 8] {
         assert_eq!(
             refused(&BYTES[..length]),
@@ -81,6 +84,7 @@ fn a_refusal_says_what_is_there_and_at_which_byte() {
             "cut short"
         );
     }
+
     assert_eq!(
         refused(&with(4, 0)),
         DecodeError::Malformed { at: 6 },
@@ -158,9 +162,9 @@ fn tuples_travel_in_one_message() {
 
     here.0.remove(me, "tea");
     let version = decode(&encode(&there.version())).expect("comes back");
-    let news = here.since(&version);
-    assert!(news.1.is_bottom() && news.2.is_bottom());
-    there.join(&news);
+    let missing = here.since(&version);
+    assert!(missing.1.is_bottom() && missing.2.is_bottom());
+    there.join(&missing);
     assert_eq!((there.0.quantity("tea"), &there), (0, &here));
     assert!(here.since(&there.version()).is_bottom());
 }

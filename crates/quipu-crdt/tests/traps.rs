@@ -25,15 +25,16 @@ fn write(map: &mut Registers, by: ReplicaId, key: &'static str, value: u8) -> Re
 /// a new dot and had removed the old one. Flags and maps were wrong by design.
 #[test]
 fn a_merge_keeps_nothing_that_was_removed_on_the_other_side() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
-    let (mut set, mut flag) = (
-        Causal::<OrSet<&str>>::default(),
-        Causal::<EwFlag>::default(),
-    );
+    let alice = replica("alice");
+    let bob = replica("bob");
+    let mut set = Causal::<OrSet<&str>>::default();
+    let mut flag = Causal::<EwFlag>::default();
     set.add(alice, "milk").expect("fits");
     flag.enable(alice).expect("fits");
-    let (old_set, old_flag) = (set.clone(), flag.clone());
-    let (mut bobs_set, mut bobs_flag) = (set.clone(), flag.clone());
+    let old_set = set.clone();
+    let old_flag = flag.clone();
+    let mut bobs_set = set.clone();
+    let mut bobs_flag = flag.clone();
 
     set.remove(alice, &"milk");
     flag.disable(alice);
@@ -54,7 +55,7 @@ fn a_merge_keeps_nothing_that_was_removed_on_the_other_side() {
 /// rust-crdt, issues 33 and 35: the merge of maps used a clock that its first key had already advanced, so
 /// that further new keys looked removed.
 #[test]
-fn a_map_join_judges_every_key_by_the_contexts_before_the_join() {
+fn a_map_join_checks_every_key_against_the_contexts_before_the_join() {
     let alice = replica("alice");
     let mut at_alice = Counters::default();
     for key in ["a", "b", "c"] {
@@ -144,7 +145,8 @@ fn two_updates_of_one_replica_may_arrive_in_any_order() {
 /// counter under the new one, or could not be reset at all.
 #[test]
 fn a_removed_key_does_not_come_back_with_its_old_count() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Counters::default();
     count(&mut at_alice, alice, "hits", 40);
     count(&mut at_alice, alice, "other", 1);
@@ -168,7 +170,8 @@ fn a_removed_key_does_not_come_back_with_its_old_count() {
 /// are then lost. This is the case for dotted version vectors (Preguiça et al. 2010).
 #[test]
 fn a_write_leaves_the_siblings_that_its_writer_has_not_read() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Causal::<MvRegister<&str>>::default();
     at_alice.write(alice, "draft").expect("fits");
     let read = at_alice.read_context();
@@ -185,7 +188,7 @@ fn a_write_leaves_the_siblings_that_its_writer_has_not_read() {
 /// crdt-kit 0.5.1: the delta between two equal states, which has no changes, erased the register to which it
 /// was applied.
 #[test]
-fn a_delta_without_news_changes_nothing() {
+fn a_delta_without_new_changes_has_no_effect() {
     let alice = replica("alice");
     let mut register = Causal::<MvRegister<u8>>::default();
     register.write(alice, 1).expect("fits");
@@ -199,7 +202,8 @@ fn a_delta_without_news_changes_nothing() {
 /// silently dropped.
 #[test]
 fn a_remove_delta_claims_what_it_removes_and_no_more() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Causal::<OrSet<&str>>::default();
     let milk = at_alice.add(alice, "milk").expect("fits");
     let bread = at_alice.add(alice, "bread").expect("fits");
@@ -255,24 +259,29 @@ fn a_value_is_tagged_with_its_own_dots_only() {
 /// reason.
 #[test]
 fn equal_ids_after_a_crash_lose_what_a_new_incarnation_keeps() {
-    let [first_life, second_life] = [1, 2].map(|life| ReplicaId::new(NodeName::new("alice"), life));
+    let [first_incarnation, second_incarnation] =
+        [1, 2].map(|incarnation| ReplicaId::new(NodeName::new("alice"), incarnation));
     let mut at_bob = Causal::<OrSet<&str>>::default();
     at_bob.join(
         &Causal::<OrSet<&str>>::default()
-            .add(first_life, "milk")
+            .add(first_incarnation, "milk")
             .expect("fits"),
     );
 
     // Alice has lost everything. Her next change has an id that stands for something else elsewhere.
-    let mut same_life = Causal::<OrSet<&str>>::default();
-    let reused = same_life.add(first_life, "bread").expect("fits");
+    let mut same_incarnation = Causal::<OrSet<&str>>::default();
+    let reused = same_incarnation
+        .add(first_incarnation, "bread")
+        .expect("fits");
     assert_eq!(
         at_bob.clone().joined(&reused).value(),
         [&"milk"],
         "the loss"
     );
 
-    let mut new_life = Causal::<OrSet<&str>>::default();
-    let fresh = new_life.add(second_life, "bread").expect("fits");
+    let mut new_incarnation = Causal::<OrSet<&str>>::default();
+    let fresh = new_incarnation
+        .add(second_incarnation, "bread")
+        .expect("fits");
     assert_eq!(at_bob.joined(&fresh).value(), [&"bread", &"milk"]);
 }

@@ -26,7 +26,7 @@
 //!
 //! # Code map
 //!
-//! The folders are layers. Each imports only those above it in this table, as the first lines of its `mod.rs` say.
+//! The directories are layers. Each imports only those above it in this table.
 //!
 //! | layer | content |
 //! |---|---|
@@ -37,12 +37,12 @@
 //! | [`cause`] | the verdict on a run, the causes of a failure, and its story |
 //! | [`run`] | one run, many seeds, a failing run made shorter, a saved run repeated, every short execution |
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
-//! | [`report`] | summary, page, results, and the folder with all of them |
+//! | [`report`] | summary, page, results, and the directory with all of them |
 //!
 //! The files beside the layers are helpers that know no layer: [`packed`] unpacks and [`text_file`] decodes what users
 //! name, [`statistics`] has quantiles, [`zipf`] popular keys, and [`words`] plurals.
 //!
-//! `tests/golden` has scripts of small runs with their expected stories, `tests/integration/judged` small nodes with a known verdict,
+//! `tests/golden` has scripts of small runs with their expected stories, `tests/integration/verdicts` small nodes with a known verdict,
 //! and `tests/integration/exploring` the built-in nodes over many seeds.
 
 pub mod cause;

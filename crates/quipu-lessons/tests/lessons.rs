@@ -1,5 +1,5 @@
 //! Checks that lessons are repeatable, and that their stories have pictures. `cargo xtask test lessons` runs every lesson
-//! with all its seeds, and checks its parts, figures and claims.
+//! with all its seeds, and checks its parts, results and claims.
 
 use std::ops::ControlFlow;
 
@@ -31,12 +31,13 @@ fn stories_have_pictures_that_stand_alone() {
         let stories: Vec<_> = report
             .failure
             .iter()
-            .chain(&report.remedy)
+            .chain(&report.fix)
             .filter_map(|block| match block {
                 Block::Story(story) => Some(story),
                 _ => None,
             })
             .collect();
+
         assert!(
             stories
                 .iter()

@@ -1,4 +1,4 @@
-//! Programs that run for ever, need too much memory, or are damaged.
+//! Programs that run for ever, need too much memory, or are corrupt.
 
 use quipu_lua::{Call, Error, Host, Machine, Progress};
 
@@ -6,7 +6,7 @@ use quipu_lua::{Call, Error, Host, Machine, Progress};
 const SOME: u64 = 200_000;
 const MANY: u64 = 100_000_000;
 
-/// Most bytes of a program.
+/// The memory limit of a program.
 const BYTES: usize = 8 << 20;
 
 struct NoHost;
@@ -21,8 +21,9 @@ impl Host for NoHost {
 fn run(machine: &mut Machine, program: &str, steps: u64) -> String {
     let program = match machine.compile(program.as_bytes(), "test") {
         Ok(program) => program,
-        Err(problem) => return problem,
+        Err(error) => return error.to_string(),
     };
+
     machine.begin(&program, BYTES, 7);
     let end = loop {
         match machine.run(&mut NoHost, machine.steps() + 1) {
@@ -32,6 +33,7 @@ fn run(machine: &mut Machine, program: &str, steps: u64) -> String {
             Err(error) => break error.to_string(),
         }
     };
+
     machine.stop();
     end
 }
@@ -189,6 +191,31 @@ fn programs_that_need_too_much_are_stopped() {
     }
 }
 
+/// Each sequence is short and the nesting is shallow, but together they make a tree that would overflow the stack.
+#[test]
+fn nested_sequences_count_together() {
+    let mut machine = Machine::new(7);
+    for (open, step, close) in [
+        ("(", "+1", ")"),
+        ("(", ".x", ")"),
+        ("f(", "()", ")"),
+        ("(function() return ", " and x", " end)()"),
+    ] {
+        let level = step.repeat(400) + close;
+        let program = format!("return {}x{}", open.repeat(40), level.repeat(40));
+        let error = run(&mut machine, &program, SOME);
+        assert!(error.contains("too many syntax levels"), "{step}: {error}");
+    }
+
+    // Statements and arguments stand beside each other, so their heights do not add up.
+    let sum = format!("0{}", "+n".repeat(400));
+    let program = format!(
+        "local n, t = 1, {{}} {} return math.max({sum}, {sum}, {sum})",
+        "t.x = n ".repeat(2000)
+    );
+    assert_eq!(run(&mut machine, &program, SOME), "[400]");
+}
+
 /// Each program works for many steps in one call. The machine must pause between them, and give the right result.
 #[test]
 fn long_library_calls_pause() {
@@ -242,6 +269,7 @@ fn long_library_calls_pause() {
             8 * BYTES,
             7,
         );
+
         let mut longest = 0;
         loop {
             let before = machine.steps();
@@ -251,6 +279,7 @@ fn long_library_calls_pause() {
                 break;
             }
         }
+
         assert_eq!(format!("{:?}", machine.results()), end, "{program}");
         assert!(
             longest < machine.steps() * 2 / 3,
@@ -310,6 +339,7 @@ fn a_pattern_that_begins_with_a_repetition_takes_linear_time() {
         let program = format!("return ('x'):rep(1e5):match('{pattern}')");
         assert_eq!(run(&mut machine, &program, 2_000_000), "[nil]", "{pattern}");
     }
+
     assert_eq!(
         run(&mut machine, "return ('aaab aab'):find('(a*)b %1b')", SOME),
         r#"[2, 8, "aa"]"#
@@ -351,6 +381,7 @@ fn programs_leave_no_cycles() {
             assert_eq!(sizes[1], sizes[2], "{cycle} {end}");
         }
     }
+
     let program = "for i = 1, 1000 do local t = {} t.t = t end \
                    local before = collectgarbage('count') collectgarbage() return before - collectgarbage('count') > 50";
     assert_eq!(run(&mut machine, program, MANY), "[true]");
@@ -367,6 +398,7 @@ fn deep_values_are_dropped_without_a_deep_stack() {
     ] {
         assert_eq!(run(&mut machine, program, MANY), "[1]", "{program}");
     }
+
     let nested = |open: &str, close: &str, count| {
         format!("return {}1{}", open.repeat(count), close.repeat(count))
     };
@@ -384,9 +416,9 @@ fn deep_values_are_dropped_without_a_deep_stack() {
     }
 }
 
-/// Damages programs that use everything, at random.
+/// Corrupts programs that use everything, at random.
 #[test]
-fn damaged_programs_end_with_an_error() {
+fn corrupt_programs_end_with_an_error() {
     let recorded = include_str!("../../quipu-store/tests/scripts/recorded.txt");
     let programs: Vec<&str> = recorded
         .lines()
@@ -396,20 +428,24 @@ fn damaged_programs_end_with_an_error() {
         .iter()
         .flat_map(|program| program.split(' '))
         .collect();
-    let (mut machine, mut state) = (Machine::new(7), 1_usize);
-    let mut next = |most: usize| {
+
+    let mut machine = Machine::new(7);
+    let mut state = 1_usize;
+    let mut next = |bound: usize| {
         state = state
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        (state >> 33) % most
+        (state >> 33) % bound
     };
+
     for _ in 0..3000 {
-        let mut words: Vec<&str> = programs[next(programs.len())].split(' ').collect();
+        let mut tokens: Vec<&str> = programs[next(programs.len())].split(' ').collect();
         for _ in 0..=next(3) {
-            let at = next(words.len());
-            words[at] = parts[next(parts.len())];
+            let index = next(tokens.len());
+            tokens[index] = parts[next(parts.len())];
         }
-        let program = words.join(" ");
+
+        let program = tokens.join(" ");
         let compiled = machine.compile(program.as_bytes(), "test");
         if let Ok(compiled) = compiled {
             machine.begin(&compiled, BYTES, 7);
@@ -418,5 +454,6 @@ fn damaged_programs_end_with_an_error() {
             machine.stop();
         }
     }
+
     assert_eq!(run(&mut machine, "return 1 + 1", SOME), "[2]");
 }

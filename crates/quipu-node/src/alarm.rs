@@ -45,13 +45,16 @@ mod tests {
             nodes,
             boot: 1,
         };
-        let (mut rng, mut questions, mut effects) = (Rng::new(1), 0, Vec::new());
-        let (rng, questions) = (&mut rng, &mut questions);
+        let mut rng = Rng::new(1);
+        let mut rpc_count = 0;
+        let mut effects = Vec::new();
+        let rng = &mut rng;
+        let rpc_count = &mut rpc_count;
         let mut cx = Cx {
             now: Time::ZERO,
             identity: &identity,
             rng,
-            questions,
+            rpc_count,
             effects: &mut effects,
         };
         for due in dues {

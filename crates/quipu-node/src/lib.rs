@@ -164,8 +164,8 @@
 //! - `kv.rs`: the key-value services and their client. `coroutine.rs`: sequences of RPCs as `async fn`.
 //! - `gossip/`: spreads any lattice to all nodes.
 //! - `nodes/`: the built-in nodes, one file or directory each. `built_in.rs` lists them, and `kind.rs` those of the
-//!   first release. `replica.rs` holds the shared part of the nodes with causal types, `batch.rs` combines requests,
-//!   and `fence.rs` has the usual attempts to avoid stale reads.
+//!   first release. `replica.rs` holds the shared part of the nodes with causal types.
+//! - `nodes/counters/`: the counters. Its `mod.rs` says which to read first and how they differ.
 
 mod alarm;
 mod coroutine;
@@ -184,7 +184,9 @@ mod transaction;
 mod value;
 
 pub use coroutine::{Coroutines, Line, Talks};
-pub use gossip::{Gossip, GossipSettings, GossipState, Overlay, Receipt, Replicated};
+pub use gossip::{
+    Gossip, GossipSettings, GossipState, Overlay, Receipt, Replicated, UnknownOverlay,
+};
 pub use host::{NodeHost, OpenQuestions, PendingRpcs, Seat};
 pub use kv::{Answer, Clock, Kv, KvClient, KvError, KvRequest, Oracle, Service, all};
 pub use logs::{LogMessages, LogOffsets, LogReply, LogRequest};
@@ -195,5 +197,5 @@ pub use node::{
 };
 pub use rng::Rng;
 pub use time::Time;
-pub use transaction::{MicroKind, MicroOperation};
+pub use transaction::{MicroKind, MicroOperation, NotAnOperation};
 pub use value::Value;

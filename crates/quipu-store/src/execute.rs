@@ -1,10 +1,7 @@
 //! The entry to the store's commands.
-//!
-//! Imports: `command`, `database`, `notifications`, `protocol`, `script`, `store`.
 
 use crate::command::CommandSpec;
 use crate::database::Database;
-use crate::notifications::call_with_events;
 use crate::protocol::{ErrorReply, Output};
 use crate::script::{DirectCaller, Script};
 use crate::store::Store;
@@ -22,7 +19,7 @@ pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut 
 /// Writes the error for a call of an unknown command.
 pub fn refuse_unknown(call: &[&[u8]], out: &mut dyn Output) {
     if let Some((name, args)) = call.split_first() {
-        out.error(&ErrorReply::unknown_command(name, args).to_string());
+        out.error(ErrorReply::unknown_command(name, args).as_str());
     }
 }
 
@@ -43,7 +40,8 @@ pub fn run(
     }
 }
 
-/// Executes a script, a command whose keys are not their stored names, or one that may raise events.
+/// Executes a script, a command whose keys are not their stored names, or any command while keyspace
+/// events are enabled.
 fn run_other(
     store: &mut Store,
     database: Database,
@@ -51,14 +49,11 @@ fn run_other(
     args: &[&[u8]],
     out: &mut dyn Output,
 ) {
-    if command.writes && store.events.is_on() && !command.is_script() {
-        return call_with_events(store, database, command, args, out);
-    }
     if !command.is_script() || !command.takes(args.len() + 1) {
         return command.call(store, database, args, out);
     }
     match Script::begin(store, command, args) {
         Ok(mut script) => while !script.run(&mut DirectCaller::new(store, database), out) {},
-        Err(error) => out.error(&error),
+        Err(error) => out.error(error.as_str()),
     }
 }

@@ -47,7 +47,8 @@
 //!
 //! # Code map
 //!
-//! The modules are layers, and each imports only those above it in this list. Each `mod.rs` lists its files.
+//! The modules are layers, listed here from the bottom. `xtask/tests/layers/layers.txt` has their exact order.
+//! Each `mod.rs` lists its files.
 //!
 //! - `varint.rs`, `number.rs`, `format.rs`, `database.rs`: encoded integers, exact
 //!   decimals, the numbers of formats, and the stored names of keys.
@@ -57,12 +58,13 @@
 //! - `protocol/`: arguments, replies and errors.
 //! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
 //! - `keyspace/`: all keys, and what changes do to them.
-//! - `store/`: [`Store`] and its parts. It makes changes. `revisions.rs`: metadata that shards share.
+//! - `store/`: [`Store`] and its parts. It makes changes. Three parts are in the directories of their features:
+//!   `draft/state/`, `script/state/` and `replay/state.rs`.
+//! - `revisions.rs`: metadata that shards share.
 //! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
-//! - `notifications.rs`: the keyspace events of commands.
 //! - `execute.rs`: the entry. `replay/`: a Redis's commands. `digest.rs`: comparing a key between sites.
-//! - `draft/`: the second store in which an elected home decides.
+//! - `draft/`: the speculative store in which the leader of an elected home runs commands.
 //!
 //! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands.
 //! `store/tests.rs` checks random executions of three sites against a specification of counters.
@@ -81,7 +83,6 @@ mod frame;
 mod generic;
 mod keyspace;
 mod mode;
-mod notifications;
 mod number;
 mod presets;
 mod protocol;
@@ -98,8 +99,7 @@ pub use blocking::{Wanted, with_places};
 pub use buffer::{Rope, SharedBytes};
 pub use collections::LazyFree;
 pub use command::{
-    Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Event, Routing,
-    Section,
+    Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Routing, Section,
 };
 pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
@@ -111,24 +111,31 @@ pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
 pub use generic::keys::{matching_keys, scan_keys};
 pub use keyspace::{Keyspace, PREFETCHED};
-pub use mode::{Mode, prefix_of, prefix_warning};
-pub use notifications::raise_expired;
+pub use mode::{Mode, UnknownMode, prefix_of, prefix_warning};
 pub use number::parse_integer;
 pub use presets::{Preset, presets};
-pub use protocol::{Output, Recording, Replies, Reply, elements_of, fits, play, split_replies};
-pub use replay::{PRODUCER_IDS, ReplayCall, Translation, replay, split_by_key, translate};
+pub use protocol::{
+    ErrorReply, NOT_INTEGER, Output, Recording, Replies, Reply, ReplyErrorKind, elements_of, fits,
+    play, split_replies,
+};
+pub use replay::state::Replay;
+pub use replay::{
+    PRODUCER_IDS, ReplayCall, ReplayError, Translation, replay, split_by_key, translate,
+};
 pub use revisions::{Revisions, apply_revisions, set_shared};
+pub use script::state::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
 pub use store::batch_errors::{BatchErrors, OUTBOX_LIFETIME};
-pub use store::chain::{ChainReport, continue_chain, elect_home, has_first_voters};
 pub use store::elections::AwaitedElection;
-pub use store::races::{Race, RaceKind, RaceTally, Races, announce_watched, can_race};
-pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
+pub use store::races::{
+    Race, RaceKind, RaceTally, Races, UnknownRaceKind, announce_watched, can_race,
+};
+pub use store::raft_group::{ChainReport, continue_chain, elect_home, has_first_voters};
 pub use store::{
     Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap,
     KeyEvent, KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt,
-    Recent, Replay, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, doubt_string,
-    fold_edits, rewrite_string,
+    Recent, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, TooManyStarts, Ttl, UnknownPolicy,
+    Watches, doubt_string, fold_edits, raise_expired, rewrite_string,
 };
 pub use types::chain::{Chain, ELECTED, Position, Term, Voter};
 pub use types::change::Home;
@@ -136,5 +143,5 @@ pub use types::counter::source::OUTBOX_PREFIX;
 pub use types::list::commands::return_elements;
 pub use types::state::writes::settle_disputes;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};
-pub use types::stock::{Directories, Stock};
+pub use types::stock::{Directories, SaleError, Stock};
 pub use types::string::writes::merges_edits;

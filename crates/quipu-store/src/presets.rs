@@ -1,6 +1,4 @@
 //! The key prefixes of well-known packages, and the modes that they need. `presets.txt` has the data.
-//!
-//! Imports: `mode`.
 
 use crate::mode::Mode;
 
@@ -51,13 +49,16 @@ fn parse(line: &'static str) -> Option<Preset> {
         .collect::<Vec<_>>()
         .try_into()
         .ok()?;
-    let (is_default, is_generic) = (kind == "default", kind == "generic");
-    (is_default || is_generic || kind == "optional").then_some(Preset {
+    if !matches!(kind, "default" | "generic" | "optional") {
+        return None;
+    }
+
+    Some(Preset {
         package,
         prefix,
         mode: mode.parse().ok()?,
-        is_default,
-        is_generic,
+        is_default: kind == "default",
+        is_generic: kind == "generic",
         reason: reason.trim(),
     })
 }

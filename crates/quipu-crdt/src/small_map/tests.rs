@@ -1,4 +1,4 @@
-//! Compares the map with a `BTreeMap`, on random changes around the number of entries at which the form
+//! Compares the map with a `BTreeMap`, on random changes around the number of entries at which the representation
 //! changes.
 
 use alloc::collections::BTreeMap;
@@ -14,12 +14,14 @@ fn hash_of<T: Hash>(value: &T) -> u64 {
 }
 
 #[test]
-fn in_either_form_it_is_what_a_tree_map_is() {
+fn both_representations_match_a_tree_map() {
     for seed in 0..200 {
         let mut rng = Rng::with_seed(seed);
-        let (mut small, mut tree) = (SmallMap::default(), BTreeMap::new());
+        let mut small = SmallMap::default();
+        let mut tree = BTreeMap::new();
         for _ in 0..60 {
-            let (key, value) = (rng.u8(..14), rng.u8(..));
+            let key = rng.u8(..14);
+            let value = rng.u8(..);
             match rng.u8(..5) {
                 0 | 1 => {
                     small.insert(key, value);
@@ -43,7 +45,7 @@ fn in_either_form_it_is_what_a_tree_map_is() {
                 (tree.len(), tree.get(&key)),
                 "seed {seed}"
             );
-            // The same entries, inserted into an empty map, may have the other form.
+            // The same entries, inserted into an empty map, may have the other representation.
             let mut again = SmallMap::default();
             for (key, value) in &tree {
                 again.insert(*key, *value);

@@ -33,6 +33,7 @@ fn one_author_edits_a_plain_document() {
         .expect("writable");
     doc.insert(alice, &path!["a", "b", 0], Float::new(0.5).expect("finite"))
         .expect("writable");
+
     let list = Json::List(vec![
         Float::new(0.5).expect("finite").into(),
         field("deep", true),
@@ -44,6 +45,7 @@ fn one_author_edits_a_plain_document() {
         field("a", Json::from_iter([("b", list.clone()), ("c", 1.into())]))
     );
     assert_eq!(doc.get(&path!["a", "b"]), Some(list));
+
     doc.remove(alice, &path!["a", "b", 1]).expect("there");
     doc.set(alice, &path!["a", "c"], Json::Counter(40))
         .expect("writable");
@@ -53,6 +55,7 @@ fn one_author_edits_a_plain_document() {
         .expect("a counter");
     assert_eq!(doc.get(&path!["a", "c"]), Some(Json::Counter(42)));
     assert_eq!(doc.get(&path!["a", "b", 1]), Some("y".into()));
+
     doc.remove(alice, &path!["a"]).expect("there");
     assert_eq!(
         (doc.value(), DotStore::is_empty(doc.store())),
@@ -71,6 +74,7 @@ fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
     ]);
     doc.set(alice, &path!["root"], start).expect("writable");
     let before = doc.clone();
+
     let conflict = || Json::Conflict(vec![1.into(), 2.into()]);
     let refused = [
         (doc.set(alice, &[], 1), DocumentError::NotInRoot),
@@ -143,10 +147,12 @@ fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
             DocumentError::NotWritable,
         ),
     ];
+
     for (number, (result, error)) in refused.into_iter().enumerate() {
         assert_eq!(result, Err(error), "{number}");
         assert!(!error.to_string().is_empty());
     }
+
     assert_eq!(doc, before);
     assert_eq!(
         (Float::new(f64::NAN), Float::new(f64::INFINITY)),
@@ -260,7 +266,9 @@ fn rows_of_counters_and_lists() -> Vec<Row> {
 /// Checks the table in the documentation in every order of delivery, with another field beside.
 #[test]
 fn concurrent_changes_end_as_the_table_says() {
-    let (alice, bob, carol) = (replica("alice"), replica("bob"), replica("carol"));
+    let alice = replica("alice");
+    let bob = replica("bob");
+    let carol = replica("carol");
     for (name, value, alices, bobs, expected) in rows_of_objects()
         .into_iter()
         .chain(rows_of_counters_and_lists())
@@ -283,7 +291,8 @@ fn concurrent_changes_end_as_the_table_says() {
 
 #[test]
 fn a_conflict_is_resolved_alike_everywhere_and_ended_by_a_write() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     let mut at_alice = Doc::default();
     let mut at_bob = Doc::default();
     at_alice.set(alice, &path!["a"], "text").expect("writable");
@@ -301,10 +310,11 @@ fn a_conflict_is_resolved_alike_everywhere_and_ended_by_a_write() {
     assert_eq!(at_alice.value(), field("a", "ended"));
 }
 
-/// Two replicas insert eight items each at one place, forwards or backwards. The result is two runs.
+/// Two replicas insert eight items each at one position, forwards or backwards. The result is two runs.
 #[test]
 fn runs_inserted_at_the_same_time_are_not_interleaved() {
-    let (alice, bob) = (replica("alice"), replica("bob"));
+    let alice = replica("alice");
+    let bob = replica("bob");
     for around in ["", "< >", "<", ">"] {
         for (forwards, bob_forwards) in [(true, true), (false, false), (true, false), (false, true)]
         {
@@ -315,12 +325,12 @@ fn runs_inserted_at_the_same_time_are_not_interleaved() {
             let mut at_bob = at_alice.clone();
             let at = usize::from(around.starts_with('<'));
             for number in 0..8 {
-                let place = |forwards| if forwards { at + number } else { at };
+                let position = |forwards| if forwards { at + number } else { at };
                 at_alice
-                    .insert(alice, &path!["a", place(forwards)], "alice")
+                    .insert(alice, &path!["a", position(forwards)], "alice")
                     .expect("writable");
                 at_bob
-                    .insert(bob, &path!["a", place(bob_forwards)], "bob")
+                    .insert(bob, &path!["a", position(bob_forwards)], "bob")
                     .expect("writable");
             }
             at_alice.join(&at_bob);
@@ -335,7 +345,7 @@ fn runs_inserted_at_the_same_time_are_not_interleaved() {
 }
 
 #[test]
-fn a_removed_item_leaves_nothing_and_its_place_is_found_again() {
+fn a_removed_item_leaves_nothing_and_its_position_is_found_again() {
     let alice = replica("alice");
     let mut doc = Doc::default();
     doc.set(alice, &path!["a"], Json::list()).expect("writable");
@@ -370,17 +380,19 @@ fn nested(levels: usize, list: bool) -> Json {
 #[test]
 fn the_depth_is_limited_for_every_change() {
     let alice = replica("alice");
-    let max = Document::DEPTH_MAX;
+    let max = Document::MAX_DEPTH;
     let mut doc = Doc::default();
     doc.set(alice, &path!["a"], nested(max, true))
         .expect("as deep as can be");
     let before = doc.clone();
+
     let bottom: Vec<Step<'_>> = [Step::Key("a")]
         .into_iter()
         .chain((1..max).map(|_| Step::At(0)))
         .collect();
     assert_eq!(doc.get(&bottom), Some(Json::Null));
     assert_eq!(doc.set(alice, &bottom, Json::list()).map(|_| ()), Ok(()));
+
     let deeper: Vec<Step<'_>> = bottom.iter().copied().chain([Step::At(0)]).collect();
     assert_eq!(
         doc.set(alice, &bottom, Json::List(vec![1.into()])),
@@ -395,6 +407,7 @@ fn the_depth_is_limited_for_every_change() {
         doc.set(alice, &path!["b"], nested(max + 1, false)),
         Err(DocumentError::TooDeep)
     );
+
     let very = vec![Step::Key("a"); 100_000];
     assert_eq!(doc.set(alice, &very, 1), Err(DocumentError::TooDeep));
     assert_eq!(doc.get(&very), None);
@@ -429,7 +442,7 @@ mod wire {
         let alice = replica("alice");
         for list in [true, false] {
             let mut doc = Doc::default();
-            doc.set(alice, &path!["a"], nested(Document::DEPTH_MAX, list))
+            doc.set(alice, &path!["a"], nested(Document::MAX_DEPTH, list))
                 .expect("as deep as can be");
             crate::composites::both_encodings(&doc);
         }
@@ -444,8 +457,8 @@ mod wire {
             let inner = (1..=levels).rev().fold(String::new(), wrap);
             inner.trim_start_matches(r#""fields":"#).to_string()
         };
-        assert!(from_str::<Document>(&deep(Document::DEPTH_MAX)).is_ok());
-        let error = from_str::<Document>(&deep(Document::DEPTH_MAX + 1))
+        assert!(from_str::<Document>(&deep(Document::MAX_DEPTH)).is_ok());
+        let error = from_str::<Document>(&deep(Document::MAX_DEPTH + 1))
             .expect_err("too deep")
             .to_string();
         assert!(error.contains("levels deep"), "{error}");
@@ -461,7 +474,7 @@ mod wire {
             .take(5_000_000)
             .collect();
         assert!(postcard::from_bytes::<Document>(&bytes).is_err());
-        // The same with lists: one part, `items`, one item, its position of one place, a node of one part ...
+        // The same with lists: one part, `items`, one item, its position of one position, a node of one part ...
         let item: &[u8] = &[1, 2, 1, 0, 1, 1, 0, 1, b'a', 1, 1, 0, 0];
         let lists: Vec<u8> = [1, 1, b'a']
             .into_iter()
@@ -478,15 +491,17 @@ mod wire {
     #[test]
     fn what_no_replica_writes_is_refused() {
         let node = |parts: &str| format!(r#"{{"a": {{{parts}}}}}"#);
-        let item = |place: &str, dot: u32| {
-            format!(r#"[[0, [{place}]], {{"is": [[["n@1", {dot}], "null"]]}}]"#)
+        let item = |position: &str, dot: u32| {
+            format!(r#"[[0, [{position}]], {{"is": [[["n@1", {dot}], "null"]]}}]"#)
         };
-        let place = |rank: i64, number: u64| format!(r#"[[{rank}, ["n@1", 1]], 0, {number}]"#);
+        let position = |rank: i64, number: u64| format!(r#"[[{rank}, ["n@1", 1]], 0, {number}]"#);
         let items = |items: &str| node(&format!(r#""items": [{items}]"#));
-        assert!(from_str::<Document>(&items(&item(&place(0, 0), 1))).is_ok());
-        let twice = format!("{}, {}", item(&place(0, 0), 1), item(&place(0, 0), 2));
-        let backwards = format!("{}, {}", item(&place(1, 0), 2), item(&place(0, 0), 1));
-        let one_dot = format!("{}, {}", item(&place(0, 0), 1), item(&place(0, 1), 1));
+
+        assert!(from_str::<Document>(&items(&item(&position(0, 0), 1))).is_ok());
+
+        let twice = format!("{}, {}", item(&position(0, 0), 1), item(&position(0, 0), 2));
+        let backwards = format!("{}, {}", item(&position(1, 0), 2), item(&position(0, 0), 1));
+        let one_dot = format!("{}, {}", item(&position(0, 0), 1), item(&position(0, 1), 1));
         for text in [
             node(""),
             node(r#""is": []"#),
@@ -500,17 +515,19 @@ mod wire {
             items(""),
             items(&item("", 1)),
             items(&item("[null, 0, 0]", 1)),
-            items(&item(&place(i64::MAX, 0), 1)),
+            items(&item(&position(i64::MAX, 0), 1)),
             items(&twice),
             items(&one_dot),
         ] {
             assert!(from_str::<Document>(&text).is_err(), "{text}");
         }
+
         let fields_in_any_order =
             node(r#""steps": {"n@1": [[2, 2, 1]]}, "is": [[["n@1", 1], "counter"]]"#);
         for text in [fields_in_any_order, items(&backwards)] {
             assert!(from_str::<Document>(&text).is_ok(), "{text}");
         }
+
         let unseen = r#"{"seen": {}, "alive": {"a": {"is": [[["n@1", 1], "null"]]}}}"#;
         assert!(from_str::<Doc>(unseen).is_err());
     }

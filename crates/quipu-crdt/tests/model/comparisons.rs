@@ -64,7 +64,7 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
     };
     all_differ(&contexts(false), &contexts(true));
 
-    // Tests both forms of the store, reached by growing and by shrinking.
+    // Tests both representations of the store, reached by growing and by shrinking.
     let counts = [0, 1, 2, 3, 31, 32, 33, 34, 100];
     let grown = |count| set(count).store().clone();
     let shrunk = |count| {
@@ -82,7 +82,7 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
         (1..=count).for_each(|counter| function.insert(dot(replica(who), counter), value));
         function
     };
-    // Stores that differ only in a value, a dot or a replica are different, in both forms.
+    // Stores that differ only in a value, a dot or a replica are different, in both representations.
     let functions = || {
         let of_size =
             |count| [(1, 7), (1, 8), (2, 7)].map(|(who, value)| function(who, count, value));
@@ -101,7 +101,9 @@ fn contexts_are_ordered_by_inclusion() {
                 .collect::<Dots>(),
         )
     };
-    let (one, gap, both) = (context(&[1]), context(&[3]), context(&[1, 3]));
+    let one = context(&[1]);
+    let gap = context(&[3]);
+    let both = context(&[1, 3]);
     assert_eq!(one.partial_cmp(&both), Some(Ordering::Less));
     assert_eq!(both.partial_cmp(&gap), Some(Ordering::Greater));
     assert_eq!(one.partial_cmp(&gap), None);
@@ -119,7 +121,7 @@ impl Hash for Alike {
 }
 
 #[test]
-fn elements_with_the_same_hash_are_told_apart() {
+fn elements_with_the_same_hash_stay_distinct() {
     let mut set = Causal::<OrSet<Alike>>::default();
     for element in 0..120 {
         assert!(!set.contains(&Alike(element)), "{element}");
@@ -128,15 +130,18 @@ fn elements_with_the_same_hash_are_told_apart() {
         assert!(set.contains(&Alike(element)), "{element}");
         assert_eq!(set.len() as u64, element + 1);
     }
+
     let again = Causal::<OrSet<Alike>>::default()
         .add(replica(2), Alike(5))
         .expect("fits");
     set.join(&again);
     assert_eq!((set.len(), set.dots_of(&Alike(5)).count()), (120, 2));
+
     for element in (0..120).filter(|element| element % 2 == 0) {
         set.remove(replica(0), &Alike(element));
         assert!(!set.contains(&Alike(element)), "{element}");
     }
+
     let rest: Vec<u64> = set
         .value()
         .into_iter()

@@ -58,7 +58,7 @@ impl Value {
     /// The constructor and its fields.
     pub(crate) fn parts(&self) -> (&'static str, &[Self]) {
         let Self::Data(data) = self else {
-            panic!("a function is no data")
+            panic!("a function is not data")
         };
         (data.0, &data.1)
     }
@@ -78,7 +78,8 @@ impl Value {
 
     /// The value as a list.
     pub(crate) fn items(&self) -> Option<Vec<&Self>> {
-        let (mut items, mut rest) = (Vec::new(), self);
+        let mut items = Vec::new();
+        let mut rest = self;
         while let Self::Data(data) = rest {
             match (data.0, &data.1[..]) {
                 ("Nil", _) => return Some(items),
@@ -194,7 +195,7 @@ impl Shape for i64 {
 impl Shape for str {
     fn value(&self) -> Value {
         self.parse::<u128>()
-            .unwrap_or_else(|_| panic!("`{self}` is no number"))
+            .unwrap_or_else(|_| panic!("`{self}` is not a number"))
             .value()
     }
 }

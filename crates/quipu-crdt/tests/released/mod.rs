@@ -36,7 +36,7 @@ fn kinds() -> Vec<Kind> {
 
 /// The recorded sets, by commit.
 fn sets() -> impl Iterator<Item = (String, Vec<Sample>)> {
-    let files = fs::read_dir(folder())
+    let files = fs::read_dir(directory())
         .expect("the folder is there")
         .map(|file| file.expect("readable").path());
     files
@@ -57,7 +57,7 @@ fn sets() -> impl Iterator<Item = (String, Vec<Sample>)> {
         })
 }
 
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "tests", "released"]
         .iter()
         .collect()
@@ -68,8 +68,10 @@ fn every_released_state_is_read_as_then() {
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
         record();
     }
+
     let sets: Vec<_> = sets().collect();
     assert!(sets.len() >= 2, "the sets are missing");
+
     for (commit, samples) in sets {
         let mut histories: BTreeMap<(&str, u64), Vec<Sample>> = BTreeMap::new();
         for sample in &samples {
@@ -78,6 +80,7 @@ fn every_released_state_is_read_as_then() {
                 .or_default()
                 .push(sample.clone());
         }
+
         for ((name, history), then) in histories {
             let kind = kinds()
                 .into_iter()
@@ -108,7 +111,7 @@ fn record() {
     let lines: String = samples
         .map(|sample| serde_json::to_string(&sample).expect("a sample") + "\n")
         .collect();
-    let path = folder().join(commit.trim()).with_extension("z");
+    let path = directory().join(commit.trim()).with_extension("z");
     assert!(
         !path.exists(),
         "{} exists: a recorded set never changes",
@@ -123,7 +126,7 @@ fn record() {
 
 /// The decoder of documents reads the positions of the first release as well.
 #[test]
-fn damaged_documents_of_the_first_release_are_safe() {
+fn corrupt_documents_of_the_first_release_are_safe() {
     let (_, samples) = sets()
         .find(|(commit, _)| commit == "c777c60")
         .expect("the set is there");
@@ -133,7 +136,7 @@ fn damaged_documents_of_the_first_release_are_safe() {
         .collect();
     assert!(documents.len() > 10);
     for sample in documents {
-        crate::decoding::damage_state::<Causal<Document>>(
+        crate::decoding::corrupt_state::<Causal<Document>>(
             &unhex(&sample.postcard),
             sample.json.as_bytes(),
         );

@@ -1,4 +1,4 @@
-//! The order of characters: text that is typed at the same place at the same time is not mixed, and the order
+//! The order of characters: text that is typed at the same position at the same time is not mixed, and the order
 //! of arrival does not matter.
 
 use std::cmp::Ordering::{self, Greater, Less};
@@ -19,13 +19,13 @@ fn delete(text: &mut Text, who: &str, at: usize, count: usize) -> Text {
         .expect("within the text")
 }
 
-/// The number of stretches of one letter.
+/// The number of stretches of one character.
 fn stretches(text: &str) -> usize {
-    let letters: Vec<char> = text
+    let characters: Vec<char> = text
         .chars()
-        .filter(|letter| letter.is_alphabetic())
+        .filter(|character| character.is_alphabetic())
         .collect();
-    letters.chunk_by(|one, next| one == next).count()
+    characters.chunk_by(|one, next| one == next).count()
 }
 
 /// Two people start from the same text, make their changes, and join, in both orders of their ids.
@@ -48,20 +48,20 @@ fn side_by_side(
         .into()
 }
 
-fn typed(text: &mut Text, who: &str, at: usize, letter: &str) {
+fn typed(text: &mut Text, who: &str, at: usize, character: &str) {
     for by in 0..8 {
-        insert(text, who, at + by, letter);
+        insert(text, who, at + by, character);
     }
 }
 
-fn typed_backwards(text: &mut Text, who: &str, at: usize, letter: &str) {
+fn typed_backwards(text: &mut Text, who: &str, at: usize, character: &str) {
     for _ in 0..8 {
-        insert(text, who, at, letter);
+        insert(text, who, at, character);
     }
 }
 
 #[test]
-fn what_two_type_forward_at_one_place_is_not_mixed() {
+fn concurrent_forward_typing_does_not_interleave() {
     for start in ["", "-", "--"] {
         for at in 0..=start.len() {
             for text in side_by_side(
@@ -76,7 +76,7 @@ fn what_two_type_forward_at_one_place_is_not_mixed() {
 }
 
 #[test]
-fn what_two_type_backward_at_one_place_is_not_mixed() {
+fn concurrent_backward_typing_does_not_interleave() {
     for start in ["", "-", "--"] {
         for at in 0..=start.len() {
             let texts = side_by_side(
@@ -133,7 +133,8 @@ fn permutations(count: usize) -> Vec<Vec<usize>> {
 
 #[test]
 fn six_changes_in_all_orders_make_one_state() {
-    let (mut here, mut there) = (Text::default(), Text::default());
+    let mut here = Text::default();
+    let mut there = Text::default();
     let mut deltas = vec![insert(&mut here, "m", 0, "abcd")];
     there.join(&deltas[0]);
     deltas.push(delete(&mut here, "m", 1, 2));
@@ -141,6 +142,7 @@ fn six_changes_in_all_orders_make_one_state() {
     deltas.push(insert(&mut there, "n", 2, "xy"));
     deltas.push(insert(&mut there, "n", 2, "z"));
     deltas.push(delete(&mut there, "n", 3, 2));
+
     let whole = here.joined(&there);
     for order in permutations(deltas.len()) {
         let mut text = Text::default();
@@ -153,6 +155,7 @@ fn six_changes_in_all_orders_make_one_state() {
                 "{order:?}"
             );
         }
+
         assert_eq!(text, whole, "{order:?}");
         assert_eq!(
             postcard::to_allocvec(&text),
@@ -188,7 +191,7 @@ fn a_deletion_that_comes_first_is_kept() {
 }
 
 #[test]
-fn what_is_deleted_in_one_place_is_one_edit() {
+fn a_contiguous_deletion_is_one_edit() {
     let mut here = Text::default();
     insert(&mut here, "m", 0, "abc");
     insert(&mut here, "n", 3, "é");
@@ -217,8 +220,10 @@ fn what_another_deleted_stays_deleted() {
 #[test]
 fn edits_beside_tombstones_at_both_ends() {
     for seed in 0..6 {
-        let (mut text, mut plain) = (Text::default(), Plain::default());
+        let mut text = Text::default();
+        let mut plain = Plain::default();
         let who = replica("m");
+
         for round in 0..40 {
             let len = text.len(Unit::Chars);
             let at = [
@@ -249,7 +254,7 @@ fn edits_beside_tombstones_at_both_ends() {
 }
 
 #[test]
-fn a_new_life_does_not_reuse_numbers() {
+fn a_new_incarnation_does_not_reuse_numbers() {
     let mut lost = Text::default();
     let seen = insert(&mut lost, "m", 0, "old");
     // The disk is lost. The same node returns as another replica and writes before it has received its old
@@ -279,12 +284,12 @@ fn anchors_move_with_the_text() {
     let right = text
         .anchor(Offset::Utf16(2), Bias::Right)
         .expect("in range");
-    let (start, end) = (
-        text.anchor(Offset::Chars(0), Bias::Left).expect("in range"),
-        text.anchor(Offset::Chars(4), Bias::Right)
-            .expect("in range"),
-    );
+    let start = text.anchor(Offset::Chars(0), Bias::Left).expect("in range");
+    let end = text
+        .anchor(Offset::Chars(4), Bias::Right)
+        .expect("in range");
     assert_eq!((at(left, &text), at(right, &text)), (2, 2));
+
     let mut other = text.clone();
     insert(&mut other, "n", 2, "XY");
     insert(&mut other, "n", 0, "Z");
@@ -301,9 +306,11 @@ fn anchors_move_with_the_text() {
         (3, 5, 0, 8)
     );
     assert_eq!(text.resolve(right, Unit::Bytes), Some(6));
+
     delete(&mut text, "m", 1, 6);
     assert_eq!((at(left, &text), at(right, &text)), (1, 1));
     assert_eq!(Text::default().resolve(left, Unit::Chars), None);
+
     let json = serde_json::to_string(&left).expect("serialises");
     assert_eq!(
         serde_json::from_str::<Anchor>(&json).expect("comes back"),
@@ -334,7 +341,7 @@ fn an_anchor_holds_to_the_character_on_its_side() {
 }
 
 /// The character on the anchor's side is deleted before, or after, another person types at the anchor's
-/// place.
+/// position.
 #[test]
 fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
     for (bias, gone, expected) in [(Bias::Left, 1, 1), (Bias::Right, 2, 3)] {
@@ -343,15 +350,18 @@ fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
         let anchor = text.anchor(Offset::Chars(2), bias).expect("in range");
         let mut there = text.clone();
         let mut late = text.clone();
+
         delete(&mut text, "m", gone, 1);
         let hole = text.resolve(anchor, Unit::Chars).expect("known");
         assert_eq!(hole, gone, "{bias:?}");
+
         let mut after = text.clone();
         insert(&mut after, "n", hole, "XY");
         assert_eq!(
             after.resolve(anchor, Unit::Chars),
             Some(expected + usize::from(bias == Bias::Right))
         );
+
         // The text was typed at another replica that does not know the deletion yet.
         insert(&mut there, "n", 2, "X");
         there.join(&text);
@@ -360,6 +370,7 @@ fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
             Some(expected),
             "{bias:?} in {there}"
         );
+
         insert(&mut late, "n", 2, "X");
         delete(&mut late, "m", gone + usize::from(bias == Bias::Right), 1);
         assert_eq!(
@@ -420,6 +431,7 @@ fn a_failed_edit_changes_nothing() {
     insert(&mut text, "m", 0, "a🪢");
     let before = text.clone();
     let m = replica("m");
+
     let inside = Offset::Utf16(2);
     assert_eq!(
         text.insert(m, inside, "x"),
@@ -431,6 +443,7 @@ fn a_failed_edit_changes_nothing() {
             offset: Offset::Bytes(3)
         })
     );
+
     let far = Offset::Chars(3);
     assert_eq!(
         text.insert(m, far, ""),
@@ -446,12 +459,15 @@ fn a_failed_edit_changes_nothing() {
             len: 2
         })
     );
-    let (start, end) = (Offset::Chars(2), Offset::Bytes(1));
+
+    let start = Offset::Chars(2);
+    let end = Offset::Bytes(1);
     assert_eq!(
         text.delete(m, start..end),
         Err(TextError::Reversed { start, end })
     );
     assert_eq!(text, before);
+
     assert!(
         text.insert(m, Offset::Chars(1), "")
             .expect("in range")

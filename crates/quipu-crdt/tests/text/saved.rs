@@ -7,17 +7,15 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::wire::rich;
 use crate::replica;
 
-/// The place of the digest in the bytes of a short text: after the envelope, the length and the form.
+/// The position of the digest in the bytes of a short text: after the envelope, the length and the encoding.
 const DIGEST: usize = 5;
 
 /// A text of two authors, without changes that wait for others.
 fn shared() -> Text {
     let mut text = Text::default();
     for round in 0..20 {
-        let (author, at) = (
-            replica(["m", "n"][round % 2]),
-            text.len(Unit::Chars) / (2 + round % 3),
-        );
+        let author = replica(["m", "n"][round % 2]);
+        let at = text.len(Unit::Chars) / (2 + round % 3);
         text.insert(author, Offset::Chars(at), ["ab", "é", "日本語"][round % 3])
             .expect("within the text");
         if round % 4 == 3 {
@@ -82,7 +80,8 @@ fn a_loaded_text_is_like_the_saved_one() {
             (text.is_bottom(), text.is_empty())
         );
 
-        let (mut here, mut there) = (text, load());
+        let mut here = text;
+        let mut there = load();
         let read_before = there.clone();
         assert_eq!(read_before, here);
         for text in [&mut here, &mut there] {
@@ -97,16 +96,17 @@ fn a_loaded_text_is_like_the_saved_one() {
 }
 
 #[test]
-fn damage_is_found() {
+fn corruption_is_detected() {
     let bytes = shared().save();
-    let is_refused =
-        |damaged: &[u8]| Text::load(damaged).is_err() && wire::decode::<Text>(damaged).is_err();
+    let is_refused = |corrupted: &[u8]| {
+        Text::load(corrupted).is_err() && wire::decode::<Text>(corrupted).is_err()
+    };
     for at in 0..bytes.len() {
         assert!(is_refused(&bytes[..at]), "cut at {at}");
         for change in [1, 0x80, 0xff] {
-            let mut damaged = bytes.clone();
-            damaged[at] ^= change;
-            assert!(is_refused(&damaged), "{at}");
+            let mut corrupted = bytes.clone();
+            corrupted[at] ^= change;
+            assert!(is_refused(&corrupted), "{at}");
         }
     }
     assert!(is_refused(&[&bytes[..], &[0]].concat()));
@@ -115,7 +115,8 @@ fn damage_is_found() {
 /// Somebody may make up a history and its digest. Then the visible text is all that can be used.
 #[test]
 fn a_made_up_history_is_dropped_and_the_text_stays() {
-    let (honest, mut dropped) = (shared(), 0);
+    let honest = shared();
+    let mut dropped = 0;
     let bytes = honest.save();
     assert_eq!(bytes[DIGEST - 1], 3, "the form");
     for at in DIGEST + 8..bytes.len() {

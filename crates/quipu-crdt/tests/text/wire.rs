@@ -1,4 +1,4 @@
-//! The encoded forms of a text.
+//! The encodings of a text.
 
 use quipu_crdt::text::{Offset, TextError, Unit};
 use quipu_crdt::{Lattice, Text};
@@ -11,7 +11,7 @@ pub(crate) fn recoded_json(text: &Text) -> Text {
     assert_eq!(
         serde_json::to_string(&back).expect("serialises"),
         json,
-        "one form"
+        "one encoding"
     );
     back
 }
@@ -22,15 +22,18 @@ pub(crate) fn recoded_binary(text: &Text) -> Text {
     assert_eq!(
         postcard::to_allocvec(&back).expect("serialises"),
         bytes,
-        "one form"
+        "one encoding"
     );
     back
 }
 
-/// A text of two replicas with everything that a form can hold: many pieces, deleted text, and waiting parts.
+/// A text of two replicas with everything that an encoding can hold: many pieces, deleted text, and waiting parts.
 pub(crate) fn rich() -> Text {
-    let (mut here, mut there) = (Text::default(), Text::default());
-    let (m, n) = (replica("m"), replica("n"));
+    let mut here = Text::default();
+    let mut there = Text::default();
+    let m = replica("m");
+    let n = replica("n");
+
     for round in 0..12 {
         let at = Offset::Chars(here.len(Unit::Chars) / 2);
         here.insert(m, at, ["ab", "é", "日本語", "🪢"][round % 4])
@@ -44,6 +47,7 @@ pub(crate) fn rich() -> Text {
                 .expect("within the text");
         }
     }
+
     let lost = there
         .insert(n, Offset::Chars(0), "lost")
         .expect("at the start");
@@ -56,6 +60,7 @@ pub(crate) fn rich() -> Text {
             .delete(n, Offset::Chars(0)..Offset::Chars(1))
             .expect("within the text"),
     );
+
     assert!(!here.includes(&lost));
     here
 }
@@ -77,7 +82,7 @@ fn accepted(bytes: &[u8], honest: &Text) -> bool {
 }
 
 #[test]
-fn damaged_bytes_are_refused_or_are_a_text() {
+fn corrupt_bytes_are_rejected_or_are_a_text() {
     let honest = rich();
     let delta = honest.difference(&Text::default());
     let typed = honest
@@ -88,7 +93,9 @@ fn damaged_bytes_are_refused_or_are_a_text() {
         .clone()
         .delete(replica("m"), Offset::Chars(0)..Offset::Chars(4))
         .expect("within the text");
-    let (mut refused, mut taken) = (0, 0);
+
+    let mut refused = 0;
+    let mut taken = 0;
     for text in [
         &honest,
         &honest.without_deleted_text(),
@@ -101,9 +108,9 @@ fn damaged_bytes_are_refused_or_are_a_text() {
         for at in 0..bytes.len() {
             assert!(!accepted(&bytes[..at], &honest), "cut at {at}");
             for change in [1, 2, 4, 0x10, 0x40, 0x80, 0xff] {
-                let mut damaged = bytes.clone();
-                damaged[at] ^= change;
-                if accepted(&damaged, &honest) {
+                let mut corrupted = bytes.clone();
+                corrupted[at] ^= change;
+                if accepted(&corrupted, &honest) {
                     taken += 1;
                 } else {
                     refused += 1;
@@ -114,6 +121,7 @@ fn damaged_bytes_are_refused_or_are_a_text() {
             accepted(&doubled, &honest);
         }
     }
+
     assert!(
         refused > 1000 && taken > 100,
         "{refused} refused, {taken} taken"
@@ -157,7 +165,7 @@ fn a_typed_character_takes_few_bytes() {
 }
 
 #[test]
-fn the_readable_form_is_as_documented() {
+fn the_readable_encoding_is_as_documented() {
     let mut text = Text::default();
     text.insert(replica("m"), Offset::Chars(0), "ab")
         .expect("at the start");
@@ -165,9 +173,11 @@ fn the_readable_form_is_as_documented() {
         .expect("within the text");
     text.delete(replica("n"), Offset::Chars(0)..Offset::Chars(1))
         .expect("within the text");
+
     let json = r#"{"runs":[{"id":["m@1",1],"text":"ab"},{"id":["n@1",1],"left":["m@1",1],"right":["m@1",2],"text":"é"}],"deleted":[["m@1",1,2]]}"#;
     assert_eq!(serde_json::to_string(&text).expect("serialises"), json);
     assert_eq!(recoded_json(&text), text);
+
     for (part, broken) in [
         (r#""text":"ab""#, r#""text":"""#),
         (r#""text":"ab""#, r#""text":"ab","dropped":2"#),
@@ -188,7 +198,8 @@ fn the_readable_form_is_as_documented() {
 
 #[test]
 fn dropped_text_that_waits_is_equal_to_kept_text_that_waits() {
-    let (m, n) = (replica("m"), replica("n"));
+    let m = replica("m");
+    let n = replica("n");
     let mut text = Text::default();
     let first = text.insert(m, Offset::Chars(0), "a").expect("at the start");
     text.insert(n, Offset::Chars(1), "bcd")

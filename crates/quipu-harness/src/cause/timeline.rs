@@ -55,7 +55,7 @@ pub(super) struct Exchange<'a> {
     pub(super) seen: &'a Observation,
     /// The time at which it was carried out.
     pub(super) served: usize,
-    pub(super) question: u64,
+    pub(super) request_id: u64,
     pub(super) answer: Option<u64>,
 }
 
@@ -68,6 +68,7 @@ impl<'a> Timeline<'a> {
             passages: BTreeMap::new(),
             crashes: BTreeMap::new(),
         };
+
         let mut clients = Clients {
             first: first_client(node_count),
             next: 0,
@@ -109,13 +110,13 @@ impl<'a> Timeline<'a> {
             }
             TraceKind::Observed(seen) => {
                 if let (Endpoint::Service(service), Endpoint::Node(node)) = (event.from, event.to) {
-                    let question = event.id;
+                    let request_id = event.id;
                     self.exchanges.push(Exchange {
                         node,
                         service,
                         seen,
                         served: at,
-                        question,
+                        request_id,
                         answer: None,
                     });
                 }
@@ -167,8 +168,8 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Number of crashes of a node before a position. Two positions in the same life have the same number.
-    pub(super) fn life(&self, node: u16, at: usize) -> usize {
+    /// Number of crashes of a node before a position. Two positions in the same incarnation have the same number.
+    pub(super) fn incarnation(&self, node: u16, at: usize) -> usize {
         self.crashes
             .get(&node)
             .map_or(0, |crashes| crashes.partition_point(|crash| *crash < at))
@@ -195,10 +196,12 @@ impl<'a> Timeline<'a> {
     /// The answers of services that an operation's node received between the request and its reply, in order. Some
     /// may belong to other operations in progress.
     pub(super) fn answers_during(&self, operation: usize) -> Vec<Exchange<'a>> {
-        let (node, asked) = (self.run.history[operation].node, self.operations[operation]);
+        let node = self.run.history[operation].node;
+        let asked = self.operations[operation];
         let Some((received, (_, replied))) = asked.received.zip(asked.reply) else {
             return Vec::new();
         };
+
         let since = self
             .exchanges
             .partition_point(|exchange| exchange.served < received);
@@ -217,8 +220,8 @@ impl<'a> Timeline<'a> {
     /// The time at which the node asked.
     pub(super) fn asked(&self, exchange: &Exchange<'_>) -> usize {
         self.passages
-            .get(&exchange.question)
-            .map_or(exchange.served, |question| question.sent)
+            .get(&exchange.request_id)
+            .map_or(exchange.served, |request| request.sent)
     }
 
     /// The messages that a node sent, in order.
@@ -284,9 +287,9 @@ impl<'a> Exchange<'a> {
         }
     }
 
-    /// The ids of the question and the answer.
+    /// The ids of the request and the answer.
     pub(super) fn messages(&self) -> impl Iterator<Item = u64> + use<> {
-        [Some(self.question), self.answer].into_iter().flatten()
+        [Some(self.request_id), self.answer].into_iter().flatten()
     }
 }
 
@@ -309,6 +312,7 @@ impl Clients {
         let (Endpoint::Client(client), Endpoint::Node(node)) = (event.from, event.to) else {
             return None;
         };
+
         let operation = self.next;
         let sets_up = client < self.first || event.label.starts_with("topology");
         if sets_up || history.get(operation)?.node != node {

@@ -10,9 +10,15 @@ use super::outage::Outage;
 use super::results::sorted_latencies;
 use crate::cause::{self, culprit, story};
 use crate::check::{Checked, Finding, Goal, ReadCheck, Validity};
-use crate::history::{Action, LastWords, Options, Run};
+use crate::history::{Action, Options, Run, StderrTail};
 use crate::statistics::quantile;
 use crate::words::{counted, printable};
+
+/// The label that begins a line about a node's protocol mistake.
+pub const MISTAKE_LABEL: &str = "mistake";
+
+/// The label that begins the last part of a summary, a node's log.
+pub const STDERR_LABEL: &str = "stderr";
 
 /// The summary, one fact per line, without the closing sentence about the verdict.
 pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
@@ -23,6 +29,7 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
             "interrupted  after {seconds:.1} s; the results cover the run until then"
         ));
     }
+
     lines.extend([operations(checked), availability(options, checked)]);
     lines.push(faults::line(options, run));
     lines.extend(Outage::of(options, run).map(|outage| outage.line()));
@@ -36,14 +43,16 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     lines.extend(final_values(run, checked));
     lines.extend(reads(options, checked));
     lines.extend(exchange::lines(options, run, checked));
-    // Nodes may answer with anything.
+
+    // The lines so far may quote arbitrary text from nodes.
     for line in &mut lines {
         *line = printable(line, LINE_CHARS);
     }
+
     lines.extend(
         run.mistakes
             .iter()
-            .map(|mistake| format!("mistake      {mistake}")),
+            .map(|mistake| format!("{MISTAKE_LABEL}      {mistake}")),
     );
     lines.extend(
         cause::lines(&checked.causes)
@@ -70,11 +79,13 @@ pub fn goals(checked: &Checked) -> Vec<String> {
             harness.into(),
         ]
     };
+
     let heading = ["result", "goal", "measured", "checked by"].map(String::from);
     let rows: Vec<_> = [heading]
         .into_iter()
         .chain(checked.goals.iter().map(row))
         .collect();
+
     let [demands, values] =
         [1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
     let line = |[status, demand, measured, harness]: &[String; 4]| {
@@ -115,15 +126,15 @@ fn steps(run: &Run, checked: &Checked) -> Vec<String> {
 
 /// The last stderr lines of the node at fault, unless the run is valid. They may contain a stack trace.
 fn log(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
-    let Some(LastWords { node, lines }) = culprit::log(options, run, checked) else {
+    let Some(StderrTail { node, lines }) = culprit::log(options, run, checked) else {
         return Vec::new();
     };
     if lines.is_empty() {
         return vec![format!(
-            "stderr       {node} wrote nothing; the logs of the other nodes are in node-logs/"
+            "{STDERR_LABEL}       {node} wrote nothing; the logs of the other nodes are in node-logs/"
         )];
     }
-    let heading = format!("stderr       the last lines of {node}'s log:");
+    let heading = format!("{STDERR_LABEL}       the last lines of {node}'s log:");
     [heading]
         .into_iter()
         .chain(lines.iter().map(|line| format!("    {line}")))
@@ -174,6 +185,7 @@ fn latencies(run: &Run) -> Vec<String> {
     if run.lacks_times {
         return vec!["latency      unknown, because the history has no times".into()];
     }
+
     let history = &run.history;
     let mut names: Vec<_> = history.iter().map(|op| op.action.name()).collect();
     names.sort_unstable();
@@ -195,7 +207,8 @@ fn latencies(run: &Run) -> Vec<String> {
 }
 
 fn messages(run: &Run) -> Option<String> {
-    let (each, network) = (run.messages_per_operation()?, &run.network);
+    let each = run.messages_per_operation()?;
+    let network = &run.network;
     Some(format!(
         "messages     {each:.2} per operation between nodes and services ({} of {} in all)",
         network.servers.msg_count, network.all.msg_count
@@ -209,12 +222,13 @@ fn findings(run: &Run, checked: &Checked) -> Vec<String> {
         .findings
         .iter()
         .filter(|finding| finding.name != Checked::CHALLENGE);
-    let mut lines: Vec<_> = findings.filter_map(complaint).collect();
-    let visible_after = checked
-        .workload()
-        .visible_after
-        .as_ref()
-        .filter(|_| !run.lacks_times);
+    let mut lines: Vec<_> = findings.filter_map(finding_line).collect();
+
+    let visible_after = if run.lacks_times {
+        None
+    } else {
+        checked.workload().visible_after.as_ref()
+    };
     if let Some(latencies) = visible_after.filter(|latencies| !latencies.is_empty()) {
         let at = |share: f64| quantile(latencies, share).unwrap_or_default();
         let lost = checked
@@ -260,7 +274,7 @@ fn difference(checked: &Checked) -> Option<String> {
     differs.then(|| "note         Maelstrom's own checks would call this run valid".into())
 }
 
-fn complaint(finding: &Finding) -> Option<String> {
+fn finding_line(finding: &Finding) -> Option<String> {
     finding
         .sentence
         .as_ref()
@@ -272,6 +286,7 @@ fn final_values(run: &Run, checked: &Checked) -> Vec<String> {
     let Some(acceptable) = &checked.workload().acceptable else {
         return Vec::new();
     };
+
     let finals = run
         .history
         .iter()
@@ -312,6 +327,7 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
             check.name, check.violations, check.checked
         ));
     }
+
     // A check that examined nothing is not reported as passed.
     let names = |wanted: fn(&&ReadCheck) -> bool| {
         checked
@@ -322,10 +338,8 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
             .collect::<Vec<_>>()
             .join(", ")
     };
-    let (passed, unrecorded) = (
-        names(|check| check.checked > 0),
-        names(|check| !check.is_recorded),
-    );
+    let passed = names(|check| check.checked > 0);
+    let unrecorded = names(|check| !check.is_recorded);
     if lines.is_empty() && !passed.is_empty() {
         lines.push(format!("every read   passed: {passed}"));
     }

@@ -1,6 +1,4 @@
-//! The workloads: what clients do, and how the history is judged.
-//!
-//! Imports: `history`, `check`.
+//! The workloads: what clients do, and how the history is checked.
 //!
 //! Each workload has a file of its own with everything about it: the mix of operations, the request and the expected
 //! reply of each, and the checks. It implements `Rules`. `verdict.rs` has the verdict on a whole history, and
@@ -35,7 +33,9 @@ mod verdict;
 
 use quipu_node::MicroKind;
 
+pub use cart::{LOST as CART_ADDITION_LOST, RESURRECTED as CART_LINE_RESURRECTED};
 pub(crate) use counter::acceptable_sums;
+pub use counter::{is_lost_add, is_stale_read};
 pub use counters::Counted;
 pub(crate) use generator::{Generator, element_of, other_type, with_other_type};
 pub use goals::check_goals;

@@ -1,12 +1,12 @@
 //! Short descriptions of messages, for diagrams and stories.
 
-use quipu_maelstrom::{Body, decode_answer, decode_kv_request, parse_body};
+use quipu_maelstrom::{Body, decode_answer, decode_body, decode_kv_request};
 use quipu_node::{MicroOperation, Value};
 use quipu_sim::Endpoint;
 
 /// A short description of a message: `add 3`, `cas total 5 -> 7`, `gossip {known: [1, 2]}`.
 pub(crate) fn label(from: Endpoint, to: Endpoint, body: &str) -> String {
-    let fields = parse_body(body).unwrap_or_default();
+    let fields = decode_body(body).unwrap_or_default();
     if let Endpoint::Service(service) = to
         && let Some(request) = decode_kv_request(service, &fields)
     {
@@ -18,20 +18,21 @@ pub(crate) fn label(from: Endpoint, to: Endpoint, body: &str) -> String {
             Err(error) => error.to_string(),
         };
     }
-    shortened(&in_general(&fields))
+    shortened(&generic_label(&fields))
 }
 
-fn in_general(fields: &Body) -> String {
+fn generic_label(fields: &Body) -> String {
     let kind = fields
         .get("type")
         .and_then(Value::as_text)
         .unwrap_or("(no type)");
-    let said: Vec<(&str, Value)> = fields
+    let payload: Vec<(&str, Value)> = fields
         .iter()
         .filter(|(key, _)| !matches!(&***key, "type" | "msg_id" | "in_reply_to"))
         .map(|(key, value)| (&**key, value.clone()))
         .collect();
-    match &said[..] {
+
+    match &payload[..] {
         [] => kind.to_owned(),
         [("txn", operations)] if let Some(operations) = MicroOperation::from_value(operations) => {
             format!(
@@ -40,7 +41,7 @@ fn in_general(fields: &Body) -> String {
             )
         }
         [(_, only)] => format!("{kind} {only}"),
-        _ => format!("{kind} {}", Value::map(said)),
+        _ => format!("{kind} {}", Value::map(payload)),
     }
 }
 
@@ -58,12 +59,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_put_as_a_person_would() {
-        let (client, node, store) = (
-            Endpoint::Client(1),
-            Endpoint::Node(0),
-            Endpoint::Service(Service::SeqKv),
-        );
+    fn labels_are_short_and_readable() {
+        let client = Endpoint::Client(1);
+        let node = Endpoint::Node(0);
+        let store = Endpoint::Service(Service::SeqKv);
         let cases = [
             (
                 client,

@@ -11,16 +11,17 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
     let mut logs: Vec<Vec<Message>> = vec![Vec::new(); 10];
     let mut positions = vec![[0; 10]; clients as usize];
     let mut history = Vec::new();
+
     let mut add = |process, action| {
         let at = 2 * history.len() as u64;
         history.push(Operation::ok(process, at, at + 1, action));
     };
-    let rest = |logs: &[Vec<Message>], positions: &mut [usize; 10], most: usize| {
+    let rest = |logs: &[Vec<Message>], positions: &mut [usize; 10], max: usize| {
         let polled = (0..)
             .zip(logs)
             .zip(positions)
             .map(|((key, log), position)| {
-                let messages: Vec<_> = log[*position..].iter().take(most).copied().collect();
+                let messages: Vec<_> = log[*position..].iter().take(max).copied().collect();
                 *position += messages.len();
                 (key, messages)
             });
@@ -28,6 +29,7 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
             messages: polled.collect(),
         }
     };
+
     for number in 0..count {
         let process = rng.u32(0..clients);
         if rng.bool() {
@@ -47,8 +49,10 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
             add(process, rest(&logs, &mut positions[process as usize], 5));
         }
     }
+
     for (process, positions) in (0..).zip(&mut positions) {
         add(process, rest(&logs, positions, usize::MAX));
     }
+
     history
 }

@@ -3,27 +3,25 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::bounded_counter::{BoundedCounterNode, Unguarded};
 use super::broadcast::Broadcast;
 use super::cart::CartNode;
-use super::chain::Chain;
+use super::counters::{
+    BoundedCounterNode, Chain, GossipCounter, GossipCounterSettings, Keys, Locked, Slots,
+    Unguarded, cas, lossy,
+};
 use super::echo::Echo;
 use super::g_set::GSetNode;
-use super::gossip_counter::{GossipCounter, GossipCounterSettings};
-use super::keys::Keys;
-use super::locked::Locked;
 use super::mv_register::MvRegisterNode;
 use super::or_set::OrSetNode;
 use super::owned_logs::OwnedLogs;
-use super::settings::{Remedy, Settings, UnknownName};
-use super::slots::Slots;
+use super::settings::{Safeguard, Settings, UnknownName};
 #[cfg(feature = "store")]
 use super::store::{Serves, StoreNode};
 use super::text::TextNode;
 use super::text_by_index::TextByIndex;
 use super::transaction_log::TransactionLog;
 use super::unique_ids::UniqueIds;
-use super::{cas, logs, lossy, registers, transactions};
+use super::{logs, registers, transactions};
 use crate::{Node, Service};
 
 /// A built-in node, by name.
@@ -191,11 +189,13 @@ impl NodeKind {
             }
             Self::Txn => "gossiped registers: transactions are read committed, even in partitions",
             Self::DirtyTxn => "the same, but the writes of a refused transaction remain visible",
-            Self::Lossy => "read, add, write: loses updates; wrong in 100 % of stock tests",
+            Self::Lossy => "read, add, write: loses updates; wrong in 100 % of default tests",
             Self::Cas => {
-                "compare-and-swap loop, plain reads: stale final reads in about 66 % of stock tests"
+                "compare-and-swap loop, plain reads: stale final reads in about 66 % of default tests"
             }
-            Self::Keys => "a key per node, plain reads summed: stale in about 34 % of stock tests",
+            Self::Keys => {
+                "a key per node, plain reads summed: stale in about 34 % of default tests"
+            }
             Self::Locked => {
                 "a lock with lease and fencing token in the store: correct on Maelstrom's store, but slow"
             }
@@ -258,13 +258,13 @@ impl NodeKind {
     }
 
     /// The safeguards that can be left out with [`Settings::without`]. The standard name of [`Self::remedies`].
-    pub const fn safeguards(self) -> &'static [Remedy] {
+    pub const fn safeguards(self) -> &'static [Safeguard] {
         self.remedies()
     }
 
     /// The parts of the node that can be left out with [`Settings::without`].
-    pub const fn remedies(self) -> &'static [Remedy] {
-        use Remedy::{
+    pub const fn remedies(self) -> &'static [Safeguard] {
+        use super::settings::Remedy::{
             Additions, Barrier, Context, Escrow, Floors, Helping, Incarnation, Origins, Settling,
             Siblings,
         };
@@ -309,11 +309,11 @@ impl NodeKind {
             Self::OrSet => Box::new(OrSetNode::new(settings)),
             Self::MvRegister => Box::new(MvRegisterNode::new(settings)),
             Self::Cart => Box::new(CartNode::new(settings)),
-            Self::BoundedCounter if settings.has(Remedy::Escrow) => {
+            Self::BoundedCounter if settings.has(Safeguard::Escrow) => {
                 Box::new(BoundedCounterNode::new(settings))
             }
             Self::BoundedCounter => Box::new(Unguarded::new(settings)),
-            Self::Text if settings.has(Remedy::Origins) => Box::new(TextNode::new(settings)),
+            Self::Text if settings.has(Safeguard::Origins) => Box::new(TextNode::new(settings)),
             Self::Text => Box::new(TextByIndex::new(settings)),
             Self::LinKv => Box::new(registers(settings, Service::LinKv)),
             Self::StaleKv => Box::new(registers(settings, Service::SeqKv)),

@@ -1,5 +1,5 @@
 //! Tests every built-in node in a hostile world: malformed answers, forged and mutated messages of peers, timers that
-//! were never set, and answers to questions that were never asked.
+//! were never set, and answers to RPCs that were never sent.
 //!
 //! The world keeps only the guarantees about time: every question ends with an answer or a timeout, and every timer
 //! fires when it is due. No node may panic or run forever, and every request must be answered exactly once and by its
@@ -14,11 +14,11 @@ use std::time::Duration;
 use quipu_crdt::{
     BoundedCounter, Causal, Dot, DotFun, Lattice, MvRegister, NodeName, OrSet, PnCounter, ReplicaId,
 };
-use quipu_node::nodes::{BuiltIn, Fence, Remedy, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Safeguard, Settings};
 use quipu_node::{
-    Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, NodeId,
-    OpenQuestions, PeerMessage, QuestionId, REPLY_WITHIN, Receipt, Record, ReplyTo, Request, Rng,
-    Seat, Time, Timer, Value,
+    Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, NodeHost, NodeId,
+    PeerMessage, PendingRpcs, QuestionId, REPLY_WITHIN, Receipt, Record, ReplyTo, Request, Rng,
+    Time, Timer, Value,
 };
 
 const SEEDS: u64 = 150;
@@ -33,8 +33,8 @@ const WAKES: usize = 200_000;
 struct World {
     rng: Rng,
     now: Time,
-    seat: Seat,
-    open: OpenQuestions,
+    host: NodeHost,
+    open: PendingRpcs,
     asked: Vec<(QuestionId, KvRequest)>,
     timers: BTreeMap<(Time, u64), Timer>,
     timers_set: u64,
@@ -59,13 +59,14 @@ impl World {
             nodes,
             boot: rng.next_u64() >> 1,
         };
+
         let settings = settings(&mut rng);
-        let seat = Seat::new(kind.build(&settings), identity, rng.fork());
+        let host = NodeHost::new(kind.build(&settings), identity, rng.fork());
         let mut world = Self {
             rng,
             now: Time::ZERO,
-            seat,
-            open: OpenQuestions::default(),
+            host,
+            open: PendingRpcs::default(),
             asked: Vec::new(),
             timers: BTreeMap::new(),
             timers_set: 0,
@@ -76,6 +77,7 @@ impl World {
             requests: 0,
             records: 0,
         };
+
         let recovered = (0..world.rng.below(4))
             .map(|_| record(&mut world.rng))
             .collect();
@@ -103,6 +105,7 @@ impl World {
                 self.pass_time(until);
             }
         }
+
         self.pass_time(self.now + 2 * REPLY_WITHIN);
         assert!(
             self.unanswered.is_empty(),
@@ -140,12 +143,13 @@ impl World {
     fn step(&mut self, event: Event) {
         let mut effects = Vec::new();
         let mut records = 0;
-        self.seat.step(self.now, event, &mut effects);
+        self.host.step(self.now, event, &mut effects);
         assert!(
             effects.len() < EFFECTS_PER_STEP,
             "{} effects in one step",
             effects.len()
         );
+
         for effect in effects {
             match effect {
                 Effect::Reply { to, .. } => {
@@ -182,14 +186,15 @@ impl World {
                 }
                 Effect::Send { to, message } => {
                     assert!(
-                        self.seat.identity().nodes.contains(&to),
-                        "said something to {to}, who is no node"
+                        self.host.identity().nodes.contains(&to),
+                        "sent a message to {to}, which is not a node"
                     );
                     self.said.push(message);
                 }
                 Effect::Persist(_) => records += 1,
             }
         }
+
         if records > 0 {
             self.records += records;
             self.step(Event::Durable {
@@ -219,6 +224,7 @@ impl World {
         if !self.open.remove(question) {
             return None;
         }
+
         let result = match (rng.below(10), request) {
             (0..=4, KvRequest::Read { .. }) => match rng.pick(&self.stored).cloned() {
                 Some(value) => Ok(Answer::Value(if rng.chance(0.3) {
@@ -259,11 +265,11 @@ impl World {
         let from = match rng.below(8) {
             0 => NodeId::new("n99"),
             1 => NodeId::new(""),
-            _ => rng.pick(&self.seat.identity().nodes)?.clone(),
+            _ => rng.pick(&self.host.identity().nodes)?.clone(),
         };
         let message = match rng.pick(&self.said) {
             Some(said) if rng.chance(0.6) => said.clone(),
-            _ => forged(rng, self.seat.identity().boot),
+            _ => forged(rng, self.host.identity().boot),
         };
         Some(Event::Peer { from, message })
     }
@@ -276,7 +282,10 @@ fn settings(rng: &mut Rng) -> Settings {
         settings.blind_retry = rng.chance(0.5);
         settings.fencing = rng.chance(0.5);
         settings.durable = rng.chance(0.5);
-        settings.without = rng.pick(&Remedy::ALL).copied().filter(|_| rng.chance(0.5));
+        settings.without = rng.pick(&Safeguard::ALL).copied();
+        if !rng.chance(0.5) {
+            settings.without = None;
+        }
         settings.attempts = u32::try_from(rng.below(20)).expect("below 20");
         settings.gossip.buffer = rng.index(4);
         settings.gossip.flush = Duration::from_millis(rng.below(100));
@@ -491,6 +500,7 @@ fn forged(rng: &mut Rng, own_boot: u64) -> PeerMessage {
         base: number(rng),
         upto: number(rng),
     };
+
     match rng.below(6) {
         0 => PeerMessage::GossipReceipt { boot, receipt },
         1 => PeerMessage::GossipDigest {
@@ -539,11 +549,13 @@ fn state(rng: &mut Rng, own_boot: u64) -> GossipState {
     if rng.chance(0.3) {
         return GossipState::Elements((0..rng.below(3)).map(|_| value(rng, 2)).collect());
     }
+
     let name = NodeName::new(rng.pick(&["n0", "n1", "x"]).expect("not empty"));
     let replica = ReplicaId::new(
         name,
         *rng.pick(&[0, own_boot, u64::MAX]).expect("not empty"),
     );
+
     match rng.below(5) {
         0 => {
             // The replica has used all its numbers, and the context has a gap.
@@ -566,6 +578,7 @@ fn state(rng: &mut Rng, own_boot: u64) -> GossipState {
         }
         _ => {}
     }
+
     let mut counter = PnCounter::default();
     for _ in 0..rng.below(4) {
         let name = NodeName::new(rng.pick(&["n0", "n1", "x"]).expect("not empty"));

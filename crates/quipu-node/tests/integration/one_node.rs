@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_node::nodes::{NodeKind, Remedy, Settings};
+use quipu_node::nodes::{NodeKind, Safeguard, Settings};
 use quipu_node::{
-    Answer, Effect, ErrorKind, Event, Identity, KvError, KvRequest, NodeId, OpenQuestions,
-    QuestionId, REPLY_WITHIN, Reply, ReplyTo, Request, Rng, Seat, Time, Timer, Value,
+    Answer, Effect, ErrorKind, Event, Identity, KvError, KvRequest, NodeHost, NodeId, PendingRpcs,
+    REPLY_WITHIN, Reply, ReplyTo, Request, Rng, RpcId, Time, Timer, Value,
 };
 
 const OVER_A_STORE: [NodeKind; 6] = [
@@ -18,9 +18,9 @@ const OVER_A_STORE: [NodeKind; 6] = [
     NodeKind::Chain,
 ];
 
-/// The network's current treatment of questions about the counter's own key.
+/// The network's current treatment of RPCs about the counter's own key.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Mood {
+enum Behaviour {
     /// Every message arrives once and is answered at once.
     Fair,
     /// No message arrives.
@@ -31,10 +31,10 @@ enum Mood {
 
 struct World {
     key: &'static str,
-    mood: Mood,
+    behaviour: Behaviour,
     now: Time,
-    seat: Seat,
-    open: OpenQuestions,
+    host: NodeHost,
+    open: PendingRpcs,
     timers: BTreeMap<(Time, u64), Timer>,
     timers_set: u64,
     store: BTreeMap<Value, Value>,
@@ -59,10 +59,10 @@ impl World {
         };
         let mut world = Self {
             key: "",
-            mood: Mood::Fair,
+            behaviour: Behaviour::Fair,
             now: Time::ZERO,
-            seat: Seat::new(kind.build(settings), identity, Rng::new(1)),
-            open: OpenQuestions::default(),
+            host: NodeHost::new(kind.build(settings), identity, Rng::new(1)),
+            open: PendingRpcs::default(),
             timers: BTreeMap::new(),
             timers_set: 0,
             store: BTreeMap::new(),
@@ -95,7 +95,7 @@ impl World {
 
     fn step(&mut self, event: Event) {
         let mut effects = Vec::new();
-        self.seat.step(self.now, event, &mut effects);
+        self.host.step(self.now, event, &mut effects);
         for effect in effects {
             match effect {
                 Effect::Reply { to, reply } => {
@@ -119,21 +119,21 @@ impl World {
         }
     }
 
-    fn ask(&mut self, question: QuestionId, request: &KvRequest, timeout: Duration) {
+    fn ask(&mut self, question: RpcId, request: &KvRequest, timeout: Duration) {
         let swaps = matches!(request, KvRequest::CompareAndSwap { .. });
-        let mood = if self.concerns(request) {
-            self.mood
+        let behaviour = if self.concerns(request) {
+            self.behaviour
         } else {
-            Mood::Fair
+            Behaviour::Fair
         };
-        let result = match mood {
-            Mood::SwapTwice if swaps => {
-                self.mood = Mood::Silent;
+        let result = match behaviour {
+            Behaviour::SwapTwice if swaps => {
+                self.behaviour = Behaviour::Silent;
                 let _ = self.serve(request);
                 Some(self.serve(request))
             }
-            Mood::Fair | Mood::SwapTwice => Some(self.serve(request)),
-            Mood::Silent => None,
+            Behaviour::Fair | Behaviour::SwapTwice => Some(self.serve(request)),
+            Behaviour::Silent => None,
         };
         match result {
             Some(result) => self.step(Event::Answer { question, result }),
@@ -207,7 +207,7 @@ impl World {
 }
 
 /// The first copy of a swap succeeds, its answer is lost, and the second copy is refused. The node receives only the
-/// refusal, and must not conclude that the swap failed.
+/// rejection, and must not conclude that the swap failed.
 #[test]
 fn an_add_whose_second_copy_was_refused_is_not_made_again_and_not_denied() {
     for (kind, key, fair_again_at) in [
@@ -217,19 +217,23 @@ fn an_add_whose_second_copy_was_refused_is_not_made_again_and_not_denied() {
     ] {
         let mut world = World::new(kind);
         world.key = key;
+
         // A read that makes no progress delays two adds, which are then carried out together.
-        world.mood = Mood::Silent;
+        world.behaviour = Behaviour::Silent;
         world.request(Request::Read);
         world.pass_time(Time::from_millis(1000));
         world.request(Request::Add(1));
         world.pass_time(Time::from_millis(3300));
         world.request(Request::Add(10));
         world.pass_time(Time::from_millis(3900));
-        world.mood = Mood::SwapTwice;
+
+        world.behaviour = Behaviour::SwapTwice;
         world.pass_time(Time::from_millis(fair_again_at));
+
         // `chain` now has time for one more attempt at the later add.
-        world.mood = Mood::Fair;
+        world.behaviour = Behaviour::Fair;
         world.pass_time(Time::from_millis(12_000));
+
         let Reply::Counter(sum) = world.reply_to(Request::Read) else {
             panic!("{kind}: {:?}", world.replies);
         };
@@ -261,6 +265,7 @@ fn a_node_that_finds_nonsense_in_the_store_says_so() {
                 .map(|(key, value)| (*key, Value::from(*value))),
         )
     };
+
     let nonsense = [
         Value::Null,
         Value::text("nonsense"),
@@ -272,6 +277,7 @@ fn a_node_that_finds_nonsense_in_the_store_says_so() {
     let keys = [
         "counter", "chain", "lock", "slot-n0", "slot-n1", "total-n0", "total-n1",
     ];
+
     for kind in OVER_A_STORE {
         for value in &nonsense {
             let mut world = World::of("n0", &["n0", "n1"], kind, &Settings::default());
@@ -318,7 +324,7 @@ fn without_floors_the_reads_of_slots_go_backwards_where_the_store_does() {
     writer.reply_to(Request::Add(5));
     let old = writer.store.clone();
     writer.reply_to(Request::Add(1));
-    for (without, last) in [(None, 6), (Some(Remedy::Floors), 5)] {
+    for (without, last) in [(None, 6), (Some(Safeguard::Floors), 5)] {
         let mut reader = slots(
             "n0",
             &Settings {

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
-use quipu_store::Store;
+use quipu_site::Site;
 
+use super::error::LineError;
 use super::{Catalog, User, UserError, Users, user};
 use crate::config::Config;
 
@@ -32,7 +33,7 @@ pub(crate) enum UserSourceKind {
     File,
     /// The `user` lines of the configuration, even if it has none.
     Lines,
-    /// The site was started without any file, so the operator has said nothing about users.
+    /// The site was started without any file, so its configuration does not define users.
     None,
 }
 
@@ -43,28 +44,32 @@ pub(crate) struct Applied {
 }
 
 impl UserSource {
+    /// Reads the users of a configuration: its ACL file if it has one, or else its `user` lines.
     pub(crate) fn of(catalog: &'static Catalog, config: &Config) -> Result<Self, UserError> {
         if let Some(path) = &config.acl_file {
             return Self::file(catalog, path);
         }
-        let is_silent = config.file.is_none() && config.users.is_empty();
+
+        let kind = if config.file.is_none() && config.users.is_empty() {
+            UserSourceKind::None
+        } else {
+            UserSourceKind::Lines
+        };
         Ok(Self {
-            kind: if is_silent {
-                UserSourceKind::None
-            } else {
-                UserSourceKind::Lines
-            },
+            kind,
             name: "the `user` lines".to_owned(),
             text: config.users.clone(),
             users: parse(catalog, "`user` line", &config.users)?,
         })
     }
 
+    /// Reads the users of an ACL file.
     pub(crate) fn file(catalog: &'static Catalog, path: &Path) -> Result<Self, UserError> {
         let name = path.display().to_string();
         let text = std::fs::read_to_string(path)
             .map_err(|error| UserError::Unreadable(path.to_owned(), error))?;
         let users = parse(catalog, &name, text.trim_start_matches('\u{feff}'))?;
+
         Ok(Self {
             kind: UserSourceKind::File,
             name: format!("`{name}`"),
@@ -73,7 +78,7 @@ impl UserSource {
         })
     }
 
-    /// A text that has just been written, to be remembered.
+    /// Describes a text that this site has just written, so that its hash can be recorded.
     pub(crate) const fn saved(kind: UserSourceKind, text: String) -> Self {
         Self {
             kind,
@@ -89,6 +94,7 @@ impl UserSource {
 }
 
 impl Applied {
+    /// Returns true if the source still has the text that was applied.
     pub(crate) fn is_of(&self, source: &UserSource) -> bool {
         self.hash == source.hash()
     }
@@ -102,27 +108,37 @@ fn parse(
 ) -> Result<BTreeMap<String, User>, UserError> {
     let mut users = BTreeMap::new();
     let mut errors = Vec::new();
-    for (number, line) in (1..)
-        .zip(text.lines())
-        .filter(|(_, line)| !line.trim().is_empty())
-    {
-        let words: Vec<&str> = line.split_ascii_whitespace().collect();
-        let ["user", user, rules @ ..] = &words[..] else {
-            errors.push(format!(
-                "{name}:{number} should start with user keyword followed by the username. "
-            ));
+
+    for (line, content) in (1..).zip(text.lines()) {
+        if content.trim().is_empty() {
+            continue;
+        }
+
+        let args: Vec<&str> = content.split_ascii_whitespace().collect();
+        let ["user", user, rules @ ..] = &args[..] else {
+            errors.push(LineError::NoUser {
+                file: name.to_owned(),
+                line,
+            });
             continue;
         };
+
         let mut new = User::new(catalog);
         if let Err(error) = new.apply_all(rules) {
-            errors.push(format!("{name}:{number}: {error}. "));
+            errors.push(LineError::Rules {
+                file: name.to_owned(),
+                line,
+                error,
+            });
         }
         if users.insert((*user).to_owned(), new).is_some() {
-            errors.push(format!(
-                "WARNING: Duplicate user '{user}' found on line {number}. "
-            ));
+            errors.push(LineError::DuplicateUser {
+                user: (*user).to_owned(),
+                line,
+            });
         }
     }
+
     if errors.is_empty() {
         Ok(users)
     } else {
@@ -148,31 +164,34 @@ impl Users {
 /// Replaces a file, so that a crash leaves the old or the new one.
 pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
     let new = path.with_added_extension("new");
+
     let mut file = std::fs::File::create(&new)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
+
     std::fs::rename(new, path)
 }
 
 /// Returns true if the cluster has users, or has had some from a file.
-pub(crate) fn has_users(store: &Store) -> bool {
-    store.reserved_field(LATEST).is_some() || !store.reserved_fields(super::FIELD).is_empty()
+pub(crate) fn has_users(site: &Site) -> bool {
+    site.metadata(LATEST).is_some() || !site.metadata_with_prefix(super::FIELD).is_empty()
 }
 
 /// Returns true if the cluster has read or written this text last.
-pub(crate) fn is_latest(store: &Store, source: &UserSource) -> bool {
-    store
-        .reserved_field(LATEST)
+pub(crate) fn is_latest(site: &Site, source: &UserSource) -> bool {
+    site.metadata(LATEST)
         .is_some_and(|known| *known == *source.hash().as_bytes())
 }
 
-pub(crate) fn note_latest(store: &mut Store, source: &UserSource) {
-    note(store, LATEST, &source.hash());
+/// Records that the cluster has read or written this text last.
+pub(crate) fn note_latest(site: &mut Site, source: &UserSource) {
+    write_field(site, LATEST, &source.hash());
 }
 
-pub(crate) fn applied_at(store: &Store, site: &str) -> Option<Applied> {
-    let noted = noted(store, &[APPLIED, site.as_bytes()].concat())?;
-    let (kind, hash) = noted.split_once(' ')?;
+/// Returns the source that a site has last applied, if one is recorded.
+pub(crate) fn applied_at(site: &Site) -> Option<Applied> {
+    let value = read_field(site, &own_field(site, APPLIED))?;
+    let (kind, hash) = value.split_once(' ')?;
     let kind = if kind == "lines" {
         UserSourceKind::Lines
     } else {
@@ -184,41 +203,41 @@ pub(crate) fn applied_at(store: &Store, site: &str) -> Option<Applied> {
     })
 }
 
-/// Notes the source of a site. A site that has never had users in its configuration writes nothing.
-pub(crate) fn note_applied(store: &mut Store, site: &str, source: &UserSource) {
+/// Records the source of a site. A site that has never had users in its configuration writes nothing.
+pub(crate) fn note_applied(site: &mut Site, source: &UserSource) {
     let kind = match source.kind {
         UserSourceKind::File => "file",
-        UserSourceKind::Lines if !source.text.is_empty() || applied_at(store, site).is_some() => {
-            "lines"
-        }
+        UserSourceKind::Lines if !source.text.is_empty() || applied_at(site).is_some() => "lines",
         UserSourceKind::Lines | UserSourceKind::None => return,
     };
-    note(
-        store,
-        &[APPLIED, site.as_bytes()].concat(),
-        &format!("{kind} {}", source.hash()),
-    );
+
+    let field = own_field(site, APPLIED);
+    write_field(site, &field, &format!("{kind} {}", source.hash()));
 }
 
-pub(crate) fn password_at(store: &Store, site: &str) -> Option<String> {
-    noted(store, &[PASSWORD, site.as_bytes()].concat())
+/// Returns the hash of a site's `requirepass`, as recorded when `default` last had that password.
+pub(crate) fn password_at(site: &Site) -> Option<String> {
+    read_field(site, &own_field(site, PASSWORD))
 }
 
-pub(crate) fn note_password(store: &mut Store, site: &str, password: &str) {
-    note(
-        store,
-        &[PASSWORD, site.as_bytes()].concat(),
-        &user::hash(password.as_bytes()),
-    );
+pub(crate) fn note_password(site: &mut Site, password: &str) {
+    let field = own_field(site, PASSWORD);
+    write_field(site, &field, &user::hash(password.as_bytes()));
 }
 
-fn noted(store: &Store, field: &[u8]) -> Option<String> {
-    String::from_utf8(store.reserved_field(field)?.into_owned()).ok()
+/// Returns the metadata field that consists of a prefix and the site's name.
+fn own_field(site: &Site, prefix: &[u8]) -> Vec<u8> {
+    [prefix, site.name().as_str().as_bytes()].concat()
 }
 
-fn note(store: &mut Store, field: &[u8], value: &str) {
-    if noted(store, field).as_deref() != Some(value) {
-        store.write_reserved(field, value.as_bytes());
+fn read_field(site: &Site, field: &[u8]) -> Option<String> {
+    String::from_utf8(site.metadata(field)?.into_owned()).ok()
+}
+
+/// Writes a metadata field. An unchanged value is not written, so it is not replicated again.
+fn write_field(site: &mut Site, field: &[u8], value: &str) {
+    if read_field(site, field).as_deref() != Some(value) {
+        site.set_metadata(field, value.as_bytes());
     }
 }
 
@@ -236,6 +255,7 @@ mod tests {
         )
         .unwrap();
         assert_eq!(users.keys().collect::<Vec<_>>(), ["alice", "default"]);
+
         let errors = parse(
             catalog(),
             "f",

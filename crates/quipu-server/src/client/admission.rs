@@ -1,18 +1,18 @@
 //! The checks before a command: whether it runs, waits or is refused.
 
-use quipu_site::{Place, Publication};
-use quipu_store::{CommandSpec, ScriptSource, Store, flag};
+use quipu_site::{Place, Publication, Site};
+use quipu_store::{CommandSpec, flag};
 use tokio::time::sleep;
 
 use super::commands::Result;
+use super::error::Rejection;
 use super::fan_out::Routed;
 use super::session::Session;
 use crate::acl::Occasion;
 use crate::pubsub::feed::Feed;
 use crate::server::eviction::has_new_room;
 use crate::server::{Server, ServerHandle};
-use crate::shard::execute::WITNESS;
-use crate::shard::{Global, Shard};
+use crate::shard::{Global, Shard, Unavailable};
 use crate::tasks::POLL_INTERVAL;
 
 /// The decision about a command.
@@ -23,10 +23,10 @@ pub(super) enum Admission {
     /// The command is tried again when the queues of published messages have room.
     Throttle,
     /// The reply is this error.
-    Refuse(String),
+    Refuse(Rejection),
 }
 
-/// Decides about a command. The order of the checks is that of Redis.
+/// Decides whether a command runs, waits or is refused. The checks are in the same order as in Redis.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) -> Result<Admission> {
@@ -35,17 +35,22 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
         command,
         args,
     } = call;
+
     if server.global.script.is_paused() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
         let busy = server.global.script.busy(server.tunables.script_timeout);
-        return Ok(busy.map_or(Admission::Wait, |busy| Admission::Refuse(busy.to_owned())));
+        return Ok(busy.map_or(Admission::Wait, |busy| {
+            Admission::Refuse(Rejection::Busy(busy))
+        }));
     }
+
     let shard = server.shard(range)?;
     let max = server.global.config.max_commands;
     if max > 0
-        && let Some(error) = session.client().check_rate(max, shard.site.store.now())
+        && let Err(error) = session.client().check_rate(max, shard.site.now())
     {
-        return Ok(Admission::Refuse(error));
+        return Ok(Admission::Refuse(error.into()));
     }
+
     if let Err(error) = check(server, shard, session, call) {
         return Ok(if has_new_room(server, range) {
             Admission::Wait
@@ -53,11 +58,13 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
             Admission::Refuse(error)
         });
     }
+
     if !command.has(flag::NO_AUTH)
-        && let Some(error) = server.deny(session.client(), command, args, Occasion::Sent)
+        && let Err(error) = server.check_permission(session.client(), command, args, Occasion::Sent)
     {
-        return Ok(Admission::Refuse(error));
+        return Ok(Admission::Refuse(error.into()));
     }
+
     let shard = server.shard(range)?;
     let global = &server.global;
     let may_pause = global.pause.may_be_active()
@@ -81,37 +88,35 @@ fn check(
     shard: &Shard,
     session: &Session,
     call: Routed<'_>,
-) -> Result<(), String> {
+) -> Result<(), Rejection> {
     let Routed { command, args, .. } = call;
-    command.check(&args[1..])?;
+    command.check(&args[1..]).map_err(Rejection::InvalidCall)?;
     session.check(command)?;
     if command.has_reserved_key(args) {
-        return Err("ERR this key is reserved for the server".to_owned());
+        return Err(Rejection::ReservedKey);
     }
+
     // The argument of a move is a prefix of keys in all ranges.
-    if server.ranges.is_some()
-        && !command.has(flag::MOVES_HOME)
-        && !shard.site.is_witness()
-        && let Some(error) = server.misplaced(session.client(), command.keys_of(args))
-    {
-        return Err(error);
+    if server.ranges.is_some() && !command.has(flag::MOVES_HOME) && !shard.site.is_witness() {
+        server.check_keys(session.client(), command.keys_of(args))?;
     }
+
     let config = &server.global.config;
     if !command.is_store() && config.is_witness() {
         return if is_for_witness(command) {
             Ok(())
         } else {
-            Err(WITNESS.to_owned())
+            Err(Unavailable::Witness.into())
         };
     }
+
+    // The check of the command is quick. Only if it fails are the arguments examined.
     if (command.is_store() || command.has(flag::NEEDS_DATA))
         && shard
-            .refusal(config, command.writes, command.grows)
-            .is_some()
+            .check_available(config, command.writes, command.grows)
+            .is_err()
     {
-        return shard
-            .refusal_of_call(config, command, args)
-            .map_or(Ok(()), Err);
+        shard.check_call(config, command, args)?;
     }
     Ok(())
 }
@@ -134,6 +139,7 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
     {
         return true;
     }
+
     let is_write =
         command.writes || command.has(flag::RUNS_QUEUE) && session.transaction().may_write();
     if shard.backlog.is_on() && is_write {
@@ -141,20 +147,21 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
         shard.request_commit();
         return true;
     }
+
     global.pause.is_active()
         && (is_write || global.pause.is_for_all() && !command.has(flag::ALLOW_PAUSED))
 }
 
-/// Returns true if a command must [wait](wait_for_room) because it can publish.
+/// Returns true if a command must [wait](wait_for_room) because it can publish and the queues are full.
 #[cold]
 fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<'_>) -> bool {
     let Routed { command, args, .. } = call;
-    let store = &shard.site.store;
+    let site = &shard.site;
     if command.has(flag::RUNS_QUEUE) {
         session
             .transaction()
             .commands()
-            .any(|(command, args)| may_publish(store, command, args))
+            .any(|(command, args)| may_publish(site, command, args))
     } else if session.transaction().is_open() {
         false
     } else if let Some(message) = Publication::of_call(args) {
@@ -166,19 +173,17 @@ fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<
         let is_forwarded = || shard.site.place_of_pubsub(args) != Place::Everywhere;
         pressure.is_full && !bypasses || pressure.is_overloaded_elsewhere && is_forwarded()
     } else {
-        may_publish(store, command, args)
+        may_publish(site, command, args)
     }
 }
 
 /// Returns true for `PUBLISH`, and for a script that mentions it. Other scripts are not held up.
-fn may_publish(store: &Store, command: &CommandSpec, args: &[impl AsRef<[u8]>]) -> bool {
-    let first = args.get(1).map_or(&[][..], AsRef::as_ref);
-    let code = match command.script {
-        None => return command.publishes(),
-        Some(ScriptSource::Text) => Some(first),
-        Some(ScriptSource::Hash) => store.scripts.text(first),
-        Some(ScriptSource::Function) => store.libraries().code_of(first),
+fn may_publish(site: &Site, command: &CommandSpec, args: &[impl AsRef<[u8]>]) -> bool {
+    let Some(source) = command.script else {
+        return command.publishes();
     };
+
+    let code = site.script_code(source, args.get(1).map_or(&[][..], AsRef::as_ref));
     let is_publish = |text: &[u8]| text.eq_ignore_ascii_case(b"publish");
     code.is_some_and(|code| code.windows(7).any(is_publish))
         || args
@@ -193,6 +198,7 @@ pub(super) async fn wait_for_room(server: &ServerHandle) {
     if pressure().is_overloaded_elsewhere && !pressure().is_full {
         return sleep(2 * POLL_INTERVAL).await;
     }
+
     let (line, room) = server.borrow().global.broker.congestion().line();
     let _first = line.lock().await;
     while pressure().is_full {

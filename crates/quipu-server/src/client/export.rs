@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, Seek};
 use std::path::Path;
 
 use quipu_rdb::{Writer, join};
-use quipu_store::Store;
+use quipu_site::Site;
 
 /// The content that a client has chosen with `REPLCONF rdb-filter-only`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -16,15 +16,19 @@ pub(super) enum ExportFilter {
     Nothing,
 }
 
-/// Returns a file without keys, with the functions of a store if there is one.
-pub(super) fn without_keys(store: Option<&Store>) -> io::Result<Vec<u8>> {
+/// Returns a file without keys, with the functions of a site if there is one.
+pub(super) fn without_keys(site: Option<&Site>) -> io::Result<Vec<u8>> {
     let mut writer = Writer::new(Vec::new())?;
-    writer.add(&store.map(Store::save_libraries).unwrap_or_default())?;
+    writer.add(&site.map(Site::export_libraries).unwrap_or_default())?;
     writer.finish()
 }
 
-/// Joins the files of several shards into one without a name, and returns it with its size. It blocks.
-pub(super) fn joined(files: Vec<File>, directory: &Path, client: u64) -> io::Result<(File, u64)> {
+/// Joins the files of several shards into one unlinked file, and returns it with its size. It blocks.
+pub(super) fn join_files(
+    files: Vec<File>,
+    directory: &Path,
+    client: u64,
+) -> io::Result<(File, u64)> {
     let path = directory.join(format!("export-{client}-unfinished"));
     let file = File::options()
         .read(true)
@@ -33,6 +37,7 @@ pub(super) fn joined(files: Vec<File>, directory: &Path, client: u64) -> io::Res
         .truncate(true)
         .open(&path)?;
     fs::remove_file(path)?;
+
     let mut file = join(files, BufWriter::new(file))?.into_inner()?;
     let size = file.stream_position()?;
     file.rewind()?;

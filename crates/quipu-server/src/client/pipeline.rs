@@ -1,10 +1,11 @@
 //! The execution of the commands in a client's input.
 
+use quipu_site::forwarding::Lookahead;
 use quipu_store::{Output, PREFETCHED, Script};
 use smallvec::SmallVec;
 
 use super::fan_out;
-use super::session::{Lookahead, Session};
+use super::session::Session;
 use super::transaction::borrowed;
 use super::wait_for::WaitFor;
 use crate::net::resp::{Request, parse, parse_array};
@@ -15,12 +16,12 @@ use crate::server::eviction::make_room;
 pub(super) const OUTPUT: usize = 1 << 20;
 
 /// Other clients get their turn after this many bytes of commands. More are not read ahead either.
-const SHARE: usize = 1 << 18;
+const MAX_INPUT_PER_TURN: usize = 1 << 18;
 
 /// Maximum number of bytes of local commands that travel to the home because a later command does.
 const MAX_LOOKAHEAD: usize = 64 << 10;
 
-/// The reason for which the execution stops.
+/// The reason why execution stops.
 pub(super) enum Stop {
     /// The next command is incomplete. It has at least this many bytes.
     Incomplete(usize),
@@ -45,8 +46,8 @@ pub(super) enum Stop {
 }
 
 impl Stop {
-    /// Returns the length of the input that is done after a command of a length.
-    const fn taken(&self, length: usize) -> usize {
+    /// Returns the number of input bytes consumed by a command of this length: none if it must run again.
+    const fn consumed(&self, length: usize) -> usize {
         if matches!(
             self,
             Self::Retry(_) | Self::Throttle | Self::Drain | Self::DrainOrCarry
@@ -63,45 +64,41 @@ pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) 
     let mut at = 0;
     let mut batch = CommandBatch::default();
     while at < input.len() {
-        if at >= SHARE {
+        if at >= MAX_INPUT_PER_TURN {
             return (at, Stop::Yield);
         }
+
         make_room(server, fan_out::expected_range(server, session));
         batch.read(&input[at..], session.is_authorized());
         if batch.ends.is_empty() {
             session.client().set_pending_input(input.len() - at);
             let (length, result) = execute_other(server, session, &input[at..]);
             if let Err(stop) = result {
-                return (at + stop.taken(length), stop);
+                return (at + stop.consumed(length), stop);
             }
             at += length;
         }
+
         if !server.shards.has_several() {
-            server
-                .shards
-                .first_mut()
-                .site
-                .store
-                .keys
-                .find_cells(&batch.names);
+            server.shards.first_mut().site.prefetch(&batch.names);
         }
         for (index, (args, length)) in batch.commands().enumerate() {
             session.client().set_pending_input(input.len() - at);
             if !server.shards.has_several() {
-                server.shards.first_mut().site.store.keys.expect_cell(index);
+                server.shards.first_mut().site.expect_prefetched(index);
             }
+
             if length > server.tunables.max_bulk
                 && args.iter().any(|arg| arg.len() > server.tunables.max_bulk)
             {
-                return (
-                    at,
-                    refuse_input(session, "ERR Protocol error: invalid bulk length"),
-                );
+                let stop = refuse_input(session, "ERR Protocol error: invalid bulk length");
+                return (at, stop);
             }
+
             if let Err(stop) = session.execute(server, args)
                 && let Err(stop) = carry(server, session, stop, args, &input[at..])
             {
-                return (at + stop.taken(length), stop);
+                return (at + stop.consumed(length), stop);
             }
             at += length;
         }
@@ -122,6 +119,7 @@ fn carry(
     if !matches!(stop, Stop::DrainOrCarry) {
         return Err(stop);
     }
+
     let mut rest = &input[..input.len().min(MAX_LOOKAHEAD)];
     loop {
         let (length, next) = match parse(rest, true) {
@@ -130,9 +128,9 @@ fn carry(
             Request::Partial(_) | Request::Invalid(_) => return Err(Stop::Drain),
         };
         match next {
-            Lookahead::Forwarded => return session.execute(server, args),
-            Lookahead::Carried => rest = &rest[length..],
-            Lookahead::Stays => return Err(Stop::Drain),
+            Lookahead::Carries => return session.execute(server, args),
+            Lookahead::Undecided => rest = &rest[length..],
+            Lookahead::Waits => return Err(Stop::Drain),
         }
     }
 }
@@ -163,15 +161,17 @@ impl<'a> CommandBatch<'a> {
         self.args.clear();
         self.ends.clear();
         self.names.clear();
+
         // The password changes the limits for later commands.
         let max = if is_authorized { PREFETCHED } else { 1 };
         let mut at = 0;
-        while self.ends.len() < max && at < SHARE && input.get(at) == Some(&b'*') {
+        while self.ends.len() < max && at < MAX_INPUT_PER_TURN && input.get(at) == Some(&b'*') {
             let begin = self.args.len();
             let Ok(length) = parse_array(&input[at..], is_authorized, |arg| self.args.push(arg))
             else {
                 return;
             };
+
             self.ends.push((self.args.len(), length));
             self.names.push(match self.args[begin..] {
                 // `EVAL` and `FCALL` begin with the script and the number of keys.
@@ -193,14 +193,15 @@ impl<'a> CommandBatch<'a> {
 
     /// Returns the arguments and the length of each command.
     fn commands(&self) -> impl Iterator<Item = (&[&'a [u8]], usize)> {
-        let (args, mut begin) = (&self.args[..], 0);
+        let args = &self.args[..];
+        let mut begin = 0;
         self.ends
             .iter()
             .map(move |&(end, length)| (&args[std::mem::replace(&mut begin, end)..end], length))
     }
 }
 
-/// Executes a line of text, or stops at input that is no complete command. Returns the length used.
+/// Executes a line of text, or stops at input that is not a complete command. Returns the length used.
 #[inline(never)]
 fn execute_other(
     server: &mut Server,
@@ -209,17 +210,15 @@ fn execute_other(
 ) -> (usize, Result<(), Stop>) {
     match parse(input, session.is_authorized()) {
         Request::Partial(more) => (0, Err(Stop::Incomplete(more))),
-        Request::Invalid(error) => (0, Err(refuse_input(session, &error))),
+        Request::Invalid(error) => (0, Err(refuse_input(session, &error.to_string()))),
         // A malicious page could make a browser send commands after its HTTP headers.
         Request::Line(args, _) if is_http(&args) => (0, Err(Stop::Close)),
         Request::Line(args, length) => {
             let args = borrowed(&args);
-            (
-                length,
-                session
-                    .execute(server, &args)
-                    .or_else(|stop| carry(server, session, stop, &args, input)),
-            )
+            let result = session
+                .execute(server, &args)
+                .or_else(|stop| carry(server, session, stop, &args, input));
+            (length, result)
         }
         Request::Command(args, length) => (length, session.execute(server, &args)),
     }

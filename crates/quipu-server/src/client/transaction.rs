@@ -1,7 +1,9 @@
 //! The state of a client's transaction. `commands/transaction.rs` runs it.
 
-use quipu_store::{CommandSpec, Store};
+use quipu_site::{Site, WatchedKey};
+use quipu_store::CommandSpec;
 
+use super::error::TransactionError;
 use crate::server::Shards;
 
 /// A client's transaction, and the keys that it watches.
@@ -10,7 +12,7 @@ pub(super) struct Transaction {
     stage: TransactionStage,
     /// True if a command could not be queued.
     is_broken: bool,
-    watched: Vec<Watched>,
+    watched: Vec<WatchedKey>,
     /// The range of the watched keys.
     range: u16,
     /// The approximate memory of the queued commands, and of the watched keys.
@@ -37,27 +39,20 @@ enum TransactionStage {
     Running,
 }
 
-struct Watched {
-    key: Vec<u8>,
-    /// The number of changes of the key when the watch began.
-    changes: u64,
-    was_there: bool,
-}
-
 impl Transaction {
     pub(super) fn open(&mut self) {
         self.stage = TransactionStage::Queueing(Vec::new());
     }
 
-    /// Stops queueing, and returns the commands. Fails with the error reply if one could not be queued.
-    pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, &'static str> {
+    /// Stops queueing, and returns the commands. Fails if one could not be queued.
+    pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, TransactionError> {
         match std::mem::take(&mut self.stage) {
             TransactionStage::Queueing(queue) if !self.is_broken => Ok(queue),
-            _ => Err("EXECABORT Transaction discarded because of previous errors."),
+            _ => Err(TransactionError::Aborted),
         }
     }
 
-    /// Notes that the commands run now. The watched keys no longer matter.
+    /// Marks the transaction as running. The watched keys no longer matter.
     pub(super) fn start(&mut self, shards: &mut Shards) {
         self.unwatch(shards);
         self.stage = TransactionStage::Running;
@@ -72,6 +67,7 @@ impl Transaction {
         matches!(self.stage, TransactionStage::Running)
     }
 
+    /// Returns the number of queued commands, if a transaction is open.
     pub(super) fn queued(&self) -> Option<usize> {
         self.is_open().then(|| self.commands().len())
     }
@@ -94,33 +90,37 @@ impl Transaction {
         self.commands().any(|(command, _)| command.writes)
     }
 
+    /// Adds a command to the queue, if a transaction is open.
     pub(super) fn push(
         &mut self,
         command: &'static CommandSpec,
         args: &[&[u8]],
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), TransactionError> {
         let TransactionStage::Queueing(queue) = &mut self.stage else {
             return Ok(());
         };
         if !queue.is_empty() && command.begins_batch(&args[1..]) {
-            return Err("ERR QUIPU.FROM must be the first command of its transaction");
+            return Err(TransactionError::BatchNotFirst);
         }
+
         let bytes = self.queued_bytes + args.iter().map(|arg| OVERHEAD + arg.len()).sum::<usize>();
         if bytes > MAX_QUEUED {
-            return Err("ERR the commands of this transaction exceed 1 GB");
+            return Err(TransactionError::TooLarge);
         }
+
         self.queued_bytes = bytes;
         queue.push((command, args.iter().map(|arg| arg.to_vec()).collect()));
         Ok(())
     }
 
+    /// Returns the approximate memory of the transaction, in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.queued_bytes + self.watched_bytes
     }
 
     /// Returns the stored names of the watched keys.
     pub(super) fn watched(&self) -> impl ExactSizeIterator<Item = &[u8]> {
-        self.watched.iter().map(|watched| &watched.key[..])
+        self.watched.iter().map(WatchedKey::name)
     }
 
     /// Drops the queue and the watched keys.
@@ -131,41 +131,31 @@ impl Transaction {
 
     pub(super) fn unwatch(&mut self, shards: &mut Shards) {
         if let Some(shard) = shards.get_mut(self.range) {
-            self.watched
-                .iter()
-                .for_each(|watched| shard.site.store.watches.unwatch(&watched.key));
+            for watched in &self.watched {
+                shard.site.unwatch(watched);
+            }
         }
         self.watched.clear();
         self.watched_bytes = 0;
     }
 
     /// Watches a key of the shard of a range. The key has its stored name.
-    pub(super) fn watch(&mut self, range: u16, store: &mut Store, key: Vec<u8>) {
+    pub(super) fn watch(&mut self, range: u16, site: &mut Site, key: Vec<u8>) {
         self.range = range;
-        if self.watched.iter().all(|watched| watched.key != key) {
+        if self.watched.iter().all(|watched| watched.name() != key) {
             self.watched_bytes += 2 * (OVERHEAD + key.len());
-            self.watched.push(Watched {
-                changes: store.watches.watch(&key),
-                was_there: store.has(&key),
-                key,
-            });
+            self.watched.push(site.watch(key));
         }
     }
 
+    /// Returns true if keys of another range are watched.
     pub(super) const fn watches_beside(&self, range: u16) -> bool {
         !self.watched.is_empty() && self.range != range
     }
 
-    pub(super) fn has_changed_key(&self, store: &Store) -> bool {
-        self.watched.iter().any(
-            |Watched {
-                 key,
-                 changes,
-                 was_there,
-             }| {
-                store.watches.changes_of(key) != *changes || *was_there && !store.has(key)
-            },
-        )
+    /// Returns true if a watched key was changed or has expired.
+    pub(super) fn has_changed_key(&self, site: &Site) -> bool {
+        self.watched.iter().any(|key| site.has_changed(key))
     }
 }
 

@@ -3,19 +3,13 @@
 use std::sync::Arc;
 
 use quipu_crdt::VersionVector;
+use quipu_site::forwarding::ForwardError;
 use quipu_site::{Outcome, Wal, WalOffset};
-use quipu_store::{ELECTED, Output, play};
+use quipu_store::{Output, play};
 
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
 use crate::shard::{Global, Shard};
-
-/// The error for a command whose outcome is unknown.
-pub(super) const UNKNOWN: &str = "TIMEOUT the home of this key does not answer: the command may have run, so check before you repeat it";
-
-/// The error for a command that no leader of an elected home has received.
-const NO_LEADER: &str = "LOADING the elected home has no leader that this site can reach: try again, or find the \
-    missing voters with `quipu members`";
 
 /// The time for which a blocked client waits for a fixed home after its timeout, in milliseconds.
 const LATE_ANSWER: u64 = 2000;
@@ -47,6 +41,7 @@ pub(crate) enum WaitFor {
 }
 
 impl WaitFor {
+    /// Returns true if the wait can end before its timeout.
     pub(super) fn is_reached(&self, shard: &Shard, global: &Global) -> bool {
         match self {
             Self::Sites { wanted, position } => sites_with(shard, *position) >= *wanted,
@@ -81,7 +76,8 @@ impl WaitFor {
         if shard.requests.answer(number).is_some() || !shard.site.end_waiting(number) {
             return None;
         }
-        // A link tells the home.
+
+        // A link notifies the home.
         shard.notify_progress();
         Some(if shard.site.awaits_elected_home(number) {
             LATE_ELECTED_ANSWER
@@ -100,7 +96,7 @@ impl WaitFor {
                 out.integer(is_here.into());
                 out.integer(i64::try_from(elsewhere).unwrap_or(i64::MAX));
             }
-            Self::Saved(_) if let Some(error) = shard.saves.problem() => {
+            Self::Saved(_) if let Some(error) = shard.saves.error() => {
                 out.error(&format!("ERR cannot save: {error}"));
             }
             Self::Saved(_) => out.status("OK"),
@@ -112,17 +108,19 @@ impl WaitFor {
             // The outcome stays with the shard, for the case that it exceeds the client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
                 // The pop can still be committed, so an empty reply could be wrong.
-                None if shard.site.awaits_elected_home(*number) => out.error(UNKNOWN),
+                None if shard.site.awaits_elected_home(*number) => {
+                    out.error(&ForwardError::Indeterminate.to_string());
+                }
                 None | Some(Ok([])) => out.null_array(),
                 Some(Ok(reply)) => play(reply, out),
-                Some(Err(error)) => out.error(&error),
+                Some(Err(error)) => out.error(&error.to_string()),
             },
         }
     }
 }
 
 fn knows(shard: &Shard, version: &VersionVector) -> bool {
-    !shard.site.is_loading() && shard.site.store.knows(version)
+    !shard.site.is_loading() && shard.site.knows(version)
 }
 
 /// Returns whether this site has the WAL on disk up to a position, and how many other sites have.
@@ -133,30 +131,21 @@ fn synced(shard: &Shard, position: WalOffset) -> (bool, usize) {
     )
 }
 
+/// Returns the number of other sites that have the WAL up to a position.
 fn sites_with(shard: &Shard, position: WalOffset) -> i64 {
-    let there = shard
+    let count = shard
         .site
         .peers()
         .filter(|(_, peer)| peer.known() >= position.max(WalOffset(1)))
         .count();
-    i64::try_from(there).unwrap_or(i64::MAX)
+    i64::try_from(count).unwrap_or(i64::MAX)
 }
 
 /// Returns the recorded replies of a request, or the error for each of its commands.
-pub(super) fn reply_of(outcome: &Outcome) -> Result<&[u8], String> {
+fn reply_of(outcome: &Outcome) -> Result<&[u8], ForwardError> {
     match outcome {
         Outcome::Reply(reply) => Ok(reply),
-        Outcome::Refused(home) => Err(unreachable_home(home)),
-        Outcome::Unknown => Err(UNKNOWN.to_owned()),
+        Outcome::Refused(home) => Err(ForwardError::Unreachable(home.clone())),
+        Outcome::Unknown => Err(ForwardError::Indeterminate),
     }
-}
-
-/// Returns the error for a command whose home cannot be reached.
-pub(super) fn unreachable_home(home: &str) -> String {
-    if home == ELECTED {
-        return NO_LEADER.to_owned();
-    }
-    format!(
-        "LOADING {home} decides about this key and cannot be reached: try again, or move the home with `quipu home`"
-    )
 }

@@ -1,8 +1,8 @@
 //! `REPLICAOF`: this site follows a running Redis.
 //!
 //! A thread connects to the Redis as a replica does, and to this server as a client. It imports a snapshot of
-//! the content, and then executes the commands that the Redis sends. After a lost link it goes on where it
-//! was, if the Redis still has what came after.
+//! the content, and then executes the commands that the Redis sends. After a lost link it resumes at its
+//! offset, if the Redis still has the later changes in its backlog.
 
 use std::fmt::{self, Write as _};
 use std::io::{self, Read, Write};
@@ -16,8 +16,9 @@ use std::time::Duration;
 use quipu_rdb::{Error, Input, Reader};
 use rustix::net::{Shutdown, shutdown};
 
-use super::import::{Batch, Import, ImportError, is_named};
-use super::source::{Source, answer, request};
+use super::error::{FollowError, ImportError};
+use super::import::{Batch, Import, is_named};
+use super::source::{Source, SourceEnd, read_reply, request};
 use super::summary::Summary;
 use super::with_slots;
 use crate::clock::steady;
@@ -62,8 +63,9 @@ pub(crate) struct FollowProgress(Mutex<FollowState>);
 )]
 struct FollowState {
     stage: SyncStage,
-    /// True after the first `REPLICAOF NO ONE`, and once the thread is to end.
+    /// True after the first `REPLICAOF NO ONE`.
     is_leaving: bool,
+    /// True once the thread must end.
     is_stopped: bool,
     /// True if everything is executed up to the end that the Redis has named.
     is_confirmed: bool,
@@ -82,9 +84,10 @@ struct FollowState {
     /// The time at which the latest bytes arrived, by [`steady`].
     last_io: u64,
     summary: Summary,
-    problem: String,
-    /// The error with which the Redis has refused to name the end.
-    refusal: String,
+    /// The reason why the link is down, or why the thread has given up.
+    error: Option<FollowError>,
+    /// The error with which the Redis has refused to report its latest position.
+    info_error: Option<FollowError>,
     /// The connection to the Redis, so that another thread can close it.
     link: Option<OwnedFd>,
 }
@@ -101,16 +104,12 @@ impl FollowProgress {
         if is_again || self.stage() == SyncStage::Ended || !self.state().has_snapshot {
             return self.stop();
         }
+
         spawn(move || {
-            // A full sync can give the Redis a new replication ID after it has answered.
-            let mut refusal = String::new();
-            let is_confirmed = (0..2).find_map(|_| {
-                source
-                    .end(&mut refusal)
-                    .map_or(Some(false), |end| self.wait_for(&end))
-            });
-            self.state().refusal = refusal;
-            self.state().is_confirmed = is_confirmed == Some(true);
+            match self.catch_up(&source) {
+                Ok(is_confirmed) => self.state().is_confirmed = is_confirmed,
+                Err(error) => self.state().info_error = Some(error),
+            }
             self.stop();
         });
     }
@@ -131,15 +130,17 @@ impl FollowProgress {
             offset,
             last_io,
             summary,
-            problem,
+            error,
             ..
         } = &*self.state();
+
         let link = if *stage == SyncStage::Streaming {
             "up"
         } else {
             "down"
         };
         let silence = steady().saturating_sub(*last_io) / 1000;
+
         write!(
             text,
             "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{silence}\r\n"
@@ -155,6 +156,7 @@ impl FollowProgress {
             "master_sync_keys:{}\r\nmaster_sync_commands:{}\r\n",
             summary.keys, summary.commands
         )?;
+
         write!(
             text,
             "master_sync_left_out:{}\r\n",
@@ -167,13 +169,16 @@ impl FollowProgress {
                 left_out.describe(reason)
             )?;
         }
-        write!(text, "master_link_problem:{problem}\r\n")
+
+        let error = error.as_ref().map(ToString::to_string).unwrap_or_default();
+        write!(text, "master_link_problem:{error}\r\n")
     }
 
-    /// Returns the problem of the link, which can be empty, and the result so far.
-    pub(super) fn report(&self) -> (String, Summary) {
+    /// Returns the message of the link's error, if it has one, and the result so far.
+    pub(super) fn report(&self) -> (Option<String>, Summary) {
         let state = self.state();
-        (state.problem.clone(), state.summary.clone())
+        let error = state.error.as_ref().map(ToString::to_string);
+        (error, state.summary.clone())
     }
 
     /// Records a write. Unless it is the thread's own, a new snapshot of the Redis would undo it.
@@ -190,73 +195,101 @@ impl FollowProgress {
     pub(crate) fn final_status(&self) -> String {
         let state = self.state();
         let missing = state.end.saturating_sub(state.offset);
-        let mut problems = Vec::new();
+        let mut warnings = Vec::new();
+
         if !state.has_snapshot {
             let arrived = format!("{} keys have arrived", state.summary.keys);
-            problems.push(format!(
+            warnings.push(format!(
                 "the snapshot is incomplete: {arrived}, and FLUSHALL removes them"
             ));
         } else if missing > 0 && !state.has_failed {
-            problems.push(format!(
+            warnings.push(format!(
                 "the link was lost before the last {missing} bytes of changes"
             ));
         } else if !state.is_confirmed && !state.has_failed {
-            problems.push(
+            warnings.push(
                 "Redis has not confirmed the end: its last changes may be missing".to_owned(),
             );
         }
+
         if state.has_failed {
-            let problem = &state.problem;
-            problems.push(format!(
-                "the replication has failed, so changes may be missing: {problem}"
+            let error = state
+                .error
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            warnings.push(format!(
+                "the replication has failed, so changes may be missing: {error}"
             ));
         }
-        if !state.refusal.is_empty() {
-            problems.push(format!(
+        if let Some(error) = &state.info_error {
+            warnings.push(format!(
                 "Redis refuses INFO: {}",
-                state.refusal.replace(char::is_control, " ")
+                error.to_string().replace(char::is_control, " ")
             ));
         }
+
         let left_out = state.summary.left_out.iter();
-        problems
+        warnings
             .extend(left_out.map(|(reason, keys)| format!("left out: {}", keys.describe(reason))));
-        if problems.is_empty() {
+
+        if warnings.is_empty() {
             "OK".to_owned()
         } else {
-            format!("OK, but {}", problems.join("; "))
+            format!("{}{}", super::OK_WITH_WARNING, warnings.join("; "))
         }
     }
 
-    /// Waits until an offset is applied. Returns false for a lost link, `None` for another replication ID.
-    fn wait_for(&self, (id, end): &(Option<String>, u64)) -> Option<bool> {
-        let mut linked = steady();
+    /// Waits until all that the Redis has changed so far is applied. Returns false if that cannot be confirmed.
+    fn catch_up(&self, source: &Source) -> Result<bool, FollowError> {
+        // A full sync can give the Redis a new replication ID after it has answered.
+        for _ in 0..2 {
+            let Some(end) = source.end()? else { break };
+            match self.wait_for(&end) {
+                CatchUp::Reached => return Ok(true),
+                CatchUp::LinkLost => break,
+                CatchUp::OtherReplicationId => {}
+            }
+        }
+        Ok(false)
+    }
+
+    /// Waits until the changes up to `end` are applied here.
+    fn wait_for(&self, end: &SourceEnd) -> CatchUp {
+        let mut linked_at = steady();
         while !self.is_stopped() {
             let mut state = self.state();
-            let is_same = id.is_none() || state.replication_id == *id;
-            state.end = if is_same { *end } else { 0 };
+            let is_same =
+                end.replication_id.is_none() || state.replication_id == end.replication_id;
+            state.end = if is_same { end.offset } else { 0 };
+
             match state.stage {
-                SyncStage::Streaming if is_same && state.offset >= *end => return Some(true),
-                SyncStage::Streaming if is_same => linked = steady(),
-                SyncStage::Syncing => linked = steady(),
+                SyncStage::Streaming if is_same && state.offset >= end.offset => {
+                    return CatchUp::Reached;
+                }
+                SyncStage::Streaming if is_same => linked_at = steady(),
+                SyncStage::Syncing => linked_at = steady(),
                 SyncStage::Connecting | SyncStage::Streaming
-                    if steady() < linked + RESUME_TIMEOUT => {}
-                SyncStage::Streaming => return None,
+                    if steady() < linked_at + RESUME_TIMEOUT => {}
+                SyncStage::Streaming => return CatchUp::OtherReplicationId,
                 SyncStage::Connecting | SyncStage::Ended => break,
             }
+
             drop(state);
             park_timeout(POLL_INTERVAL);
         }
-        Some(false)
+        CatchUp::LinkLost
     }
 
-    pub(super) fn fail(&self, problem: String) {
-        if let state @ FollowState {
-            has_failed: false, ..
-        } = &mut *self.state()
-        {
+    /// Makes the thread give up. Only the first error is kept.
+    pub(super) fn fail(&self, error: FollowError) {
+        let mut state = self.state();
+        if !state.has_failed {
             state.has_failed = true;
-            state.problem = problem;
+            state.error = Some(error);
         }
+        drop(state);
+
         self.disconnect();
     }
 
@@ -269,6 +302,7 @@ impl FollowProgress {
         self.state().is_stopped
     }
 
+    /// Returns true if the thread must end, because it was stopped or has failed.
     fn is_over(&self) -> bool {
         self.is_stopped() || self.state().has_failed
     }
@@ -300,24 +334,24 @@ impl Loopback {
         port: u16,
         held: &[u16],
     ) -> io::Result<(Self, tokio::net::UnixStream)> {
-        let (socket, servers) = UnixStream::pair()?;
-        servers.set_nonblocking(true)?;
+        let (socket, server_end) = UnixStream::pair()?;
+        server_end.set_nonblocking(true)?;
+
         let slots = held
             .iter()
             .map(|range| config.range(*range).map(Range::slots))
             .collect();
         let password = config.password.clone().unwrap_or_default();
         let tls = config.has_only_tls().then(|| config.tls.clone());
-        Ok((
-            Self {
-                socket,
-                port,
-                password,
-                tls,
-                slots,
-            },
-            servers.try_into()?,
-        ))
+
+        let loopback = Self {
+            socket,
+            port,
+            password,
+            tls,
+            slots,
+        };
+        Ok((loopback, server_end.try_into()?))
     }
 
     /// Connects to another server of a sharded cluster.
@@ -330,30 +364,12 @@ impl Loopback {
     }
 }
 
-/// The reason for which a link has ended.
-enum LinkEnd {
-    /// The thread connects again.
-    Lost(String),
-    /// The thread gives up.
-    Final(String),
-}
-
-impl From<Error> for LinkEnd {
-    fn from(error: Error) -> Self {
-        Self::Lost(error.to_string())
-    }
-}
-
-impl From<io::Error> for LinkEnd {
-    fn from(error: io::Error) -> Self {
-        Self::Lost(error.to_string())
-    }
-}
-
-impl From<ImportError> for LinkEnd {
-    fn from(error: ImportError) -> Self {
-        Self::Final(error.to_string())
-    }
+/// The outcome of waiting for a position of the Redis.
+enum CatchUp {
+    Reached,
+    LinkLost,
+    /// The position belongs to a history that this site does not follow any more.
+    OtherReplicationId,
 }
 
 /// The connection to Redis. It sends heartbeats while it is read: a snapshot or command can take minutes.
@@ -367,18 +383,16 @@ struct RedisLink {
 type LinkInput = Input<RedisLink>;
 
 impl RedisLink {
+    /// Acknowledges the applied offset. Before streaming, it sends an empty line, as a replica of Redis does.
     fn heartbeat(&mut self) -> io::Result<()> {
         self.last_heartbeat = steady();
         if self.progress.stage() != SyncStage::Streaming {
-            return self
-                .stream
-                .write_all(b"\n")
-                .and_then(|()| self.stream.flush());
+            self.stream.write_all(b"\n")?;
+            return self.stream.flush();
         }
-        request(
-            &mut self.stream,
-            &["REPLCONF", "ACK", &self.progress.offset().to_string()],
-        )
+
+        let offset = self.progress.offset().to_string();
+        request(&mut self.stream, &["REPLCONF", "ACK", &offset])
     }
 }
 
@@ -390,6 +404,7 @@ impl Read for RedisLink {
             if stage != SyncStage::Connecting && steady() >= self.last_heartbeat + INTERVAL {
                 self.heartbeat()?;
             }
+
             match self.stream.read(bytes) {
                 // The reader of commands has other work, and measures the silence itself.
                 Err(error)
@@ -416,6 +431,7 @@ impl Write for RedisLink {
     }
 }
 
+/// The thread that follows a Redis.
 pub(super) struct Follower {
     source: Source,
     target: Loopback,
@@ -439,40 +455,45 @@ impl Follower {
     }
 
     pub(super) fn run(mut self) {
-        if let Err(LinkEnd::Lost(problem) | LinkEnd::Final(problem)) = self.follow_to_end() {
-            self.progress.fail(problem);
+        if let Err(error) = self.follow_to_end() {
+            self.progress.fail(error);
         }
         self.progress.disconnect();
         self.progress.state().stage = SyncStage::Ended;
     }
 
-    fn follow_to_end(&mut self) -> Result<(), LinkEnd> {
+    /// Follows the Redis, and reconnects, until the thread is stopped or must give up.
+    fn follow_to_end(&mut self) -> Result<(), FollowError> {
         let mut import = self.connect_here()?;
         let result = loop {
-            let problem = match self.follow(&mut import) {
-                Err(LinkEnd::Final(problem)) => break Err(LinkEnd::Final(problem)),
+            let error = match self.follow(&mut import) {
+                Err(error) if error.is_fatal() => break Err(error),
                 _ if self.progress.is_over() => break Ok(()),
-                Ok(()) => "the connection was closed".to_owned(),
-                Err(LinkEnd::Lost(problem)) => problem,
+                Ok(()) => FollowError::Closed,
+                Err(error) => error,
             };
+
             self.progress.disconnect();
-            self.progress.state().problem = problem;
+            self.progress.state().error = Some(error);
             self.progress.state().stage = SyncStage::Connecting;
             self.finish(&mut import)?;
             import.count_evicted()?;
             park_timeout(Duration::from_millis(INTERVAL));
         };
+
         // If this fails, the server releases the TTLs when the connection ends.
         let ended = import
             .end_replay()
             .and_then(|()| import.count_last_evicted());
         let ended = ended.and_then(|()| self.find_idle_servers(&mut import));
+
         self.publish_summary(&import);
-        result.and(ended.map_err(LinkEnd::from))?;
+        result.and(ended.map_err(FollowError::from))?;
         Ok(self.finish(&mut import)?)
     }
 
-    fn connect_here(&self) -> Result<Import, LinkEnd> {
+    /// Begins the import into this server.
+    fn connect_here(&self) -> Result<Import, FollowError> {
         let stream = BlockingStream::Unix(self.target.socket.try_clone()?);
         let mut import = Import::new(RemoteConnection::new(stream), true)?;
         import.begin_replay()?;
@@ -487,6 +508,7 @@ impl Follower {
         let Some(own) = &self.target.slots else {
             return Ok(());
         };
+
         let nodes = import.text(&[b"CLUSTER", b"NODES"])?;
         for (address, slots) in nodes.lines().filter_map(with_slots) {
             let open = || Import::new(self.target.open_other(&address)?, false);
@@ -495,6 +517,7 @@ impl Follower {
                 |info: String| info.contains("master_sync_keys:") || info.contains("last_master:");
             let is_own =
                 |slots: &RangeInclusive<u16>| own.iter().any(|own| own.contains(slots.start()));
+
             if !slots.iter().all(is_own) && !info().is_ok_and(has_followed) {
                 import.leave_out(
                     "the slots of a server that has not run REPLICAOF",
@@ -505,19 +528,22 @@ impl Follower {
         Ok(())
     }
 
-    fn follow(&mut self, import: &mut Import) -> Result<(), LinkEnd> {
+    /// Connects to the Redis, and follows it until the link is lost.
+    fn follow(&mut self, import: &mut Import) -> Result<(), FollowError> {
         let stream = self.source.connect(Duration::from_millis(INTERVAL))?;
         self.progress.state().link = Some(stream.as_fd().try_clone_to_owned()?);
         if self.progress.is_over() {
             return Ok(());
         }
+
         let progress = Arc::clone(&self.progress);
         let mut input = Input::new(RedisLink {
             stream,
             progress,
             last_heartbeat: steady(),
         });
-        self.source.log_in(&mut input).map_err(LinkEnd::Lost)?;
+        self.source.log_in(&mut input)?;
+
         let port = self.target.port.to_string();
         // Valkey sends newer types only to newer versions.
         for (name, value) in [
@@ -527,9 +553,13 @@ impl Follower {
             ("capa", "psync2"),
         ] {
             request(input.source(), &["REPLCONF", name, value])?;
-            // Not every server knows all of them.
-            let _ = answer(&mut input)?;
+            match read_reply(&mut input) {
+                // Not every server knows all of them. `PSYNC` reports a closed connection.
+                Ok(_) | Err(FollowError::ErrorReply(_) | FollowError::Closed) => {}
+                Err(error) => return Err(error),
+            }
         }
+
         let known = self.progress.state().replication_id.clone();
         let is_resumed = known.is_some();
         let from = if is_resumed {
@@ -539,8 +569,9 @@ impl Follower {
         };
         let name = known.unwrap_or_else(|| "?".to_owned());
         request(input.source(), &["PSYNC", &name, &from])?;
-        let reply = answer(&mut input)?.map_err(LinkEnd::Lost)?;
-        let unknown = || LinkEnd::Lost(format!("an unknown reply: {reply}"));
+
+        let reply = read_reply(&mut input)?;
+        let unknown = || FollowError::UnknownReply(reply.clone());
         let replication_id = match reply.split(' ').collect::<Vec<_>>()[..] {
             ["FULLRESYNC", name, offset] => {
                 let offset: i64 = offset.parse().map_err(|_| unknown())?;
@@ -552,31 +583,38 @@ impl Follower {
             ["CONTINUE", name] if is_resumed => name.to_owned(),
             _ => return Err(unknown()),
         };
+
         self.progress.state().replication_id = Some(replication_id);
         self.execute(import, &mut input)
     }
 
-    fn full_sync(&self, import: &mut Import, mut input: LinkInput) -> Result<LinkInput, LinkEnd> {
+    /// Imports a snapshot of the Redis, in place of any previous one. Returns the input after it.
+    fn full_sync(
+        &self,
+        import: &mut Import,
+        mut input: LinkInput,
+    ) -> Result<LinkInput, FollowError> {
         let is_again = self.progress.state().replication_id.is_some() || import.summary().keys > 0;
         if is_again && self.progress.state().has_writes {
-            return Err(LinkEnd::Final(
-                "the link was lost for too long, and a new snapshot would undo what clients have written at this site or another one".to_owned(),
-            ));
+            return Err(FollowError::WouldUndoWrites);
         }
+
         self.progress.state().has_snapshot = false;
         self.progress.state().replication_id = None;
         if is_again {
             import.start_again()?;
         }
         self.progress.state().stage = SyncStage::Syncing;
+
         // Empty lines are keepalives until the snapshot is ready.
         let mark = loop {
             match input.line()? {
                 Some(b"") => import.count_evicted()?,
                 Some(line) => break line.strip_prefix(b"$EOF:").map(<[u8]>::to_vec),
-                None => return Err(LinkEnd::Lost("the connection was closed".to_owned())),
+                None => return Err(FollowError::Closed),
             }
         };
+
         let mut reader = Reader::new(input)?;
         let mut published = steady();
         while let Some(item) = reader.next_item()? {
@@ -586,32 +624,34 @@ impl Follower {
                 self.publish_summary(import);
             }
             if self.progress.is_over() {
-                return Err(LinkEnd::Lost(
-                    "the snapshot transfer was stopped".to_owned(),
-                ));
+                return Err(FollowError::Stopped);
             }
         }
+
         // A Redis that is a replica itself sends no `SELECT` first.
         import.select(reader.stream_database());
         let mut input = reader.into_input();
         if let Some(mark) = mark {
             input.take(mark.len())?;
         }
+
         import.finish()?;
         self.progress.state().has_snapshot = true;
         Ok(input)
     }
 
-    /// Executes the commands of the Redis. After a lost link, it sends an incomplete transaction again.
-    fn execute(&mut self, import: &mut Import, input: &mut LinkInput) -> Result<(), LinkEnd> {
+    /// Executes the commands of the Redis. After a lost link, the Redis repeats an incomplete transaction.
+    fn execute(&mut self, import: &mut Import, input: &mut LinkInput) -> Result<(), FollowError> {
         self.finish(import)?;
-        self.progress.state().problem.clear();
+        self.progress.state().error = None;
         self.progress.state().stage = SyncStage::Streaming;
         input.source().heartbeat()?;
+
         let begin = self.arrived.wrapping_sub(input.place());
         let mut batch = Batch::default();
         let mut finished = steady();
         let mut counted = steady();
+
         while !self.progress.is_over() {
             let mut wants_ack = false;
             match input.command() {
@@ -626,11 +666,12 @@ impl Follower {
                 Err(Error::Source(error)) if is_timeout(&error) => {
                     input.rewind();
                     if steady() > self.progress.state().last_io + SILENCE {
-                        return Err(LinkEnd::Lost("Redis does not respond".to_owned()));
+                        return Err(FollowError::Timeout);
                     }
                 }
                 Err(error) => return Err(error.into()),
             }
+
             if steady() >= counted + INTERVAL {
                 // This also keeps the connection from being idle.
                 import.count_evicted()?;

@@ -5,10 +5,9 @@
 //!
 //! - `files.rs` reads RDB and AOF files. `follow.rs` replicates a running Redis, via `source.rs`.
 //! - `import.rs` sends their data to a server or to `scratch.rs`. `summary.rs` is its result.
-//! - `state.rs`: the server's side of a migration.
-//!
-//! Imports: `clock`, `config`, `logging`, `net`, `slots`, `tasks`.
+//! - `state.rs`: the server's side of a migration. `error.rs`: the errors.
 
+mod error;
 mod files;
 pub(crate) mod follow;
 pub(crate) mod import;
@@ -19,14 +18,19 @@ mod summary;
 
 use std::ops::RangeInclusive;
 
+pub use error::ImportError;
 pub use files::import_files;
-pub use import::{Import, ImportError};
+pub use import::Import;
 pub use summary::{LeftOut, Summary};
+
+/// The beginning of the result of a replication that has ended with a warning. The warning follows.
+pub const OK_WITH_WARNING: &str = "OK, but ";
 
 /// Reads a line of `CLUSTER NODES`: id, address, roles, five more fields, and the slots of a primary.
 pub fn with_slots(line: &str) -> Option<(String, Vec<RangeInclusive<u16>>)> {
     let fields: Vec<&str> = line.split(' ').collect();
     let address = fields.get(1)?.split('@').next()?.to_owned();
+
     let slots = fields.get(8..)?.iter().filter_map(|slots| {
         let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
         Some(first.parse().ok()?..=last.parse().ok()?)

@@ -7,14 +7,17 @@ use std::io::{self, Read};
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_rdb::Writer;
-use quipu_store::{FORMAT, Output, Replies, Reply, Script, Store, run_function_command};
+use quipu_store::{
+    ErrorReply, FORMAT, Output, Replies, Reply, Script, Store, run_function_command,
+};
 
 use crate::clock;
 
 /// Size of the chunks in which the result is read, in bytes.
 const CHUNK: usize = 128 << 10;
 
-type Emulation = fn(&mut Scratch, &[&[u8]], &mut Replies) -> Result<(), String>;
+/// The local implementation of a server command.
+type Emulation = fn(&mut Scratch, &[&[u8]], &mut Replies) -> Result<(), ErrorReply>;
 
 /// The server's commands that an import sends.
 const COMMANDS: [(&str, Emulation); 7] = [
@@ -33,7 +36,7 @@ const COMMANDS: [(&str, Emulation); 7] = [
     ("publish", |_, _, _| Ok(())),
 ];
 
-/// Parses the number of a database. No database has the number of an invalid one.
+/// Parses a database number. An invalid one becomes `usize::MAX`, which no database has.
 fn number(arg: &[u8]) -> usize {
     String::from_utf8_lossy(arg).parse().unwrap_or(usize::MAX)
 }
@@ -54,7 +57,7 @@ impl Scratch {
         );
         store.write_format(FORMAT);
         store.set_time(clock::wall());
-        store.recent.forget(|_, _| true, true);
+        store.set_standalone();
         Self {
             store,
             database: 0,
@@ -62,6 +65,7 @@ impl Scratch {
         }
     }
 
+    /// Executes a command, and queues its reply for [`Self::receive`].
     pub(super) fn send(&mut self, args: &[&[u8]]) {
         let mut out = Replies::default();
         if let Err(error) = self.execute(args, &mut out) {
@@ -69,38 +73,39 @@ impl Scratch {
         }
         self.replies
             .push_back(out.take().pop().unwrap_or(Reply::Null));
-        // Nobody needs the changes, or what they have removed.
-        self.store.take_frames().for_each(drop);
-        drop(self.store.keys.take_lazy_free());
+        self.store.discard_frames();
     }
 
-    fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), String> {
+    fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), ErrorReply> {
         if let Some((_, run)) = COMMANDS
             .iter()
             .find(|(name, _)| args[0].eq_ignore_ascii_case(name.as_bytes()))
         {
             return run(self, &args[1..], out);
         }
+
         let database = self.store.database(self.database)?;
         quipu_store::execute(&mut self.store, database, args, out);
         Ok(())
     }
 
-    fn replay(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), String> {
+    fn replay(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), ErrorReply> {
         let [database, call @ ..] = args else {
             return Ok(());
         };
         if call.is_empty() {
             return Ok(());
         }
+
         let database = self.store.database(number(database))?;
-        quipu_store::replay(&mut self.store, database, call)
+        Ok(quipu_store::replay(&mut self.store, database, call)?)
     }
 
-    fn script(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), String> {
+    fn script(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), ErrorReply> {
         match args {
             [name, text] if name.eq_ignore_ascii_case(b"load") => {
-                Script::load(&mut self.store, text).map(drop)
+                Script::load(&mut self.store, text)?;
+                Ok(())
             }
             _ => Ok(()),
         }
@@ -110,11 +115,12 @@ impl Scratch {
         self.replies.pop_front().unwrap_or(Reply::Null)
     }
 
+    /// Returns the content as an RDB file.
     pub(super) fn into_file(mut self) -> io::Result<impl Read> {
         self.store.begin_save();
         let mut head = Vec::new();
         Writer::new(&mut head)?;
-        Ok(Saved {
+        Ok(RdbStream {
             store: self.store,
             chunk: head.into(),
         })
@@ -122,12 +128,12 @@ impl Scratch {
 }
 
 /// An RDB file that is made while it is read.
-struct Saved {
+struct RdbStream {
     store: Store,
     chunk: VecDeque<u8>,
 }
 
-impl Read for Saved {
+impl Read for RdbStream {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         while self.chunk.is_empty()
             && let Some((chunk, is_last)) = self.store.save_chunk(CHUNK)

@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use quipu_store::{Stale, StaleKey, Store};
+use quipu_site::{Site, TrackingLimits, TrackingScope};
+use quipu_store::{Stale, StaleKey};
 
 use crate::registry::{Buffer, Client, Clients, Push};
 
@@ -72,12 +73,14 @@ pub(crate) enum Scope {
 impl TrackingMode {
     /// Returns the flags that `CLIENT LIST` shows for tracking.
     pub(crate) fn flags(&self) -> String {
-        [
-            "t",
-            if self.is_broken { "R" } else { "" },
-            if self.scope.has_prefixes() { "B" } else { "" },
-        ]
-        .concat()
+        let mut flags = "t".to_owned();
+        if self.is_broken {
+            flags.push('R');
+        }
+        if self.scope.has_prefixes() {
+            flags.push('B');
+        }
+        flags
     }
 }
 
@@ -98,6 +101,7 @@ impl Tracking {
         )
     }
 
+    /// Returns true if any client uses tracking.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
         !self.clients.is_empty()
@@ -131,6 +135,7 @@ impl Tracking {
         keys.map(|(key, _)| key.clone()).collect()
     }
 
+    /// Returns the options of a client that uses tracking.
     pub(crate) fn mode(&self, client: u64) -> Option<&TrackingMode> {
         self.clients.get(&client)
     }
@@ -154,6 +159,7 @@ impl Tracking {
             }
             return was_on;
         };
+
         if let Scope::Prefixes(prefixes) = &mode.scope {
             let bytes = prefixes
                 .iter()
@@ -165,18 +171,13 @@ impl Tracking {
         true
     }
 
-    /// Asks a store for changed keys, with those that nobody has read if a client follows prefixes.
-    pub(crate) fn configure(&self, store: &mut Store) {
-        if self.is_on() {
-            store
-                .tracking
-                .report_changes(self.prefixes().next().is_some());
-            store
-                .tracking
-                .report_requests(self.clients.values().any(|mode| mode.skips_own));
-        } else {
-            store.tracking.end_reports();
-        }
+    /// Asks a site for changed keys, with those that nobody has read if a client follows prefixes.
+    pub(crate) fn configure(&self, site: &mut Site) {
+        let scope = TrackingScope {
+            all_keys: self.prefixes().next().is_some(),
+            requests: self.clients.values().any(|mode| mode.skips_own),
+        };
+        site.set_tracking(self.is_on().then_some(scope));
     }
 
     /// Returns true if the keys that a client reads with its running command are tracked.
@@ -189,23 +190,24 @@ impl Tracking {
         })
     }
 
+    /// Records the keys that a client reads, so that it is notified when they change.
     pub(crate) fn note_reads(
         &self,
-        store: &mut Store,
+        site: &mut Site,
         max_memory: u64,
         client: u64,
         database: usize,
         keys: &[&[u8]],
     ) {
-        let Some(database) = store
-            .database(database)
-            .ok()
-            .filter(|_| self.mode(client).is_some())
-        else {
+        if self.mode(client).is_none() {
+            return;
+        }
+        let Ok(database) = site.database(database) else {
             return;
         };
+
         // 0 means no limit, as in Redis.
-        let max = if self.max_keys == 0 {
+        let max_keys = if self.max_keys == 0 {
             usize::MAX
         } else {
             self.max_keys
@@ -215,11 +217,12 @@ impl Tracking {
         } else {
             (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES)
         };
-        for key in keys {
-            store
-                .tracking
-                .note_reader(&database.name_of(key), client, max, max_bytes);
-        }
+
+        let limits = TrackingLimits {
+            max_keys,
+            max_bytes,
+        };
+        site.track_reads(client, database, keys, limits);
     }
 
     /// Begins or ends the effect of `CLIENT CACHING`.
@@ -229,21 +232,22 @@ impl Tracking {
         }
     }
 
-    /// Invalidates a store's changed keys.
+    /// Invalidates a site's changed keys.
     #[inline]
     pub(crate) fn invalidate(
         &mut self,
-        store: &mut Store,
+        site: &mut Site,
         clients: &Clients,
         author_of: &AuthorOf<'_>,
     ) {
         if self.is_on()
-            && let Some(stale) = store.tracking.take_stale()
+            && let Some(stale) = site.take_invalidations()
         {
-            self.invalidate_stale(stale, store, clients, author_of);
+            self.invalidate_stale(stale, site, clients, author_of);
         }
     }
 
+    /// Invalidates all keys for all clients.
     pub(crate) fn invalidate_all(&mut self, clients: &Clients) {
         self.changed.clear();
         let ids: Vec<u64> = self.clients.keys().copied().collect();
@@ -255,13 +259,14 @@ impl Tracking {
     fn invalidate_stale(
         &mut self,
         stale: Stale,
-        store: &mut Store,
+        site: &mut Site,
         clients: &Clients,
         author_of: &AuthorOf<'_>,
     ) {
         if stale.all {
             self.invalidate_all(clients);
         }
+
         let has_prefixes = self.prefixes().next().is_some();
         for StaleKey {
             name,
@@ -269,9 +274,10 @@ impl Tracking {
             result,
         } in stale.keys
         {
-            let key = store.database_of(&name).1.to_vec();
+            let key = site.key_of(&name).to_vec();
             let request = result.and_then(|serial| stale.requests.get(&serial).copied());
             let author = author_of(request, &key);
+
             let keys: Rc<[Vec<u8>]> = [key.clone()].into();
             for client in readers {
                 let Some(mode) = self.mode(client) else {
@@ -279,12 +285,12 @@ impl Tracking {
                 };
                 let is_spared = mode.skips_own && author == Some(client);
                 // The author stays a reader, because its request can have read the key after the change.
-                let is_due =
-                    result.is_none() || !is_spared && store.tracking.remove_reader(&name, client);
+                let is_due = result.is_none() || (!is_spared && site.untrack_read(client, &name));
                 if is_due && !is_spared && !mode.scope.has_prefixes() {
                     self.send(clients, client, Some(Rc::clone(&keys)));
                 }
             }
+
             if has_prefixes {
                 // A change of another client counts, whichever came last.
                 let known = self.changed.entry(key).or_insert(author);
@@ -298,6 +304,7 @@ impl Tracking {
         if self.changed.is_empty() {
             return;
         }
+
         let mut messages = Vec::new();
         // Most clients follow the same prefixes.
         let mut known = BTreeMap::new();
@@ -312,6 +319,7 @@ impl Tracking {
                 }
             }
         }
+
         for (client, keys) in messages {
             self.send(clients, client, Some(keys));
         }
@@ -323,6 +331,7 @@ impl Tracking {
         let Some(mode) = self.clients.get_mut(&client) else {
             return;
         };
+
         let served = |client: u64| clients.get(client).filter(|client| client.has_queue());
         // A client that reads too slowly is disconnected.
         if let Some(receiver) = served(mode.redirect.unwrap_or(client)) {

@@ -18,6 +18,30 @@ const MAX_REPLY: u64 = 2 << 30;
 const MIN_BUDGET: u64 = 256 << 20;
 const MIN_BUDGET_WITH_MAXMEMORY: u64 = 512 << 20;
 
+/// The reason why a value of `client-output-buffer-limit` or `maxmemory-clients` is invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.as_str())]
+pub(crate) enum LimitError {
+    ArgumentCount,
+    UnknownClass,
+    InvalidNumber,
+    InvalidTotal,
+}
+
+impl LimitError {
+    /// Returns the message, which is that of Redis.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::ArgumentCount => "Wrong number of arguments in buffer limit configuration.",
+            Self::UnknownClass => "Invalid client class specified in buffer limit configuration.",
+            Self::InvalidNumber => {
+                "Error in hard, soft or soft_seconds setting in buffer limit configuration."
+            }
+            Self::InvalidTotal => "argument must be a memory or percent value",
+        }
+    }
+}
+
 /// The limits of one class of clients. 0 means none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ClassLimit {
@@ -59,24 +83,24 @@ impl Default for OutputLimits {
 
 impl OutputLimits {
     /// Returns these limits, with those of the named classes replaced.
-    fn with(mut self, text: &str) -> Result<Self, &'static str> {
+    fn with(mut self, text: &str) -> Result<Self, LimitError> {
         let args: Vec<&str> = text.split_whitespace().collect();
         let (classes @ [_, ..], []) = args.as_chunks::<4>() else {
-            return Err("Wrong number of arguments in buffer limit configuration.");
+            return Err(LimitError::ArgumentCount);
         };
+
         for [class, hard, soft, seconds] in classes {
             let class = match &*class.to_ascii_lowercase() {
                 "normal" => &mut self.normal,
                 "replica" | "slave" => &mut self.replica,
                 "pubsub" => &mut self.pubsub,
-                _ => return Err("Invalid client class specified in buffer limit configuration."),
+                _ => return Err(LimitError::UnknownClass),
             };
             let (Some(hard), Some(soft), Ok(seconds)) = (size(hard), size(soft), seconds.parse())
             else {
-                return Err(
-                    "Error in hard, soft or soft_seconds setting in buffer limit configuration.",
-                );
+                return Err(LimitError::InvalidNumber);
             };
+
             *class = ClassLimit {
                 hard,
                 soft,
@@ -131,16 +155,14 @@ impl Budget {
         } = self.limits.get();
         let classes = [("normal", normal), ("slave", replica), ("pubsub", pubsub)];
         classes
-            .map(|(name, it)| format!("{name} {} {} {}", it.hard, it.soft, it.seconds))
+            .map(|(name, limit)| format!("{name} {} {} {}", limit.hard, limit.soft, limit.seconds))
             .join(" ")
     }
 
     /// Replaces the output limits of the classes that a value of `client-output-buffer-limit` names.
-    pub(crate) fn set_limits(&self, text: &str) -> Result<(), &'static str> {
-        self.limits
-            .get()
-            .with(text)
-            .map(|limits| self.limits.set(limits))
+    pub(crate) fn set_limits(&self, text: &str) -> Result<(), LimitError> {
+        self.limits.set(self.limits.get().with(text)?);
+        Ok(())
     }
 
     /// Returns the setting `maxmemory-clients`.
@@ -151,7 +173,7 @@ impl Budget {
         }
     }
 
-    pub(crate) fn set_max_total(&self, text: &str) -> Result<(), &'static str> {
+    pub(crate) fn set_max_total(&self, text: &str) -> Result<(), LimitError> {
         let parsed = match text.strip_suffix('%') {
             Some(percent) => percent
                 .parse()
@@ -160,9 +182,8 @@ impl Budget {
                 .map(MaxTotal::Percent),
             None => size(text).map(MaxTotal::Bytes),
         };
-        parsed
-            .map(|total| self.max_total.set(total))
-            .ok_or("argument must be a memory or percent value")
+        self.max_total.set(parsed.ok_or(LimitError::InvalidTotal)?);
+        Ok(())
     }
 
     /// Returns the size of all buffers. Messages are left out, because subscribers share them.
@@ -170,21 +191,24 @@ impl Budget {
         self.total.get() as u64
     }
 
+    /// Returns the limit of all buffers together.
     pub(super) fn limit(&self, max_memory: u64) -> u64 {
         let chosen = match self.max_total.get() {
             MaxTotal::Bytes(bytes) => bytes,
             MaxTotal::Percent(percent) => max_memory / 100 * percent,
         };
-        or(chosen, || {
-            let default_limit = (or(self.available, || u64::MAX) / 4).max(MIN_BUDGET);
-            or(max_memory, || u64::MAX)
-                .max(MIN_BUDGET_WITH_MAXMEMORY)
-                .min(default_limit)
-        })
+        if chosen > 0 {
+            return chosen;
+        }
+
+        let by_machine = (nonzero_or_else(self.available, || u64::MAX) / 4).max(MIN_BUDGET);
+        let by_maxmemory = nonzero_or_else(max_memory, || u64::MAX).max(MIN_BUDGET_WITH_MAXMEMORY);
+        by_maxmemory.min(by_machine)
     }
 }
 
-fn or(setting: u64, default: impl FnOnce() -> u64) -> u64 {
+/// Returns a setting, or its default if it is 0.
+fn nonzero_or_else(setting: u64, default: impl FnOnce() -> u64) -> u64 {
     if setting > 0 { setting } else { default() }
 }
 
@@ -288,14 +312,15 @@ impl Buffers {
 
     /// Counts a message for the client's queue. Returns false if it exceeds the hard limit.
     pub(super) fn add_message(&self, bytes: usize) -> bool {
-        let fits =
-            (self.messages.get() + bytes) as u64 <= or(self.class_limit(true).hard, || MAX_REPLY);
+        let limit = nonzero_or_else(self.class_limit(true).hard, || MAX_REPLY);
+        let fits = (self.messages.get() + bytes) as u64 <= limit;
         if fits {
             self.messages.update(|messages| messages + bytes);
         }
         fits
     }
 
+    /// Records that a message has left the client's queue.
     pub(crate) fn remove_message(&self, bytes: usize) {
         self.messages.update(|messages| messages - bytes);
     }
@@ -305,26 +330,30 @@ impl Buffers {
         self.get(Buffer::Output) + self.get(Buffer::Response) + self.messages.get()
     }
 
+    /// Returns the maximum size of the replies that wait for the client.
     pub(super) fn reply_limit(&self, is_subscriber: bool, max_memory: u64) -> usize {
-        let default = || or(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY);
+        let default = || {
+            nonzero_or_else(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY)
+        };
         let budget = if self.is_protected() {
             u64::MAX
         } else {
             self.budget.limit(max_memory)
         };
-        usize::try_from(or(self.class_limit(is_subscriber).hard, default).min(budget))
-            .unwrap_or(usize::MAX)
+
+        let limit = nonzero_or_else(self.class_limit(is_subscriber).hard, default);
+        usize::try_from(limit.min(budget)).unwrap_or(usize::MAX)
     }
 
     /// Returns true if the output has exceeded the soft limit for too long. Called once a second.
     pub(super) fn check_soft_limit(&self, is_subscriber: bool) -> bool {
         let ClassLimit { soft, seconds, .. } = self.class_limit(is_subscriber);
         let checks = &self.checks_over_soft_limit;
-        checks.set(if soft > 0 && self.output() as u64 >= soft {
-            checks.get() + 1
+        if soft > 0 && self.output() as u64 >= soft {
+            checks.update(|checks| checks + 1);
         } else {
-            0
-        });
+            checks.set(0);
+        }
         checks.get() > seconds.saturating_add(1)
     }
 
@@ -370,6 +399,7 @@ mod tests {
             budget.limits(),
             "normal 1048576 2000 3 slave 0 0 0 pubsub 33554432 8388608 60"
         );
+
         for wrong in [
             "",
             "normal 1 2",
@@ -391,6 +421,7 @@ mod tests {
             budget.set_max_total(setting).unwrap();
             budget.limit(max_memory << 20) >> 20
         };
+
         assert_eq!(
             [megabytes(8000, "0", 0), megabytes(500, "0", 0)],
             [2000, 256]
@@ -412,11 +443,14 @@ mod tests {
     #[test]
     fn the_total_forgets_a_client_that_has_left() {
         let budget = Rc::default();
-        let (one, other) = (Buffers::new(&budget), Buffers::new(&budget));
+        let one = Buffers::new(&budget);
+        let other = Buffers::new(&budget);
+
         one.set(Buffer::Input, 5);
         other.set(Buffer::Output, 9);
         other.set(Buffer::Output, 7);
         assert_eq!(budget.total(), 12);
+
         drop(one);
         assert_eq!(budget.total(), 7);
     }

@@ -2,8 +2,6 @@
 //!
 //! - `client.rs`: one client, and the messages to it. `buffers.rs`: the limits on its memory.
 //! - `outgoing.rs`: replies, which wait for the WAL. `pause.rs`: `CLIENT PAUSE`.
-//!
-//! Imports: `clock`, `config`, `logging`, `metrics`, `net`.
 
 pub(crate) mod buffers;
 pub(crate) mod client;
@@ -28,6 +26,15 @@ pub(crate) struct Clients {
     budget: Rc<Budget>,
     counts: ClientCounts,
     logger: Logger,
+}
+
+/// The reason why a new client is rejected. It is displayed as the error reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum AdmitError {
+    #[error("ERR max number of clients reached")]
+    TooManyClients,
+    #[error("ERR max number of clients from this address reached")]
+    TooManyFromAddress,
 }
 
 /// The numbers of connections since the start, or since `CONFIG RESETSTAT`.
@@ -66,6 +73,7 @@ impl Clients {
         self.by_id.len()
     }
 
+    /// Returns the id of the newest client.
     pub(crate) const fn last_id(&self) -> u64 {
         self.last_id
     }
@@ -82,12 +90,12 @@ impl Clients {
         self.counts = ClientCounts::default();
     }
 
-    /// Registers a client. Returns the error reply if there are too many.
+    /// Registers a client. Fails if there are too many.
     pub(crate) fn admit(
         &mut self,
         config: &Config,
         client: Client,
-    ) -> Result<Rc<Client>, &'static str> {
+    ) -> Result<Rc<Client>, AdmitError> {
         self.counts.received += 1;
         self.check_room(config, &client)
             .inspect_err(|_| self.counts.rejected += 1)?;
@@ -99,6 +107,7 @@ impl Clients {
         self.last_id += 1;
         client.id = self.last_id;
         client.buffers = Buffers::new(&self.budget);
+
         self.logger.log(
             Level::Verbose,
             format!("client {} connected from {}", client.id, client.address),
@@ -106,12 +115,12 @@ impl Clients {
         Rc::clone(self.by_id.entry(client.id).or_insert(Rc::new(client)))
     }
 
-    fn check_room(&self, config: &Config, new: &Client) -> Result<(), &'static str> {
+    fn check_room(&self, config: &Config, new: &Client) -> Result<(), AdmitError> {
         let max = config.max_clients_per_address;
         if self.len() >= config.max_clients {
-            Err("ERR max number of clients reached")
+            Err(AdmitError::TooManyClients)
         } else if max > 0 && self.iter().filter(|client| client.has_same_ip(new)).count() >= max {
-            Err("ERR max number of clients from this address reached")
+            Err(AdmitError::TooManyFromAddress)
         } else {
             Ok(())
         }
@@ -122,9 +131,11 @@ impl Clients {
         self.by_id.remove(&id).inspect(|client| client.kill())
     }
 
+    /// Removes a client whose connection has ended.
     pub(crate) fn remove(&mut self, client: &Client) {
         self.by_id.remove(&client.id);
         client.buffers.set_evicted(false);
+
         if client.buffers.is_over_output_limit() {
             self.counts.over_output_limit += 1;
             self.log_disconnect(client, "its output exceeds client-output-buffer-limit");
@@ -139,6 +150,7 @@ impl Clients {
         Buffers::new(&self.budget).reply_limit(false, max_memory)
     }
 
+    /// Disconnects the largest clients if all together exceed `maxmemory-clients`.
     #[inline]
     pub(crate) fn enforce_budget(&mut self, max_memory: u64) {
         if self.budget.total() > self.budget.limit(max_memory) {
@@ -148,12 +160,16 @@ impl Clients {
 
     /// Enforces the soft limits, and the budget including messages. The caller repeats this once a second.
     pub(crate) fn check_buffers(&mut self, max_memory: u64) {
-        let over = self
-            .iter()
-            .filter(|client| client.buffers.check_soft_limit(client.is_subscriber()));
-        over.for_each(|client| client.kill_for_output());
+        for client in self.iter() {
+            if client.buffers.check_soft_limit(client.is_subscriber()) {
+                client.kill_for_output();
+            }
+        }
+
         self.evict(max_memory);
-        self.iter().for_each(|client| client.buffers.age_messages());
+        for client in self.iter() {
+            client.buffers.age_messages();
+        }
     }
 
     /// Disconnects idle clients, except subscribers and monitors. The caller repeats this once a second.
@@ -183,15 +199,18 @@ impl Clients {
         if total <= limit {
             return;
         }
+
         let mut largest: Vec<_> = evictable
             .map(|client| (Reverse(client.buffers.charged()), client.id))
             .collect();
         largest.sort();
+
         for (Reverse(size), id) in largest {
             if total <= limit {
                 break;
             }
             total -= size;
+
             // The client frees its memory in its next turn, and must not count until then.
             let Some(client) = self.kill(id) else {
                 continue;

@@ -4,9 +4,6 @@
 //! - `users.rs`: users and their permissions. `configured_users.rs`: those of the site's own files.
 //! - `replicated.rs`: the users and functions of all ranges.
 //! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to. `quotas.rs`: the limits of tokens.
-//!
-//! Imports: `acl`, `clock`, `cluster`, `config`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`,
-//! `shard`, `slots`, `tasks`.
 
 mod configured_users;
 pub(crate) mod eviction;
@@ -21,8 +18,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use quipu_site::TopicKind;
-use quipu_store::Store;
+use quipu_site::{Site, TopicKind};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::{Notify, mpsc};
 
@@ -30,17 +26,19 @@ use crate::acl::{Acl, Catalog, DEFAULT};
 use crate::clock;
 use crate::cluster::Ranges;
 use crate::cluster::proxies::Proxies;
+use crate::cluster::route::RouteError;
 use crate::config::Tunables;
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::{Counters, HttpCounters};
 use crate::metrics::slow_log::SlowLog;
 use crate::migration::state::MAX_RELEASED;
+use crate::net::error::TlsError;
 use crate::net::pem::certificate_problem;
 use crate::net::tls::Certificates;
 use crate::pubsub::congestion::Pressure;
 use crate::pubsub::monitor::Monitors;
 use crate::pubsub::tracking::TrackingMode;
-use crate::registry::Client;
+use crate::registry::{AdmitError, Client};
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
 use eviction::EvictingRange;
@@ -72,12 +70,12 @@ pub(crate) struct Server {
     pub(crate) stop: Rc<Notify>,
     evicting: EvictingRange,
     merged: Merged,
-    /// The configured users, for each range that has not taken them yet.
+    /// The configured users of each range that has not applied them yet.
     pending_users: BTreeMap<u16, configured_users::Pending>,
     sentinel: Sentinel,
 }
 
-/// The facts that the start of a server has established.
+/// Values that are fixed when the server starts.
 #[derive(Clone, Copy)]
 pub(crate) struct Startup {
     pub(crate) port: u16,
@@ -107,6 +105,7 @@ impl Server {
             .ranges
             .as_ref()
             .map(|holding| Ranges::new(holding, config, startup.port, broker));
+
         Self {
             shards,
             global,
@@ -135,25 +134,29 @@ impl Server {
         self.shards.get(range).ok_or(ShardMoved)
     }
 
+    /// Returns the shard of a range, with the global state that its methods take.
     #[inline]
     pub(crate) fn shard_mut(
         &mut self,
         range: u16,
     ) -> Result<(&mut Shard, &mut Global), ShardMoved> {
-        Ok((
-            self.shards.get_mut(range).ok_or(ShardMoved)?,
-            &mut self.global,
-        ))
+        let shard = self.shards.get_mut(range).ok_or(ShardMoved)?;
+        Ok((shard, &mut self.global))
     }
 
     #[inline]
-    pub(crate) fn store_mut(&mut self, range: u16) -> Result<&mut Store, ShardMoved> {
-        Ok(&mut self.shard_mut(range)?.0.site.store)
+    pub(crate) fn site(&self, range: u16) -> Result<&Site, ShardMoved> {
+        Ok(&self.shard(range)?.site)
+    }
+
+    #[inline]
+    pub(crate) fn site_mut(&mut self, range: u16) -> Result<&mut Site, ShardMoved> {
+        Ok(&mut self.shard_mut(range)?.0.site)
     }
 
     /// Returns the time of the first shard, in milliseconds since 1970.
-    pub(crate) fn now(&self) -> u64 {
-        self.shards.first().site.store.now()
+    pub(crate) const fn now(&self) -> u64 {
+        self.shards.first().site.now()
     }
 
     /// Does the periodic work of one shard. The first one also does that of the whole server.
@@ -163,6 +166,7 @@ impl Server {
             self.tick_migration();
             self.tick_clients();
         }
+
         if let Some(shard) = self.shards.get_mut(range) {
             let is_new = shard.site.is_loading() && shard.site.cluster() == 0;
             shard.tick(&mut self.global);
@@ -172,6 +176,7 @@ impl Server {
                     .notice("all sites in --peer are new, so this one has founded their cluster");
             }
         }
+
         eviction::enforce_maxmemory(self, range);
         self.settle_users();
         if self.ranges.is_none() && !self.global.script.is_paused() {
@@ -179,6 +184,7 @@ impl Server {
         }
     }
 
+    /// Enforces the limits on clients, and samples the traffic rates.
     fn tick_clients(&mut self) {
         let global = &mut self.global;
         let Counters {
@@ -189,11 +195,12 @@ impl Server {
         } = global.counters;
         global.pause.tick();
         global.clients.enforce_budget(global.config.max_memory);
-        if global
+
+        let has_sampled = global
             .counters
             .rates
-            .measure(clock::steady(), [commands, input, output])
-        {
+            .measure(clock::steady(), [commands, input, output]);
+        if has_sampled {
             self.quotas.forget_idle(clock::steady());
             global.clients.check_buffers(global.config.max_memory);
             global
@@ -204,7 +211,7 @@ impl Server {
         }
     }
 
-    /// Releases some held TTLs everywhere unless a client replays commands, and watches the followed Redis.
+    /// Releases a batch of held TTLs unless a client replays commands, and checks on the followed Redis.
     fn tick_migration(&mut self) {
         let Global {
             migration,
@@ -215,12 +222,12 @@ impl Server {
         let is_replaying = migration.retain_replayers(&|id| clients.get(id).is_some());
         for shard in self.shards.iter_mut() {
             if is_replaying {
-                // A snapshot from another site replaces the store.
-                shard.site.store.replay.begin();
-            } else if shard.refusal(config, true, false).is_none() {
-                shard.site.store.release_expiries(MAX_RELEASED);
+                shard.site.begin_replay();
+            } else if shard.accepts_writes(config) {
+                shard.site.release_expiries(MAX_RELEASED);
             }
         }
+
         let held = self.shards.ranges();
         let first = self.shards.first_mut();
         let directory = first.directory().to_owned();
@@ -229,42 +236,42 @@ impl Server {
         }
     }
 
-    /// Registers a client. Returns the error reply if there are too many.
+    /// Registers a client. Fails if there are too many.
     pub(crate) fn admit(
         &mut self,
         socket: &TcpStream,
         peer: SocketAddr,
-    ) -> Result<Rc<Client>, &'static str> {
+    ) -> Result<Rc<Client>, AdmitError> {
         let client = Client::new(socket, peer, DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
 
-    /// Registers a further client of the same connection. Returns the error reply if there are too many.
-    pub(crate) fn admit_beside(&mut self, first: &Client) -> Result<Rc<Client>, &'static str> {
+    /// Registers another client on the connection of `first`. Fails if there are too many.
+    pub(crate) fn admit_beside(&mut self, first: &Client) -> Result<Rc<Client>, AdmitError> {
         let client = first.sibling(DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
 
-    /// Registers a client of the Unix socket at `path`. Returns the error reply if there are too many.
-    pub(crate) fn admit_local(&mut self, path: &str) -> Result<Rc<Client>, &'static str> {
+    /// Registers a client of the Unix socket at `path`. Fails if there are too many.
+    pub(crate) fn admit_local(&mut self, path: &str) -> Result<Rc<Client>, AdmitError> {
         let client = Client::over_unix_socket(path, DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
 
-    /// Removes a client whose connection could not begin. Logs the cause if it is the client's certificate.
+    /// Removes a client whose connection could not be opened. Logs the cause if it is the client's certificate.
     pub(crate) fn drop_unopened(&mut self, client: &Client, error: &std::io::Error) {
         self.global.clients.remove(client);
-        if let Some(problem) = certificate_problem(error) {
-            self.global.logger.link_state("a TLS client", problem);
+        if let Some(cause) = certificate_problem(error) {
+            self.global.logger.link_state("a TLS client", cause);
         }
     }
 
     /// Enables `CLIENT TRACKING` for a client, changes its options, or disables it.
     pub(crate) fn set_tracking(&mut self, client: &Client, mode: Option<TrackingMode>) {
         if self.global.tracking.set_mode(client, mode) {
-            self.shards
-                .stores_mut()
-                .for_each(|store| self.global.tracking.configure(store));
+            for site in self.shards.sites_mut() {
+                self.global.tracking.configure(site);
+            }
         }
     }
 
@@ -278,15 +285,16 @@ impl Server {
         }
     }
 
-    /// Returns the error for keys that do not belong together, or not to this server.
-    pub(crate) fn misplaced<'a>(
+    /// Fails unless all keys are in one slot of this server. Without sharding, any keys pass.
+    pub(crate) fn check_keys<'a>(
         &self,
         client: &Client,
         keys: impl IntoIterator<Item = &'a [u8]>,
-    ) -> Option<String> {
-        self.ranges
-            .as_ref()?
-            .misplaced(client, keys, |range| self.shards.holds(range))
+    ) -> Result<(), RouteError> {
+        match &self.ranges {
+            Some(ranges) => ranges.check_keys(client, keys, |range| self.shards.holds(range)),
+            None => Ok(()),
+        }
     }
 
     /// Removes a shard that no task uses any more.
@@ -294,6 +302,7 @@ impl Server {
         self.shards.remove(range);
         self.global.broker.note_pressure(range, Pressure::default());
         self.global.tracking.invalidate_all(&self.global.clients);
+
         // Subscribers of its shard channels connect again, and are redirected.
         let moved = self.global.config.range(range);
         self.global
@@ -306,17 +315,16 @@ impl Server {
     }
 
     /// Reads the certificates again. If that fails, the former ones stay in use, and the reason is logged.
-    pub(crate) fn reload_certificates(&mut self) -> Result<(), &'static str> {
-        self.certificates = Certificates::load(&self.global.config.tls).map_err(|problem| {
+    pub(crate) fn reload_certificates(&mut self) -> Result<(), TlsError> {
+        self.certificates = Certificates::load(&self.global.config.tls).inspect_err(|error| {
             self.global.logger.warn(format!(
-                "TLS: {problem}; the previous certificate stays in use"
+                "TLS: {error}; the previous certificate stays in use"
             ));
-            "Unable to update TLS configuration. Check server logs."
         })?;
         Ok(())
     }
 
-    /// Logs a bug that a client's command has run into.
+    /// Counts and logs a panic in a client's command.
     pub(crate) fn report_panic(&mut self, client: &Client) {
         self.global.counters.panics += 1;
         let bug = format!(

@@ -1,6 +1,7 @@
 //! The shards of a server, by their ranges.
 
-use quipu_store::{SiteNames, Store};
+use quipu_site::Site;
+use quipu_store::SiteNames;
 
 use crate::shard::Shard;
 
@@ -15,10 +16,12 @@ pub(crate) struct Shards {
 impl Shards {
     /// Returns `None` if there is no shard.
     pub(crate) fn new(mut all: Vec<Shard>) -> Option<Self> {
-        (!all.is_empty()).then(|| Self {
-            first: all.remove(0),
-            rest: all,
-        })
+        if all.is_empty() {
+            return None;
+        }
+
+        let first = all.remove(0);
+        Some(Self { first, rest: all })
     }
 
     #[inline]
@@ -36,18 +39,18 @@ impl Shards {
 
     #[inline]
     pub(crate) fn get(&self, range: u16) -> Option<&Shard> {
-        let has_range = |shard: &&Shard| shard.range() == range;
-        Some(&self.first)
-            .filter(has_range)
-            .or_else(|| self.rest.iter().find(has_range))
+        if self.first.range() == range {
+            return Some(&self.first);
+        }
+        self.rest.iter().find(|shard| shard.range() == range)
     }
 
     #[inline]
     pub(crate) fn get_mut(&mut self, range: u16) -> Option<&mut Shard> {
-        let has_range = |shard: &&mut Shard| shard.range() == range;
-        Some(&mut self.first)
-            .filter(has_range)
-            .or_else(|| self.rest.iter_mut().find(has_range))
+        if self.first.range() == range {
+            return Some(&mut self.first);
+        }
+        self.rest.iter_mut().find(|shard| shard.range() == range)
     }
 
     pub(crate) fn holds(&self, range: u16) -> bool {
@@ -62,18 +65,20 @@ impl Shards {
         std::iter::once(&mut self.first).chain(&mut self.rest)
     }
 
-    pub(crate) fn stores_mut(&mut self) -> impl Iterator<Item = &mut Store> {
-        self.iter_mut().map(|shard| &mut shard.site.store)
+    pub(crate) fn sites_mut(&mut self) -> impl Iterator<Item = &mut Site> {
+        self.iter_mut().map(|shard| &mut shard.site)
     }
 
     pub(crate) fn sum(&self, number: impl Fn(&Shard) -> u64) -> u64 {
         self.iter().map(number).sum()
     }
 
-    /// Returns the names of sites that operators must see in place of their hashes.
+    /// Returns the long site names, which replace their hashes in text for operators.
     pub(crate) fn long_names(&self) -> SiteNames {
         let mut names = SiteNames::default();
-        self.iter().for_each(|shard| names.read(&shard.site.store));
+        for shard in self.iter() {
+            shard.site.collect_long_names(&mut names);
+        }
         names
     }
 
@@ -88,6 +93,7 @@ impl Shards {
         self.rest.push(shard);
     }
 
+    /// Removes a shard, unless it is the only one.
     pub(crate) fn remove(&mut self, range: u16) {
         if self.first.range() == range && self.has_several() {
             self.first = self.rest.remove(0);

@@ -1,9 +1,7 @@
 //! The users of a server, which are kept in its stores, and the check of their permissions.
 
-use quipu_site::Site;
-use quipu_store::CommandSpec;
-
-use quipu_site::TopicKind;
+use quipu_site::{Site, TopicKind};
+use quipu_store::{CommandSpec, ErrorReply};
 
 use super::Server;
 use crate::acl::{Acl, Denial, Occasion, User, UserError, denial_error, store_user};
@@ -12,12 +10,32 @@ use crate::shard::Global;
 use crate::shard::script::gauges;
 
 /// The first format in which `FLUSHALL` leaves the reserved key.
-const FORMAT: u8 = 5;
+const MIN_FORMAT: u8 = 5;
 
 const AWAITS_MEMBERS: &str = "LOADING this site uses its own ACL file until it has caught up with all members: \
     change users at another site, or run ACL LOAD";
 
-/// The check of a client's permissions. It notes each denial in `ACL LOG`.
+/// The reason why a user may not run a command. It is displayed as the error reply.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PermissionError {
+    #[error("{}", denial_error(*.occasion, *.denial, .command))]
+    Denied {
+        occasion: Occasion,
+        denial: Denial,
+        command: &'static str,
+    },
+    /// `BY` and `GET` read keys that the call does not name.
+    #[error("ERR {0} option of SORT denied due to insufficient ACL permissions.")]
+    SortOption(&'static str),
+}
+
+impl From<PermissionError> for ErrorReply {
+    fn from(error: PermissionError) -> Self {
+        error.to_string().into()
+    }
+}
+
+/// The check of a client's permissions. It records each denial in `ACL LOG`.
 pub(crate) struct AclCheck<'a> {
     acl: &'a mut Acl,
     global: &'a Global,
@@ -29,22 +47,23 @@ impl<'a> AclCheck<'a> {
         Self { acl, global, now }
     }
 
-    /// Returns the error if the client's user may not run a command.
+    /// Fails if the client's user may not run a command.
     #[cold]
-    pub(crate) fn deny(
+    pub(crate) fn check(
         &mut self,
         client: &Client,
         command: &CommandSpec,
         args: &[&[u8]],
         occasion: Occasion,
-    ) -> Option<String> {
+    ) -> Result<(), PermissionError> {
         let user = client.user();
         let Some((denial, name)) = self.acl.users().denial(&user, command, args) else {
-            let option = self.acl.users().denied_option(&user, command, args)?;
-            return Some(format!(
-                "ERR {option} option of SORT denied due to insufficient ACL permissions."
-            ));
+            return match self.acl.users().denied_option(&user, command, args) {
+                Some(option) => Err(PermissionError::SortOption(option)),
+                None => Ok(()),
+            };
         };
+
         let (reason, object) = match denial {
             Denial::Command => ("command", name.as_bytes()),
             Denial::Key(at) => ("key", args[at]),
@@ -55,12 +74,17 @@ impl<'a> AclCheck<'a> {
             Occasion::Sent if !client.is_in_transaction() => "toplevel",
             _ => "multi",
         };
-        self.note_denial(client, &user, [reason, context], object);
-        Some(denial_error(occasion, denial, name))
+        self.record_denial(client, &user, [reason, context], object);
+
+        Err(PermissionError::Denied {
+            occasion,
+            denial,
+            command: name,
+        })
     }
 
-    /// Notes that a user was not allowed to do something. `kind` is the reason and the context.
-    pub(crate) fn note_denial(
+    /// Adds an entry to `ACL LOG`. `kind` is the reason and the context.
+    pub(crate) fn record_denial(
         &mut self,
         client: &Client,
         user: &str,
@@ -73,19 +97,19 @@ impl<'a> AclCheck<'a> {
 }
 
 impl Server {
-    /// Returns the error if the client's user may not run a command, and notes it in `ACL LOG`.
+    /// Fails if the client's user may not run a command, and records that in `ACL LOG`.
     #[inline]
-    pub(crate) fn deny(
+    pub(crate) fn check_permission(
         &mut self,
         client: &Client,
         command: &CommandSpec,
         args: &[&[u8]],
         occasion: Occasion,
-    ) -> Option<String> {
+    ) -> Result<(), PermissionError> {
         if self.acl.is_on() {
-            self.acl_check().deny(client, command, args, occasion)
+            self.acl_check().check(client, command, args, occasion)
         } else {
-            None
+            Ok(())
         }
     }
 
@@ -102,36 +126,37 @@ impl Server {
     ) -> Result<(), UserError> {
         let shard = self.shards.get_mut(range).ok_or(UserError::RangeMoved)?;
         shard
-            .refusal(&self.global.config, true, false)
-            .map(UserError::WritesRefused)
-            .map_or(Ok(()), Err)?;
+            .check_available(&self.global.config, true, false)
+            .map_err(|error| UserError::WritesRefused(error.into()))?;
         Self::check_format(&shard.site)?;
         if self
             .pending_users
             .get(&range)
             .is_some_and(|pending| pending.provisional(&shard.site).is_some())
         {
-            return Err(UserError::WritesRefused(AWAITS_MEMBERS.to_owned()));
+            return Err(UserError::WritesRefused(AWAITS_MEMBERS.into()));
         }
 
         for (name, user) in users {
-            store_user(&mut shard.site.store, name, *user);
+            store_user(&mut shard.site, name, *user);
         }
-        self.note_password(range);
+        self.record_password(range);
         self.read_users();
         Ok(())
     }
 
+    /// Fails if the site's format is too old to store users.
     pub(super) fn check_format(site: &Site) -> Result<(), UserError> {
-        if site.store.format() < FORMAT {
+        if site.format() < MIN_FORMAT {
             return Err(UserError::OldFormat);
         }
         Ok(())
     }
 
+    /// Applies pending users, and reads the users again if they may have changed.
     pub(super) fn refresh_users(&mut self) {
         self.settle_users();
-        if self.acl.is_outdated(&self.shards.first().site.store) {
+        if self.acl.is_outdated(&self.shards.first().site) {
             self.read_users();
         }
     }
@@ -149,12 +174,13 @@ impl Server {
         let provisional = pending_users
             .get(&first.range())
             .and_then(|pending| pending.provisional(&first.site));
-        acl.read(&first.site.store, &global.config, provisional);
+        acl.read(&first.site, &global.config, provisional);
+
         for shard in shards.iter_mut() {
-            shard.site.set_guard(Some(
-                acl.guard(global.config.range(shard.range()), gauges(&global.config)),
-            ));
+            let guard = acl.guard(global.config.range(shard.range()), gauges(&global.config));
+            shard.site.set_guard(Some(guard));
         }
+
         let user = |client: &Client| acl.users().get(&client.user());
         let removed = global
             .clients
@@ -164,10 +190,10 @@ impl Server {
         let denied = global.broker.subscribers().filter(|(kind, name, client)| {
             !user(client).is_some_and(|user| user.allows_channel(name, *kind == TopicKind::Pattern))
         });
-        for id in removed
+        let ids: Vec<_> = removed
             .chain(denied.map(|(.., client)| client.id))
-            .collect::<Vec<_>>()
-        {
+            .collect();
+        for id in ids {
             global.clients.kill(id);
         }
     }

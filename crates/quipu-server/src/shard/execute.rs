@@ -6,18 +6,11 @@ use quipu_crdt::NodeName;
 use quipu_site::{Refusal, Task, UndeclaredRead};
 use quipu_store::{CommandSpec, Database, ELECTED, Mode, Output, SCRIPT_READS};
 
-use super::Shard;
 use super::global::Global;
+use super::{Shard, Unavailable};
 use crate::clock::now;
 use crate::config::{Config, Fsync};
 use crate::logging::Level;
-
-/// The error for a command that needs memory beyond `maxmemory`.
-pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
-
-/// The error of a witness for all commands that are not about the server itself.
-pub(crate) const WITNESS: &str =
-    "ERR this server is a witness, which only votes and has no data: connect to a site";
 
 impl Shard {
     /// Runs a command of the store in a database, and publishes its keyspace events.
@@ -31,21 +24,21 @@ impl Shard {
         args: &[&[u8]],
         out: &mut dyn Output,
     ) {
-        quipu_store::run(&mut self.site.store, database, command, &args[1..], out);
+        self.site.run(database, command, &args[1..], out);
         self.publish_events(global);
     }
 
     /// Publishes the keyspace events that the store has raised or received.
     #[inline]
     pub(crate) fn publish_events(&mut self, global: &Global) {
-        if self.site.store.events.has_any() {
+        if self.site.has_events() {
             self.publish_raised(global);
         }
     }
 
     #[cold]
     fn publish_raised(&mut self, global: &Global) {
-        for event in self.site.store.events.take() {
+        for event in self.site.take_events() {
             global
                 .broker
                 .events()
@@ -53,7 +46,7 @@ impl Shard {
         }
     }
 
-    /// Notes the keys that a client reads with a command, if it uses tracking.
+    /// Records the keys that a client reads with a command, if it uses tracking.
     #[inline]
     pub(crate) fn track_reads(
         &mut self,
@@ -68,7 +61,7 @@ impl Shard {
         }
     }
 
-    /// Notes the keys that a forwarded script declares. Returns true if the home must list its other reads.
+    /// Records the keys that a forwarded script declares. Returns true if the home must list its other reads.
     pub(crate) fn track_script(
         &mut self,
         global: &Global,
@@ -82,10 +75,10 @@ impl Shard {
         if is_tracked {
             self.track_keys(global, client, database, &command.keys_of(args));
         }
-        is_tracked && self.site.store.format() >= SCRIPT_READS
+        is_tracked && self.site.format() >= SCRIPT_READS
     }
 
-    /// Notes the undeclared keys that the scripts of a task have read, and invalidates those that have changed since.
+    /// Records the undeclared keys that the scripts of a task have read, and invalidates those that have changed since.
     #[cold]
     pub(crate) fn track_result(
         &mut self,
@@ -108,14 +101,11 @@ impl Shard {
             if is_stale {
                 stale.extend(keys);
             } else {
-                self.track_keys(
-                    global,
-                    client,
-                    database,
-                    &keys.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-                );
+                let keys: Vec<_> = keys.iter().map(Vec::as_slice).collect();
+                self.track_keys(global, client, database, &keys);
             }
         }
+
         for key in stale {
             global
                 .tracking
@@ -125,7 +115,7 @@ impl Shard {
 
     fn track_keys(&mut self, global: &Global, client: u64, database: usize, keys: &[&[u8]]) {
         global.tracking.note_reads(
-            &mut self.site.store,
+            &mut self.site,
             global.config.max_memory,
             client,
             database,
@@ -142,7 +132,7 @@ impl Shard {
         };
         global
             .tracking
-            .invalidate(&mut self.site.store, &global.clients, &author_of);
+            .invalidate(&mut self.site, &global.clients, &author_of);
     }
 
     /// Invalidates all keys when the home of strong ones is lost, because their changes no longer arrive.
@@ -155,19 +145,22 @@ impl Shard {
                 .is_some_and(|status| status.leader.is_none()),
             _ => !home.is_empty() && !site.is_reachable(home),
         };
-        let homes = &site.store.homes;
-        let strong = homes.modes().filter(|(_, mode)| *mode == Mode::Strong);
-        let used: BTreeSet<&str> = strong
-            .filter_map(|(prefix, _)| Some(homes.home_of(prefix)?.1.site.as_str()))
+
+        let used: BTreeSet<&str> = site
+            .home_map()
+            .modes()
+            .filter(|(_, mode)| *mode == Mode::Strong)
+            .filter_map(|(prefix, _)| site.home_of(prefix))
             .collect();
         let lost: BTreeSet<NodeName> = used
             .into_iter()
             .filter(|home| is_lost(home))
             .map(NodeName::new)
             .collect();
+
         // A read replica has no links, and its clients accept stale data.
         if !lost.is_subset(&self.lost_homes) && !site.only_reads() {
-            self.site.store.tracking.note_all();
+            self.site.invalidate_all();
             self.invalidate(global, None);
         }
         self.lost_homes = lost;
@@ -175,27 +168,26 @@ impl Shard {
 
     /// Reports newly expired keys to subscribers and tracking clients. Each site does so for itself.
     pub(super) fn report_expired(&mut self, global: &mut Global) {
-        let store = &mut self.site.store;
-        let now = store.now();
+        let now = self.site.now();
         let since = std::mem::replace(&mut self.expired_until, now);
         if now < since {
             // The clock was set back, and expired keys have appeared again.
-            store.tracking.note_all();
+            self.site.invalidate_all();
         }
+
         if global.tracking.is_on() {
-            for name in store.keys.expired(since, now) {
-                store.tracking.note(&name);
-            }
+            self.site.invalidate_expired(since);
             self.invalidate(global, None);
         }
-        quipu_store::raise_expired(&mut self.site.store);
+
+        self.site.raise_expired();
         self.publish_events(global);
     }
 
     /// Serves the clients that wait for elements which the last command has added.
     #[inline]
     pub(crate) fn serve_blocked(&mut self, global: &mut Global) {
-        if self.site.store.watches.has_ready() {
+        if self.site.can_serve_waiting() {
             self.serve_ready(global);
         }
     }
@@ -210,12 +202,13 @@ impl Shard {
 
     /// Passes `maxmemory` to the store's scripts, and logs the messages of `redis.log`.
     pub(crate) fn sync_scripts(&mut self, config: &Config) {
-        self.site.store.scripts.limit(
+        self.site.limit_script_memory(
             usize::try_from(config.max_memory)
                 .ok()
                 .filter(|max| *max > 0),
         );
-        let log = self.site.store.scripts.take_log();
+
+        let log = self.site.take_script_log();
         for (level, text) in log.messages {
             let level = [Level::Debug, Level::Verbose, Level::Notice]
                 .get(usize::from(level))
@@ -231,62 +224,68 @@ impl Shard {
         }
     }
 
-    /// Returns why commands on keys are refused now: all, those that write, or those that need memory.
+    /// Fails if the shard cannot run a command on keys now. `grows` is true if the command can need more memory.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(crate) fn refusal(&self, config: &Config, writes: bool, grows: bool) -> Option<String> {
+    pub(crate) fn check_available(
+        &self,
+        config: &Config,
+        writes: bool,
+        grows: bool,
+    ) -> Result<(), Unavailable> {
         let refusal = self.site.refusal(grows);
         let refuses_writes = || {
-            self.wal.disk().has_problem() || self.lacks_shared_log(config) || self.site.only_reads()
+            self.wal.disk().has_error() || self.lacks_shared_log(config) || self.site.only_reads()
         };
         if refusal.is_none() && !(writes && refuses_writes()) {
-            return None;
+            return Ok(());
         }
-        self.explain(config, refusal)
+        self.diagnose(config, refusal)
     }
 
-    /// Returns the reason for which one call is refused. It may do less than other calls of its command.
+    /// Returns true if the shard accepts writes that need no further memory.
+    pub(crate) fn accepts_writes(&self, config: &Config) -> bool {
+        self.check_available(config, true, false).is_ok()
+    }
+
+    /// Fails if the shard cannot run a call now. It looks at the arguments, since some calls of a write command only read.
     #[cold]
-    pub(crate) fn refusal_of_call(
+    pub(crate) fn check_call(
         &self,
         config: &Config,
         command: &CommandSpec,
         args: &[&[u8]],
-    ) -> Option<String> {
+    ) -> Result<(), Unavailable> {
         // A script fails at its first write.
         let only_reads =
             command.only_reads(&args[1..]) || self.site.only_reads() && command.is_script();
-        self.refusal(
+        self.check_available(
             config,
             command.writes && !only_reads,
             command.grows && !only_reads,
         )
     }
 
+    /// Returns true if writes need the shared log, and it cannot be reached.
     fn lacks_shared_log(&self, config: &Config) -> bool {
         config.fsync == Fsync::SharedLog && self.site.known_to_shared_log().is_none()
     }
 
+    /// Finds the cause for which a command is refused. Succeeds if the disk has just recovered.
     #[cold]
-    fn explain(&self, config: &Config, refusal: Option<Refusal>) -> Option<String> {
-        let text = match refusal {
-            _ if self.site.is_witness() => WITNESS,
-            Some(Refusal::Loading) if self.site.hello(0, Vec::new()).founding != 0 => {
-                "LOADING this site is waiting for a cluster, or for all sites in --peer to form one"
-            }
-            Some(Refusal::Loading) => "LOADING this site is receiving a snapshot from its cluster",
-            Some(Refusal::Full) => OUT_OF_MEMORY,
-            None if self.site.only_reads() => {
-                "READONLY You can't write against a read only replica."
-            }
-            None if self.lacks_shared_log(config) => {
-                "MISCONF the shared log cannot be reached: writes are refused until it can (fsync log)"
-            }
-            None => &format!(
-                "MISCONF the write-ahead log cannot be written ({}): writes are refused until it can",
-                self.wal.disk().problem()?
-            ),
+    fn diagnose(&self, config: &Config, refusal: Option<Refusal>) -> Result<(), Unavailable> {
+        let error = match refusal {
+            _ if self.site.is_witness() => Unavailable::Witness,
+            Some(Refusal::Loading) if self.site.is_bootstrapping() => Unavailable::Bootstrapping,
+            Some(Refusal::Loading) => Unavailable::Loading,
+            Some(Refusal::Full) => Unavailable::OutOfMemory,
+            None if self.site.only_reads() => Unavailable::ReadOnly,
+            None if self.lacks_shared_log(config) => Unavailable::SharedLogUnreachable,
+            None => match self.wal.disk().error() {
+                Some(error) => Unavailable::WalUnwritable(error),
+                None => return Ok(()),
+            },
         };
-        Some(text.to_owned())
+        Err(error)
     }
 }

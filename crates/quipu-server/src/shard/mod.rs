@@ -3,17 +3,16 @@
 //! Most servers have one shard with all keys. Its methods receive the common state as [`Global`].
 //!
 //! - `commit.rs`: commits, effects, the release of replies, and ticks. `backlog.rs`: disk backpressure.
-//! - `execute.rs`: running commands. `script.rs`: the paused script. `requests.rs`: clients of homes.
+//! - `execute.rs`: running commands. `error.rs`: why they cannot run.
+//! - `script.rs`: the paused script. `requests.rs`: clients of homes.
 //! - `publish.rs`: published messages to and from other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
 //! - `election.rs`: the same for an elected home, and the changes of its leader. `lag.rs`: the sites that are ahead.
-//!
-//! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `net`,
-//! `pubsub`, `registry`, `storage`.
 
 mod backlog;
 mod commit;
 pub(crate) mod election;
+mod error;
 pub(crate) mod eviction;
 pub(crate) mod execute;
 pub(crate) mod global;
@@ -47,6 +46,7 @@ use crate::registry::HeldReplies;
 use crate::storage::wal::FileWal;
 use backlog::Backpressure;
 use election::ElectionWatch;
+pub(crate) use error::Unavailable;
 use eviction::Eviction;
 pub(crate) use global::Global;
 use home_health::HomeHealth;
@@ -118,6 +118,7 @@ impl Shard {
         let home_health = HomeHealth::new(&site);
         let unreported = UnreportedMark::open(&directory);
         let lost_until = unreported.inherited().filter(|_| !site.only_reads());
+
         let mut shard = Self {
             site,
             wal,
@@ -151,13 +152,12 @@ impl Shard {
             confirmed: watch::Sender::new(()),
         };
         shard.expect_members();
-        (
-            shard,
-            NetworkEffects {
-                dials: dial_receiver,
-                engine_requests: request_receiver,
-            },
-        )
+
+        let effects = NetworkEffects {
+            dials: dial_receiver,
+            engine_requests: request_receiver,
+        };
+        (shard, effects)
     }
 
     /// Returns the number of the range, or 0 for all keys.
@@ -169,6 +169,7 @@ impl Shard {
         &self.directory
     }
 
+    /// Wakes the task that commits changes.
     pub(crate) fn request_commit(&self) {
         self.commit_requested.notify_one();
     }
@@ -185,7 +186,7 @@ impl Shard {
     /// Makes the link to the home of a request send it at once.
     pub(crate) fn send_request(&mut self, number: u64) {
         if let Some(home) = self.site.asked_site(number) {
-            self.requests.urgency(home).notify_one();
+            self.requests.link_waker(home).notify_one();
         }
         if self.site.needs_poll() {
             self.request_commit();
@@ -193,7 +194,7 @@ impl Shard {
         self.notify_progress();
     }
 
-    /// Gives up a request that is no longer awaited. Elements that the home took for it are put back.
+    /// Cancels a request that is no longer awaited. Elements that the home popped for it are put back.
     pub(crate) fn abandon_request(&mut self, global: &mut Global, number: u64, task: &Task) {
         match self.requests.remove(number) {
             Some(Outcome::Reply(reply)) => _ = self.put_back(global, task, &reply),
@@ -201,7 +202,7 @@ impl Shard {
             None => {
                 self.site.abandon(number);
                 if self.site.may_forward() {
-                    // A link tells the home.
+                    // A link notifies the home.
                     self.notify_progress();
                 }
             }
@@ -230,9 +231,9 @@ impl Shard {
         !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", Mode::Decisions))
     }
 
-    /// Returns the site that decides about all keys: the fixed home, or the leader that this site hears of.
+    /// Returns the site that decides about all keys: the fixed home, or the leader that this site knows.
     pub(crate) fn deciding_site(&self) -> Option<NodeName> {
-        match self.site.store.homes.home_of(b"")?.1.site.as_str() {
+        match self.site.home_of(b"")? {
             "" => None,
             ELECTED => self.site.election()?.leader,
             fixed => Some(fixed.into()),
@@ -250,6 +251,7 @@ impl Shard {
         _ = self.dials.send(address);
     }
 
+    /// Returns the current connection to the shared log.
     pub(crate) fn nats(&self) -> Option<Rc<NatsSession>> {
         self.nats.upgrade()
     }
@@ -294,11 +296,14 @@ impl Shard {
         (host.to_owned(), port.parse().unwrap_or(0))
     }
 
+    /// Returns the error for a stop at which the disk refuses the latest changes.
     pub(crate) fn unsaved(&self) -> StartError {
         let mut keys = self.wal.unwritten_keys();
         keys.remove(RESERVED);
+
+        let error = self.wal.disk().error();
         StartError::Unsaved {
-            problem: self.wal.disk().problem().unwrap_or_default(),
+            error: error.map(|error| error.to_string()).unwrap_or_default(),
             keys,
         }
     }

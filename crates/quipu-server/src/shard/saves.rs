@@ -2,12 +2,12 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::mpsc::Receiver;
 
 use quipu_rdb::Writer;
-use quipu_store::Store;
+use quipu_site::Site;
 use tokio::sync::Notify;
 
 use crate::clock;
@@ -21,13 +21,15 @@ const SYNC_AFTER: usize = 4 << 20;
 /// The saves since the start, numbered from 1.
 #[derive(Default)]
 pub(crate) struct Saves {
-    wanted: u64,
+    /// The numbers of the latest save that was requested, that has begun, and that has ended.
+    last_requested: u64,
     begun: u64,
     ended: u64,
 
+    /// The time of the last successful save, in seconds since 1970.
     last: u64,
-
-    problem: Option<String>,
+    /// The error of the latest save, if it has failed.
+    error: Option<io::Error>,
     wake: Rc<Notify>,
 }
 
@@ -40,7 +42,7 @@ impl Saves {
     }
 
     pub(crate) const fn is_running(&self) -> bool {
-        self.wanted > self.ended
+        self.last_requested > self.ended
     }
 
     pub(crate) const fn has_ended(&self, number: u64) -> bool {
@@ -57,8 +59,9 @@ impl Saves {
         self.begun
     }
 
-    pub(crate) fn problem(&self) -> Option<&str> {
-        self.problem.as_deref()
+    /// Returns the error of the latest save, if it has failed.
+    pub(crate) const fn error(&self) -> Option<&io::Error> {
+        self.error.as_ref()
     }
 
     /// Returns the notification that a save was requested.
@@ -67,18 +70,18 @@ impl Saves {
     }
 
     /// Requests a save, and returns its number. It begins at once, unless another one is running.
-    pub(crate) fn request(&mut self, store: &mut Store) -> u64 {
-        self.wanted = self.begun + 1;
-        self.begin(store);
+    pub(crate) fn request(&mut self, site: &mut Site) -> u64 {
+        self.last_requested = self.begun + 1;
+        self.begin(site);
         self.wake.notify_one();
-        self.wanted
+        self.last_requested
     }
 
     /// Begins the next save, unless one has begun.
-    pub(crate) fn begin(&mut self, store: &mut Store) {
+    pub(crate) fn begin(&mut self, site: &mut Site) {
         if self.begun == self.ended {
             self.begun += 1;
-            store.begin_save();
+            site.begin_export();
         }
     }
 
@@ -87,22 +90,31 @@ impl Saves {
         if result.is_ok() {
             self.last = clock::wall() / 1000;
         }
-        self.problem = result.err().map(|error| error.to_string());
+        self.error = result.err();
     }
 
     /// Opens the saved file. Returns it with its size.
     pub(crate) fn open(&self, directory: &Path) -> io::Result<(File, u64)> {
-        if let Some(problem) = self.problem() {
-            return Err(io::Error::other(problem));
+        if let Some(error) = self.error() {
+            return Err(io::Error::other(error.to_string()));
         }
+
         let file = File::open(directory.join(NAME))?;
         let size = file.metadata()?.len();
         Ok((file, size))
     }
 }
 
-/// Describes a dump of Redis in a data directory. Its data may exist nowhere else, so no save replaces it.
-pub(crate) fn foreign_dump(directory: &Path) -> Option<String> {
+/// A dump of Redis in a data directory. Its data may exist nowhere else, so no save replaces it.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "`{0}` is a dump of Redis, which this server neither loads nor replaces: load it with `quipu import`, \
+    and move it away"
+)]
+pub(crate) struct ForeignDump(PathBuf);
+
+/// Returns the `dump.rdb` of a data directory, if Redis has written it.
+pub(crate) fn foreign_dump(directory: &Path) -> Option<ForeignDump> {
     let path = directory.join(NAME);
     let mut head = Vec::new();
     File::open(&path)
@@ -111,13 +123,7 @@ pub(crate) fn foreign_dump(directory: &Path) -> Option<String> {
         .read_to_end(&mut head)
         .ok()?;
 
-    quipu_rdb::is_from_redis(&head).then(|| {
-        format!(
-            "`{}` is a dump of Redis, which this server neither loads nor replaces: load it with `quipu import`, \
-             and move it away",
-            path.display()
-        )
-    })
+    quipu_rdb::is_from_redis(&head).then_some(ForeignDump(path))
 }
 
 /// Writes a file from its chunks. The old one stays until the new one is complete.
@@ -126,15 +132,15 @@ pub(crate) fn write_rdb(
     version: u16,
     chunks: &Receiver<(Vec<u8>, bool)>,
 ) -> io::Result<()> {
-    if let Some(problem) = foreign_dump(directory) {
-        return Err(io::Error::other(problem));
+    if let Some(dump) = foreign_dump(directory) {
+        return Err(io::Error::other(dump));
     }
 
     let unfinished = directory.join(format!("{NAME}-unfinished"));
     let written = write_to(&unfinished, version, chunks)
         .and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
     if written.is_err() {
-        // It would keep a full disk full. The first error is the one to report.
+        // A partial file would keep a full disk full. Only the first error is reported.
         let _ = fs::remove_file(&unfinished);
     }
     written.and_then(|()| File::open(directory)?.sync_all())
@@ -144,6 +150,7 @@ fn write_to(path: &Path, version: u16, chunks: &Receiver<(Vec<u8>, bool)>) -> io
     let file = File::create(path)?;
     let mut writer = Writer::with_version(BufWriter::new(&file), version)?;
     let mut unsynced = 0;
+
     loop {
         // The server can end before the file does.
         let (chunk, is_last) = chunks.recv().map_err(|_| io::ErrorKind::Interrupted)?;
@@ -151,6 +158,7 @@ fn write_to(path: &Path, version: u16, chunks: &Receiver<(Vec<u8>, bool)>) -> io
         if is_last {
             return writer.finish()?.into_inner()?.sync_all();
         }
+
         unsynced += chunk.len();
         if unsynced >= SYNC_AFTER {
             file.sync_data()?;

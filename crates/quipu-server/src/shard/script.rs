@@ -6,17 +6,46 @@
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use quipu_store::{Gauges, Output, Script};
+use quipu_store::{ErrorReply, Gauges, Output, Script};
 
 use crate::clock;
 use crate::config::Config;
 
-/// The errors of commands that a script or a function has kept waiting. Clients know them from Redis.
-const BUSY: [&str; 2] = [
-    "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
-    "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
-];
+/// The error for a command that a script or a function has kept waiting. The texts are those of Redis.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum Busy {
+    #[error(
+        "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
+    )]
+    Script,
+    #[error(
+        "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE."
+    )]
+    Function,
+}
 
+/// The reason why `SCRIPT KILL` or `FUNCTION KILL` fails. The texts are those of Redis.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum KillError {
+    #[error("NOTBUSY No scripts in execution right now.")]
+    NotBusy,
+    /// The other one of the two commands is needed.
+    #[error(transparent)]
+    OtherKind(Busy),
+    #[error(
+        "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the \
+        script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command."
+    )]
+    HasWritten,
+}
+
+impl From<KillError> for ErrorReply {
+    fn from(error: KillError) -> Self {
+        error.to_string().into()
+    }
+}
+
+/// Returns the clock and the memory gauge against which the budgets of scripts are measured.
 pub(crate) fn gauges(config: &Config) -> Gauges {
     static BEGIN: OnceLock<Instant> = OnceLock::new();
     Gauges {
@@ -39,8 +68,12 @@ struct Running {
 }
 
 impl Running {
-    fn busy(&self) -> &'static str {
-        BUSY[usize::from(self.function.is_some())]
+    const fn busy(&self) -> Busy {
+        if self.function.is_some() {
+            Busy::Function
+        } else {
+            Busy::Script
+        }
     }
 }
 
@@ -50,7 +83,7 @@ impl PausedScript {
         self.0.is_some()
     }
 
-    /// Notes that the script of a client, which `args` have called, has paused for the first time.
+    /// Records that a client's script has paused for the first time. `args` are those of its call.
     pub(crate) fn begin(&mut self, client: u64, script: &Script, args: &[&[u8]]) {
         let function = script.function().map(|name| {
             (
@@ -68,7 +101,7 @@ impl PausedScript {
         });
     }
 
-    /// Notes that the script has paused again.
+    /// Records that the script has paused again.
     pub(crate) fn update(&mut self, script: &Script) {
         if let Some(running) = &mut self.0 {
             running.has_written = script.has_written();
@@ -83,7 +116,7 @@ impl PausedScript {
     }
 
     /// Returns the error for other commands, once the script has run for `timeout` milliseconds.
-    pub(crate) fn busy(&self, timeout: u64) -> Option<&'static str> {
+    pub(crate) fn busy(&self, timeout: u64) -> Option<Busy> {
         let running = self.0.as_ref()?;
         (running.since.elapsed() >= Duration::from_millis(timeout)).then(|| running.busy())
     }
@@ -92,12 +125,13 @@ impl PausedScript {
         self.0.as_ref().is_some_and(|running| running.is_killed)
     }
 
-    /// Shows the paused function, with its call and its time in milliseconds. Returns false if there is none.
+    /// Writes the paused function, with its call and its time in milliseconds. Returns false if there is none.
     pub(crate) fn show_function(&self, out: &mut dyn Output) -> bool {
         let Some(script) = &self.0 else { return false };
         let Some((name, args)) = &script.function else {
             return false;
         };
+
         out.map(3);
         out.bulk(b"name");
         out.bulk(name.as_bytes());
@@ -111,14 +145,14 @@ impl PausedScript {
         true
     }
 
-    /// Ends the paused script or function at its next step. Fails with the error reply.
-    pub(crate) fn kill(&mut self, is_function: bool) -> Result<(), &'static str> {
+    /// Ends the paused script or function at its next step.
+    pub(crate) fn kill(&mut self, is_function: bool) -> Result<(), KillError> {
         match &mut self.0 {
-            None => Err("NOTBUSY No scripts in execution right now."),
-            Some(script) if script.function.is_some() != is_function => Err(script.busy()),
-            Some(script) if script.has_written => Err(
-                "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.",
-            ),
+            None => Err(KillError::NotBusy),
+            Some(script) if script.function.is_some() != is_function => {
+                Err(KillError::OtherKind(script.busy()))
+            }
+            Some(script) if script.has_written => Err(KillError::HasWritten),
             Some(script) => {
                 script.is_killed = true;
                 Ok(())

@@ -2,8 +2,6 @@
 //! (`races.rs`) and readiness (`readiness.rs`).
 //!
 //! This file combines the health of all shards, and `election.rs` describes their elected homes.
-//!
-//! Imports: `clock`, `config`, `link`, `metrics`, `migration`, `net`, `registry`, `server`, `shard`.
 
 mod election;
 pub(crate) mod info;
@@ -26,10 +24,10 @@ pub(crate) const SHARED_LOG: &str = "log";
 
 /// Returns one count of the lookups, summed over all shards.
 fn lookups(shards: &Shards, count: fn(Lookups) -> u64) -> u64 {
-    shards.sum(|shard| count(shard.site.store.lookups()))
+    shards.sum(|shard| count(shard.site.keyspace_stats().lookups))
 }
 
-/// Returns the status of each home. Of several ranges, a problem counts.
+/// Returns the status of each home. If its ranges differ, a status with a problem wins.
 fn home_statuses(shards: &Shards) -> BTreeMap<&str, &'static str> {
     let mut all = BTreeMap::new();
     for (site, status, is_problem) in shards.iter().flat_map(|shard| shard.home_health.statuses()) {
@@ -45,6 +43,7 @@ fn lacks_home(shards: &Shards) -> bool {
     shards.iter().any(|shard| shard.home_health.is_missing())
 }
 
+/// Returns the distinct problems of all homes, each with a hint at its fix.
 pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
     let mut all: Vec<String> = shards
         .iter()
@@ -56,7 +55,7 @@ pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
     all
 }
 
-/// Returns true if all shards follow their shared log, and the bytes that it lacks, or `None` without one.
+/// Returns whether all shards follow the shared log, and its lag in bytes. Returns `None` without a shared log.
 fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     server.global.config.shared_log.as_ref()?;
     Some((
@@ -65,22 +64,30 @@ fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     ))
 }
 
-/// Returns the reason for which a shard does not follow its shared log.
-pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
+/// A shard does not follow its shared log.
+#[derive(Debug, thiserror::Error)]
+#[error("the shared log is down: {link_state}")]
+pub(crate) struct SharedLogDown {
+    /// The latest logged state of the link to the shared log, on one line.
+    link_state: String,
+}
+
+/// Returns the error if a shard does not follow its shared log.
+pub(crate) fn shared_log_problem(server: &Server) -> Option<SharedLogDown> {
     server.global.config.shared_log.as_ref()?;
     let shard = server
         .shards
         .iter()
         .find(|shard| !shard.follows_shared_log())?;
+
     let reason = shard
         .logger
         .latest(SHARED_LOG)
         .filter(|state| *state != IN_SYNC)
         .unwrap_or("connecting");
-    Some(format!(
-        "the shared log is down: {}",
-        reason.replace(['\r', '\n'], " ")
-    ))
+    Some(SharedLogDown {
+        link_state: reason.replace(['\r', '\n'], " "),
+    })
 }
 
 /// Returns the time by which the host's clock is ahead, in milliseconds, if some shard ignores it.

@@ -16,6 +16,7 @@ pub(crate) fn listed(shards: &Shards) -> Vec<Race> {
                 count: 0,
                 ..race.clone()
             });
+
         let count = entry.count + race.count;
         if race.time > entry.time {
             entry.clone_from(race);
@@ -33,22 +34,21 @@ pub(super) fn counters(shards: &Shards, kind: RaceKind) -> (BTreeMap<&str, u64>,
     for race in races(shards).filter(|race| race.kind == kind && race.is_permanent) {
         *counts.entry(race.prefix.as_str()).or_default() += race.count;
     }
+
     let others = total(shards, kind) - counts.values().sum::<u64>();
     (counts, others)
 }
 
 /// Returns the number of races of a kind.
 pub(super) fn total(shards: &Shards, kind: RaceKind) -> u64 {
-    shards.sum(|shard| shard.site.store.races.found.total(kind))
+    shards.sum(|shard| shard.site.races().total(kind))
 }
 
 /// Returns the number of concurrent changes that were not checked for races.
 pub(super) fn unchecked(shards: &Shards) -> u64 {
-    shards.sum(|shard| shard.site.store.races.found.unchecked())
+    shards.sum(|shard| shard.site.races().unchecked())
 }
 
 fn races(shards: &Shards) -> impl Iterator<Item = &Race> {
-    shards
-        .iter()
-        .flat_map(|shard| shard.site.store.races.found.iter())
+    shards.iter().flat_map(|shard| shard.site.races().iter())
 }

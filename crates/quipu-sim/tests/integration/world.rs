@@ -104,7 +104,7 @@ fn a_crash_drops_the_unsynced_tail_and_what_waited_for_it() {
 }
 
 #[test]
-fn a_dead_node_hears_nothing_and_the_restarted_one_is_new() {
+fn a_dead_node_receives_nothing_and_the_restarted_one_is_new() {
     let mut sim = sim(traced(), 1, Diary::default);
     sim.inject(&Fault::Kill(vec![0]));
     sim.request(0, 0, 1, Request::Read);
@@ -242,7 +242,7 @@ fn a_request_is_answered_at_most_once() {
 
 /// Asks the requested question and answers with the result. Counts the answers to all its questions.
 struct Asker {
-    open: Vec<(quipu_node::QuestionId, quipu_node::ReplyTo)>,
+    open: Vec<(quipu_node::RpcId, quipu_node::ReplyTo)>,
     answers: Arc<Mutex<Vec<Result<Answer, KvError>>>>,
 }
 
@@ -278,10 +278,11 @@ impl Node for Asker {
 }
 
 #[test]
-fn every_question_is_answered_exactly_once_whatever_the_network_does() {
+fn every_rpc_is_answered_exactly_once_whatever_the_network_does() {
     for (loss, duplicate) in [(0.0, 0.0), (0.3, 0.0), (0.0, 1.0), (0.2, 0.5)] {
         let answers = Arc::new(Mutex::new(Vec::new()));
         let shared = Arc::clone(&answers);
+
         let network = NetworkConfig {
             loss,
             duplicate,
@@ -291,6 +292,7 @@ fn every_question_is_answered_exactly_once_whatever_the_network_does() {
             network,
             ..SimConfig::default()
         };
+
         let make = move || -> Box<dyn Node> {
             Box::new(Asker {
                 open: Vec::new(),
@@ -298,6 +300,7 @@ fn every_question_is_answered_exactly_once_whatever_the_network_does() {
             })
         };
         let mut sim = Sim::new(config, 4, Box::new(make));
+
         for msg_id in 0..200 {
             let request = if msg_id % 10 == 0 {
                 Request::Generate
@@ -306,10 +309,12 @@ fn every_question_is_answered_exactly_once_whatever_the_network_does() {
             };
             sim.request(0, 0, msg_id, request);
         }
+
         let mut replies = 0;
         while sim.run_until(ms(5000)).is_some() {
             replies += 1;
         }
+
         let answers = answers.lock().unwrap();
         let unknown = answers
             .iter()
@@ -380,6 +385,7 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
         reorder: 0.02,
         ..NetworkConfig::default()
     };
+
     let mut sim = sim(
         SimConfig {
             network,
@@ -389,6 +395,7 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
         seed,
         Busy::default,
     );
+
     let faults = [
         Fault::Partition(Partition::isolating(&[2], 3)),
         Fault::Kill(vec![0]),
@@ -399,6 +406,7 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
         Fault::Resume(vec![1]),
         Fault::Fast,
     ];
+
     for (step, (now, msg_id)) in (0..2000).step_by(10).zip(0..).enumerate() {
         if step % 20 == 10 {
             sim.inject(&faults[step / 20 % faults.len()]);
@@ -411,6 +419,7 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
         );
         while sim.run_until(ms(now)).is_some() {}
     }
+
     sim.take_trace()
 }
 
@@ -455,7 +464,7 @@ fn a_partition_silences_peers_but_not_the_services() {
 }
 
 #[test]
-fn a_trace_tells_which_state_of_the_store_was_seen() {
+fn a_trace_records_which_state_of_the_store_was_seen() {
     let mut sim = sim(traced(), 1, Busy::default);
     sim.request(0, 0, 1, Request::Read);
     sim.run_until(ms(100));

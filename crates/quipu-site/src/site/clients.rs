@@ -5,15 +5,15 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quipu_crdt::NodeName;
-use quipu_store::{CommandSpec, Database, ELECTED, EventFilter, Mode, Output, Term};
+use quipu_store::{CommandSpec, Database, ELECTED, ErrorReply, HomeMap, Mode, Output, Term};
 
-use super::Site;
+use super::{HomeUnreachable, Site};
 use crate::election::ElectionStatus;
 use crate::home::channels::{self, TopicHomes};
 use crate::home::executor::{self, Guard, TaskScope};
 use crate::home::readiness::{HomeState, Sources};
 use crate::home::requests::Withdrawal;
-use crate::home::routing::{self, CommandCall, Place};
+use crate::home::routing::{self, CommandCall, Place, WrongHome};
 use crate::home::script_reads::{self, UndeclaredRead};
 use crate::home::{Homes, escrow, watch};
 use crate::protocol::{Effect, Now, Task, TopicKind};
@@ -32,6 +32,33 @@ impl Site {
     #[inline]
     pub const fn may_forward(&self) -> bool {
         self.homes.readiness.may_forward(&self.store, &self.replica)
+    }
+
+    /// Returns the homes and the consistency modes of all prefixes.
+    #[inline]
+    pub const fn home_map(&self) -> &HomeMap {
+        &self.store.homes
+    }
+
+    /// Returns the site that is the home of a stored name, or [`ELECTED`]. The name is empty if an operator has
+    /// chosen that the key has no home.
+    pub fn home_of(&self, name: &[u8]) -> Option<&str> {
+        let (_, home) = self.store.homes.home_of(name)?;
+        Some(&home.site)
+    }
+
+    /// Moves or removes a home as `QUIPU.HOME prefix site` does.
+    ///
+    /// # Errors
+    /// This site cannot make the move, or `site` cannot be a home.
+    pub fn move_home(&mut self, prefix: &[u8], site: &[u8]) -> Result<(), ErrorReply> {
+        quipu_store::move_home(&mut self.store, prefix, site)
+    }
+
+    /// Returns true if a call is a coordinated command, which runs at the home of its keys.
+    #[inline]
+    pub fn needs_home(&self, database: Database, command: &CommandSpec, args: &[&[u8]]) -> bool {
+        command.needs_home(&self.store, database, args)
     }
 
     /// Returns true if a command on one key runs at every site. It is a quick test for most calls:
@@ -110,14 +137,15 @@ impl Site {
         script_reads::undeclared_reads(task, result, &mut self.store)
     }
 
-    /// Returns the error for a script that publishes on a strong channel with another home.
-    pub fn refuse_message(&self, call: &[&[u8]]) -> Option<String> {
-        let refusal = channels::refusal(&self.store, call)?;
+    /// Checks that a script may publish a message at this site. Other calls pass.
+    ///
+    /// # Errors
+    /// [`WrongHome`] if the channel is strong, and has another home.
+    pub fn check_publication(&self, call: &[&[u8]]) -> Result<(), WrongHome> {
         if self.only_reads() {
-            None
-        } else {
-            Some(refusal)
+            return Ok(());
         }
+        channels::check_publication(&self.store, call)
     }
 
     /// Returns the other sites that must know a subscription before it is confirmed.
@@ -151,14 +179,17 @@ impl Site {
             .is_here(place, &self.store, &self.replica)
     }
 
-    /// Returns the error for a command of a script or a transaction whose keys have another home.
-    pub fn refuse_elsewhere(
+    /// Checks that a command of a script may run at this site.
+    ///
+    /// # Errors
+    /// [`WrongHome`] if its keys have another home.
+    pub fn check_home(
         &self,
         database: Database,
         command: &CommandSpec,
         arguments: &[&[u8]],
-    ) -> Option<String> {
-        self.homes.readiness.refusal(
+    ) -> Result<(), WrongHome> {
+        self.homes.readiness.check_home(
             CommandCall {
                 database,
                 command,
@@ -183,12 +214,14 @@ impl Site {
     /// tasks for one home run in the order of these calls.
     ///
     /// # Errors
-    /// The name of the home, if it cannot be reached. The commands do not run then.
-    pub fn ask(&mut self, task: impl Into<Arc<Task>>, now: Now) -> Result<u64, String> {
+    /// [`HomeUnreachable`] if there is no link to the home. The commands do not run then.
+    pub fn ask(&mut self, task: impl Into<Arc<Task>>, now: Now) -> Result<u64, HomeUnreachable> {
         let task = task.into();
         let home = routing::home_of(&task, &self.store, &self.replica).unwrap_or_default();
         if !self.is_reachable(home) {
-            return Err(home.to_owned());
+            return Err(HomeUnreachable {
+                home: home.to_owned(),
+            });
         }
 
         Ok(self
@@ -241,6 +274,12 @@ impl Site {
             },
             now,
         )
+    }
+
+    /// Returns true if a key has changed on which clients are blocked. The host then calls [`Site::serve_waiting`].
+    #[inline]
+    pub const fn can_serve_waiting(&self) -> bool {
+        self.store.watches.has_ready()
     }
 
     /// Serves the blocked clients for whom there are elements now.
@@ -315,12 +354,6 @@ impl Site {
         self.homes.executor.guard = guard;
     }
 
-    /// Sets the keyspace events that the store raises for the host, and asks the other sites for theirs.
-    pub fn set_event_filter(&mut self, filter: EventFilter) {
-        self.store.events.set_filter(filter);
-        self.replica.register(&mut self.store);
-    }
-
     /// Lowers the limit of the reply to a request that runs here, in bytes.
     pub fn limit_replies(&mut self, bytes: usize) {
         self.homes.executor.max_reply = Some(bytes);
@@ -368,6 +401,11 @@ impl Site {
         self.homes
             .readiness
             .hand_over(&mut self.store, sources, now)
+    }
+
+    /// Returns the number of cells in the table of keys, for [`Site::give_stocks_away`].
+    pub fn cell_count(&self) -> u32 {
+        self.store.keys.end()
     }
 
     /// Transfers all units of the bounded counters at some cells to another site. Returns false if none can.

@@ -1,17 +1,28 @@
 //! The state machine. It owns the parts, and calls them in the right order.
 //!
 //! This file has the inputs, the tick and the consequences of the clock's decisions. `links.rs` has what
-//! links send and receive, and `clients.rs` what the host calls for its clients.
+//! links send and receive. The other files have the operations that the host calls for its clients:
 //!
-//! Imports: `bootstrap`, `clock`, `consensus`, `election`, `home`, `maintenance`, `protocol`, `replica`,
-//! `replication`, `settings`, `shared_log`, `snapshot`, `wal`.
+//! - `commands.rs`, `transactions.rs`, `scripts.rs`: running commands at this site.
+//! - `clients.rs`: finding the home of a command, and sending it there.
+//! - `notifications.rs`: keyspace events and invalidations. `memory.rs`: eviction.
+//! - `metadata.rs`: users and libraries. `export.rs`: RDB files. `stats.rs`: statistics. `error.rs`: errors.
 
 mod clients;
+mod commands;
+mod error;
+mod export;
 mod links;
+mod memory;
+mod metadata;
+mod notifications;
+mod scripts;
+mod stats;
+mod transactions;
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::{NodeName, VersionVector};
+use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 use quipu_store::{ChainReport, Frame, FrameError, Store};
 
 use crate::bootstrap::Bootstrap;
@@ -21,21 +32,28 @@ use crate::election::{self, Election};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{self, Membership, ValueRequests, expiry};
-use crate::protocol::{Effect, Input, Now, Reading, WalOffset};
+use crate::protocol::{Effect, Input, Now, Reading, WalOffset, WallTime};
 use crate::replica::{CausalBuffer, Cx, Replica, members};
 use crate::replication::{Peers, Syncs};
 use crate::settings::Settings;
 use crate::shared_log::SharedLog;
 use crate::snapshot::Snapshots;
 use crate::wal::Wal;
+pub use commands::CommandClient;
+pub use error::{ForgetError, HomeUnreachable};
+pub use memory::{EvictionResult, EvictionSettings, LfuSettings};
+pub use metadata::MetadataVersion;
+pub use notifications::{TrackingLimits, TrackingScope};
+pub use scripts::ScriptHost;
+pub use stats::{DatabaseStats, KeyspaceStats, ScriptStats};
+pub use transactions::WatchedKey;
 
 /// One site of a replicated store.
 ///
-/// Commands of clients go straight to the [`store`](Site::store). The runtime calls [`Site::commit`] after each
-/// batch of them, and [`Site::step`] with all other events. It carries out the effects in their order.
+/// The runtime [executes](Site::execute) the commands of clients, calls [`Site::commit`] after each batch of
+/// them, and [`Site::step`] with all other events. It carries out the effects in their order.
 pub struct Site {
-    /// The content.
-    pub store: Store,
+    pub(crate) store: Store,
     /// The fsyncs that clients wait for.
     pub syncs: Syncs,
     pub(crate) replica: Replica,
@@ -62,6 +80,16 @@ pub struct Opened {
 }
 
 impl Opened {
+    /// Returns the number of the data directory, or 0 if it has none. A new store has a random number.
+    pub fn directory_number(&self) -> u64 {
+        self.store.directories.own()
+    }
+
+    /// Sets the numbers that [`identify`](crate::data_dir::identify) has found for the data directory.
+    pub fn set_directory_numbers(&mut self, numbers: Vec<u64>) {
+        self.store.directories.set_own(numbers);
+    }
+
     /// Applies the next record of the WAL.
     ///
     /// # Errors
@@ -234,20 +262,18 @@ impl Site {
     /// Removes a member, so that the WAL is no longer kept for it. Returns false if it is not a member.
     ///
     /// # Errors
-    /// The reason for which the site cannot be removed.
-    pub fn forget(&mut self, name: &str) -> Result<bool, &'static str> {
+    /// [`ForgetError`] if this site cannot remove that member now.
+    pub fn forget(&mut self, name: &str) -> Result<bool, ForgetError> {
         // The list of members has long names in their short form.
         let name = NodeName::new(name);
         if self.only_reads() {
-            return Err("this site is read-only: ask another one");
+            return Err(ForgetError::ReadOnly);
         }
         if name == self.name() {
-            return Err("a site cannot forget itself: ask another one");
+            return Err(ForgetError::ThisSite);
         }
         if self.peers.is_linked(name) || self.election.links.get(name).is_some() {
-            return Err(
-                "the site to forget is linked: stop it first, and wait five seconds for its link to end",
-            );
+            return Err(ForgetError::Linked);
         }
 
         if members::set_witness(&mut self.store, name, None) {
@@ -278,10 +304,60 @@ impl Site {
         self.store.id().node
     }
 
+    /// Returns the id of the incarnation that the site writes as.
+    pub fn id(&self) -> ReplicaId {
+        self.store.id()
+    }
+
+    /// Returns the format in which the site writes. Every member reads it.
+    pub const fn format(&self) -> u8 {
+        self.store.format()
+    }
+
+    /// Returns the latest changes that the site has. A site that [knows](Site::knows) them has all the others too.
+    pub fn frontier(&self) -> VersionVector {
+        self.store.frontier()
+    }
+
+    /// Returns true if the site has all changes of a version.
+    pub fn knows(&self, version: &VersionVector) -> bool {
+        self.store.knows(version)
+    }
+
+    /// Returns the keys of long strings whose value this site lacks, each with the site that has written it.
+    pub fn keys_with_missing_values(&mut self) -> Vec<(Vec<u8>, NodeName)> {
+        self.store.missing()
+    }
+
+    /// Returns the store, for tests and checkers that examine a site's internals. A server never needs it.
+    pub const fn inspect(&self) -> &Store {
+        &self.store
+    }
+
+    /// Returns the number of entries that `MAXLEN ~` and `MINID ~` remove from a stream together.
+    pub const fn stream_node_entries(&self) -> usize {
+        self.store.stream_node()
+    }
+
+    /// Sets [that number](Site::stream_node_entries). 0 stands for the default.
+    pub const fn set_stream_node_entries(&mut self, entries: usize) {
+        self.store.set_stream_node(entries);
+    }
+
+    /// Sets the time for which an increment with an id counts only once, in milliseconds.
+    pub const fn set_id_retention(&mut self, millis: u64) {
+        self.store.remember_ids(millis);
+    }
+
     /// Returns true while the site lacks its cluster's content: at first, and after a snapshot replaced it.
     #[inline]
     pub fn is_loading(&self) -> bool {
         self.replica.is_loading()
+    }
+
+    /// Returns true while the site is new, and waits for other new sites to create a cluster with them.
+    pub fn is_bootstrapping(&self) -> bool {
+        self.hello(0, Vec::new()).founding != 0
     }
 
     /// Returns true if the site only reads the shared log. Its runtime must refuse all writes of clients.
@@ -503,6 +579,18 @@ impl Site {
         }
         let now = self.read_clock(now);
         self.store.set_time(now.wall.0);
+    }
+
+    /// Sets the time for the next commands as it is, without comparing it with the clocks of other sites. A
+    /// runtime with real clocks calls [`Site::set_time`] instead.
+    pub fn set_trusted_time(&mut self, time: WallTime) {
+        self.store.set_time(time.0);
+    }
+
+    /// Returns the time at which commands run, in milliseconds since 1970.
+    #[inline]
+    pub const fn now(&self) -> u64 {
+        self.store.now()
     }
 
     /// Tells the site whether its runtime has a connection. On a slow link, a handshake takes seconds.

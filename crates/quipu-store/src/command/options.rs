@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::key_spec::{Access, READS, REPLACES, UNLINKS};
-use super::spec::Event;
 use crate::database::Database;
 use crate::generic::sort;
 use crate::protocol::{Args, is};
+use crate::script::state::ScriptSource;
 use crate::store::Store;
-use crate::store::scripts::ScriptSource;
 use crate::types::stream::commands::reading::ReadOptions;
 use crate::types::zset::commands::geo;
 
@@ -24,12 +23,13 @@ pub(super) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> boo
         .is_some_and(|key| store.is_claim(&database.name_of(key)))
 }
 
-/// Returns true unless the script says that it only reads.
+/// Returns true unless the script declares `no-writes`.
 pub(super) fn can_write(store: &Store, _: Database, args: Args<'_>) -> bool {
     args.first()
         .is_none_or(|script| !store.script_flags(ScriptSource::Text, script).is_reader())
 }
 
+/// Returns true unless the function declares `no-writes`.
 pub(super) fn can_function_write(store: &Store, _: Database, args: Args<'_>) -> bool {
     args.first()
         .is_none_or(|name| !store.script_flags(ScriptSource::Function, name).is_reader())
@@ -64,7 +64,7 @@ pub(super) fn bitfield_access(args: Args<'_>) -> Option<Access> {
 }
 
 /// Returns true for the forms of `QUIPU.STOCK` and `QUIPU.WINDOW` that change nothing.
-pub(super) fn only_asks(args: Args<'_>) -> bool {
+pub(super) fn is_query(args: Args<'_>) -> bool {
     args.first().is_some_and(|action| {
         ["show", "count", "help"]
             .iter()
@@ -105,44 +105,4 @@ pub(super) fn stream_keys<const OF_GROUP: bool>(args: Args<'_>) -> Range<usize> 
 pub(super) fn has_distinct_streams(args: Args<'_>) -> bool {
     let mut streams = BTreeSet::new();
     stream_keys::<true>(args).all(|at| streams.insert(args[at]))
-}
-
-pub(super) fn rename_event(_: Args<'_>, key: usize) -> Option<Event> {
-    (key == 0).then_some(('g', "rename_from"))
-}
-
-pub(super) fn smove_event(_: Args<'_>, key: usize) -> Option<Event> {
-    (key == 0).then_some(('s', "srem"))
-}
-
-pub(super) fn rpoplpush_event(_: Args<'_>, key: usize) -> Option<Event> {
-    (key == 0).then_some(('l', "rpop"))
-}
-
-pub(super) fn lmove_event(args: Args<'_>, key: usize) -> Option<Event> {
-    match key {
-        0 => Some(('l', if is(args[2], "right") { "rpop" } else { "lpop" })),
-        _ => is(args[3], "right").then_some(('l', "rpush")),
-    }
-}
-
-pub(super) fn lmpop_event(args: Args<'_>, _: usize) -> Option<Event> {
-    has(args, 2, "right").then_some(('l', "rpop"))
-}
-
-pub(super) fn zmpop_event(args: Args<'_>, _: usize) -> Option<Event> {
-    has(args, 2, "max").then_some(('z', "zpopmax"))
-}
-
-pub(super) fn zadd_event(args: Args<'_>, _: usize) -> Option<Event> {
-    let is_option = |arg: &&&[u8]| {
-        ["nx", "xx", "gt", "lt", "ch", "incr"]
-            .iter()
-            .any(|option| is(arg, option))
-    };
-    args.iter()
-        .skip(1)
-        .take_while(is_option)
-        .any(|arg| is(arg, "incr"))
-        .then_some(('z', "zincr"))
 }

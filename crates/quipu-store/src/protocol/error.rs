@@ -2,21 +2,76 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Deref;
 
 /// The result of a command, or of a part of one.
 pub(crate) type Result<T = (), E = ErrorReply> = std::result::Result<T, E>;
 
-/// The error reply of a command that was refused.
+/// An error reply of the Redis protocol: a code in upper case, followed by a message.
+///
+/// Callers may branch on the [code](Self::code). The message is only for the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ErrorReply(Cow<'static, str>);
+pub struct ErrorReply(Cow<'static, str>);
 
 /// Maximum number of bytes of an unknown name, and of the arguments after it, that an error repeats.
 const REPEATED: usize = 128;
 
+/// The error reply for a value or an argument that is not a 64-bit integer.
+pub const NOT_INTEGER: &str = "ERR value is not an integer or out of range";
+
+// The beginnings of the errors that `ReplyErrorKind` recognizes.
+pub(crate) const STATE_MISMATCH: &str = "WRONGTYPE the key holds a state of another type";
+pub(crate) const ID_CONFLICT: &str = "ERR this id was counted with";
+pub(crate) const OLDER_SITES: &str = "ERR some sites of the cluster run an older Quipu";
+const UNKNOWN_COMMAND: &str = "ERR unknown command";
+
+/// The kinds of error replies that a host must tell apart, although they have no code of their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplyErrorKind {
+    /// A value, a field or an argument is not an integer.
+    NotInteger,
+    /// A value, a field or an argument is not a number.
+    NotFloat,
+    /// The result of an increment would be out of range.
+    Overflow,
+    /// The key holds a state of another CRDT.
+    StateMismatch,
+    /// The id of an increment was already used with another amount.
+    IdConflict,
+    /// Some sites run a release that lacks the feature.
+    OlderSites,
+    /// There is no such command.
+    UnknownCommand,
+}
+
+impl ReplyErrorKind {
+    /// Classifies the text of an error reply, which may come from another site.
+    pub fn of(reply: &str) -> Option<Self> {
+        let beginnings = [
+            (ErrorReply::NOT_INTEGER, Self::NotInteger),
+            (ErrorReply::FIELD_NOT_INTEGER, Self::NotInteger),
+            (ErrorReply::NOT_FLOAT, Self::NotFloat),
+            (ErrorReply::FIELD_NOT_FLOAT, Self::NotFloat),
+            (ErrorReply::OVERFLOW, Self::Overflow),
+            (ErrorReply::INFINITE, Self::Overflow),
+            (ErrorReply::new(STATE_MISMATCH), Self::StateMismatch),
+            (ErrorReply::new(ID_CONFLICT), Self::IdConflict),
+            (ErrorReply::new(OLDER_SITES), Self::OlderSites),
+            (ErrorReply::new(UNKNOWN_COMMAND), Self::UnknownCommand),
+        ];
+        beginnings
+            .into_iter()
+            .find(|(beginning, _)| reply.starts_with(&*beginning.0))
+            .map(|(_, kind)| kind)
+    }
+}
+
 impl ErrorReply {
     pub(crate) const WRONG_TYPE: Self =
         Self::new("WRONGTYPE Operation against a key holding the wrong kind of value");
-    pub(crate) const NOT_INTEGER: Self = Self::new("ERR value is not an integer or out of range");
+    pub(crate) const NOT_INTEGER: Self = Self::new(NOT_INTEGER);
+    pub(crate) const FIELD_NOT_INTEGER: Self = Self::new("ERR hash value is not an integer");
+    pub(crate) const FIELD_NOT_FLOAT: Self = Self::new("ERR hash value is not a float");
     pub(crate) const NOT_FLOAT: Self = Self::new("ERR value is not a valid float");
     pub(crate) const INFINITE: Self = Self::new("ERR increment would produce NaN or Infinity");
     pub(crate) const TOO_WIDE: Self =
@@ -38,8 +93,19 @@ impl ErrorReply {
 
     pub(crate) const NO_SCRIPT: Self = Self::new("NOSCRIPT No matching script. Please use EVAL.");
 
-    pub(crate) const fn new(text: &'static str) -> Self {
+    /// Creates the reply with a text that begins with its code.
+    pub const fn new(text: &'static str) -> Self {
         Self(Cow::Borrowed(text))
+    }
+
+    /// Returns the first word, such as `ERR` or `WRONGTYPE`.
+    pub fn code(&self) -> &str {
+        self.0.split_once(' ').map_or(&self.0, |(code, _)| code)
+    }
+
+    /// Returns the code and the message, as the client receives them.
+    pub fn as_str(&self) -> &str {
+        &self.0
     }
 
     pub(crate) fn wrong_number(name: &str) -> Self {
@@ -81,7 +147,7 @@ impl ErrorReply {
             repeated.extend(["'", &printable(rest), "' "]);
         }
         let name = printable(&name[..name.len().min(REPEATED)]);
-        format!("ERR unknown command '{name}', with args beginning with: {repeated}").into()
+        format!("{UNKNOWN_COMMAND} '{name}', with args beginning with: {repeated}").into()
     }
 }
 
@@ -97,6 +163,14 @@ impl From<&'static str> for ErrorReply {
     }
 }
 
+impl Deref for ErrorReply {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
 /// Replaces the characters that an error reply cannot contain.
 fn printable(text: &[u8]) -> String {
     String::from_utf8_lossy(text).replace(['\r', '\n', '\0'], " ")
@@ -107,3 +181,5 @@ impl fmt::Display for ErrorReply {
         f.write_str(&self.0)
     }
 }
+
+impl std::error::Error for ErrorReply {}

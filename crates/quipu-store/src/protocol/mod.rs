@@ -3,8 +3,6 @@
 //! - `args.rs`: options, numbers and times. `glob.rs`: patterns. `double.rs`: scores as text.
 //! - `output.rs`: the receivers of replies. `reply.rs`: values as replies. `error.rs`: errors.
 //! - `scan.rs`, `random.rs`: the options and replies of `SCAN`, `SRANDMEMBER` and their relatives.
-//!
-//! Imports: `collections`, `number`.
 
 mod args;
 mod double;
@@ -21,7 +19,8 @@ pub(crate) use args::{
     pop_count, saturating, seconds, unlimited, unsigned,
 };
 pub(crate) use double::{as_integer, text_of};
-pub(crate) use error::{ErrorReply, Result};
+pub use error::{ErrorReply, NOT_INTEGER, ReplyErrorKind};
+pub(crate) use error::{ID_CONFLICT, OLDER_SITES, Result, STATE_MISMATCH};
 pub use glob::fits;
 pub(crate) use output::popped_elements;
 pub use output::{Output, Recording, Replies, Reply, elements_of, play, split_replies};

@@ -1,5 +1,7 @@
 //! Keyspace events on their way to the host, and the events that each site needs.
 //!
+//! A command's handler calls [`Store::raise`] where it makes a change, as Redis calls `notifyKeyspaceEvent`.
+//!
 //! Only the site that runs a command knows its events. It writes those that another site needs into its
 //! frames. They then arrive exactly once and together with the write, by every route that frames take. Each
 //! site declares its [`EventFilter`] in the reserved key, so nothing is written that no site needs.
@@ -8,11 +10,27 @@ use std::borrow::Cow;
 
 use quipu_crdt::NodeName;
 
+use super::Store;
+use class::EXPIRED;
+
+/// The classes of events, with their characters in `notify-keyspace-events`.
+pub(crate) mod class {
+    /// Commands for keys of any type, such as `DEL`, `EXPIRE` and `RENAME`.
+    pub(crate) const GENERIC: char = 'g';
+    pub(crate) const STRING: char = '$';
+    pub(crate) const LIST: char = 'l';
+    pub(crate) const SET: char = 's';
+    pub(crate) const HASH: char = 'h';
+    pub(crate) const SORTED_SET: char = 'z';
+    pub(crate) const STREAM: char = 't';
+    /// The event `new`, which precedes the event of the write that creates a key.
+    pub(crate) const NEW: char = 'n';
+    /// The event `expired`, which every site raises for itself.
+    pub(crate) const EXPIRED: char = 'x';
+}
+
 /// The prefix of the reserved key's fields that hold the filters. The site's name follows.
 pub(super) const FILTER_FIELD: &[u8] = b"\0events ";
-
-/// The class of `expired`, which every site raises for itself.
-pub(crate) const EXPIRED: char = 'x';
 
 /// The character in a declared filter that stands for [`EventFilter::has_remote_writes`].
 const REMOTE_WRITES: char = '*';
@@ -20,7 +38,7 @@ const REMOTE_WRITES: char = '*';
 /// The keyspace events that a site publishes to its subscribers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EventFilter {
-    /// The letters of the classes, as in `notify-keyspace-events`.
+    /// The characters of the classes, as in `notify-keyspace-events`.
     pub classes: String,
     /// True if the writes of other sites' clients are included.
     pub has_remote_writes: bool,
@@ -63,6 +81,17 @@ pub struct KeyEvent {
     pub key: Vec<u8>,
 }
 
+/// Raises `expired` for the keys that have expired since the last call. Call it before they are removed.
+pub fn raise_expired(store: &mut Store) {
+    let now = store.now();
+    let since = store.events.advance_expired(now);
+    if store.events.includes(EXPIRED) {
+        for name in store.keys.expired(since, now) {
+            store.raise(EXPIRED, "expired", &name);
+        }
+    }
+}
+
 /// The keyspace events of one store.
 #[derive(Default)]
 pub struct KeyEvents {
@@ -85,7 +114,7 @@ impl KeyEvents {
     /// Sets the events that the host [takes](Self::take).
     pub fn set_filter(&mut self, filter: EventFilter) {
         self.filter = filter;
-        self.update();
+        self.update_is_on();
     }
 
     /// Sets the site whose client has forwarded the next commands, or `None` for this site's own clients.
@@ -113,8 +142,8 @@ impl KeyEvents {
         self.filter.classes.contains(class)
     }
 
-    /// Notes that expired keys are reported up to `now`. Returns the previous such time.
-    pub(crate) const fn advance_expired(&mut self, now: u64) -> u64 {
+    /// Records that expired keys are reported up to `now`. Returns the previous such time.
+    const fn advance_expired(&mut self, now: u64) -> u64 {
         std::mem::replace(&mut self.expired_until, now)
     }
 
@@ -132,19 +161,19 @@ impl KeyEvents {
             .iter()
             .map(|(site, filter)| (*site, EventFilter::parse(filter)))
             .collect();
-        self.update();
+        self.update_is_on();
     }
 
     /// Makes a draft write the events that its leader publishes. The draft publishes none itself.
     pub(super) fn follow_leader(&mut self, leader: &Self) {
         if self.leader_classes != leader.filter.classes {
             self.leader_classes.clone_from(&leader.filter.classes);
-            self.update();
+            self.update_is_on();
         }
     }
 
     /// Keeps the filter and the events of a store that this one replaces.
-    pub(super) fn take_place_of(&mut self, old: &mut Self) {
+    pub(super) fn take_over_from(&mut self, old: &mut Self) {
         self.raised = old.take();
         self.expired_until = old.expired_until;
         self.set_filter(std::mem::take(&mut old.filter));
@@ -153,16 +182,20 @@ impl KeyEvents {
     /// Returns the value of this site's field, unless it needs no events from other sites.
     pub(super) fn declaration(&self) -> Option<String> {
         let mut text = self.filter.classes.replace(EXPIRED, "");
-        let is_needed = !text.is_empty();
-        text.extend(self.filter.has_remote_writes.then_some(REMOTE_WRITES));
-        is_needed.then_some(text)
+        if text.is_empty() {
+            return None;
+        }
+        if self.filter.has_remote_writes {
+            text.push(REMOTE_WRITES);
+        }
+        Some(text)
     }
 
     pub(super) const fn client(&self) -> Option<NodeName> {
         self.client
     }
 
-    /// Returns true if an event of this site belongs into its frames.
+    /// Returns true if an event of this site belongs in its frames.
     ///
     /// Read replicas cannot declare a filter. The site's own one stands in for them.
     pub(super) fn is_needed_elsewhere(&self, origin: EventOrigin) -> bool {
@@ -181,7 +214,7 @@ impl KeyEvents {
         self.filter.takes_remote(me, origin)
     }
 
-    const fn update(&mut self) {
+    const fn update_is_on(&mut self) {
         self.is_on = !self.filter.classes.is_empty()
             || !self.others.is_empty()
             || !self.leader_classes.is_empty();

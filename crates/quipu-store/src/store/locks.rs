@@ -1,4 +1,4 @@
-//! The prolongation of locks, after which a home's clock can jump ahead without ending one early.
+//! Extending the TTLs of locks, so that a home's clock can jump ahead without ending one early.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ const MAX_PROLONGED: usize = 100_000;
 pub const SLEW_INTERVAL: u64 = 2000;
 
 /// Adds the lag of a store's clock to the TTL of a key, if it has one.
-pub(super) fn prolong(store: &mut Store, name: &[u8]) {
+pub(crate) fn prolong(store: &mut Store, name: &[u8]) {
     let expiry = store.get(name).map_or(NEVER, Content::expiry);
     if expiry != NEVER && real_expiry(expiry) == expiry {
         store.expire_at(name, expiry.saturating_add(store.lag));
@@ -23,31 +23,40 @@ pub(super) fn prolong(store: &mut Store, name: &[u8]) {
 }
 
 /// Returns the keys of some stores that `home` must prolong before its clock jumps, or `None` if they are too many.
-pub(super) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeSet<Vec<u8>>> {
+pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeSet<Vec<u8>>> {
     // A slewed clock would make up for the whole lag by then, so the jump takes no more from a later TTL.
     let slewed = home
         .now
         .saturating_add(home.lag.saturating_mul(SLEW_INTERVAL));
     let site = home.id().node;
 
-    let expiring_until =
-        |until: u64| {
-            let locks =
-                stores.iter().flat_map(|store| {
-                    store.keys.hiding(0, (home.now, u32::MAX), until).filter(
-                        |(at, name, object)| match likelihood(store, site.as_str(), name, object) {
-                            Some(LockLikelihood::Likely) => true,
-                            Some(LockLikelihood::Possible) => at.0 <= slewed,
-                            None => false,
-                        },
-                    )
-                });
-            let names: Vec<&[u8]> = locks
-                .map(|(_, name, _)| name)
-                .take(MAX_PROLONGED + 1)
-                .collect();
-            (names.len() <= MAX_PROLONGED).then(|| names.into_iter().map(<[u8]>::to_vec).collect())
+    let needs_extension =
+        |store: &Store, expiry: u64, name: &[u8], object: &Object| match likelihood(
+            store,
+            site.as_str(),
+            name,
+            object,
+        ) {
+            Some(LockLikelihood::Likely) => true,
+            Some(LockLikelihood::Possible) => expiry <= slewed,
+            None => false,
         };
+    let expiring_until = |until: u64| {
+        let mut names = Vec::new();
+        for store in stores {
+            for ((expiry, _), name, object) in store.keys.hiding(0, (home.now, u32::MAX), until) {
+                if needs_extension(store, expiry, name, object) {
+                    names.push(name);
+                }
+                if names.len() > MAX_PROLONGED {
+                    return None;
+                }
+            }
+        }
+        Some(names.into_iter().map(<[u8]>::to_vec).collect())
+    };
+
+    // If there are too many, only those that the jump would shorten are extended.
     expiring_until(NEVER).or_else(|| expiring_until(slewed))
 }
 
@@ -59,7 +68,7 @@ enum LockLikelihood {
     Possible,
 }
 
-/// Returns `None` for a key that is no lock of the home `site`.
+/// Returns how likely a key is a lock of the home `site`, or `None` if it cannot be one.
 fn likelihood(store: &Store, site: &str, name: &[u8], object: &Object) -> Option<LockLikelihood> {
     let (_, home) = store.homes.home_of(name)?;
     if home.site != site || store.homes.mode_of(name) == Mode::Local {

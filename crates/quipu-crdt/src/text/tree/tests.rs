@@ -23,11 +23,11 @@ impl Tree {
                 leaves[(at * 7 + 3) % leaves.len()],
                 leaves[(at + 1) % leaves.len()],
             ] {
-                let place = leaves.iter().position(|leaf| *leaf == other).unwrap();
-                assert_eq!(self.compare_leaves(*one, other), at.cmp(&place));
+                let position = leaves.iter().position(|leaf| *leaf == other).unwrap();
+                assert_eq!(self.compare_leaves(*one, other), at.cmp(&position));
             }
         }
-        self.assert_places(&leaves);
+        self.assert_positions(&leaves);
     }
 
     fn assert_sound_below(
@@ -46,6 +46,7 @@ impl Tree {
                 .iter()
                 .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
         }
+
         let inner = &self.inner[node as usize];
         assert!((1..=INNER).contains(&inner.children.len()));
         let mut sum = Measure::default();
@@ -63,11 +64,12 @@ impl Tree {
             );
             sum = sum.plus(size);
         }
+
         assert_eq!(inner.children.len(), inner.sizes.len());
         sum
     }
 
-    fn assert_places(&self, leaves: &[u32]) {
+    fn assert_positions(&self, leaves: &[u32]) {
         let mut start = Measure::default();
         let mut before = None;
         for leaf in leaves {
@@ -82,9 +84,9 @@ impl Tree {
                     [start.in_unit(unit) + 1, end.in_unit(unit)].map(|offset| (unit, offset))
                 }) {
                     if offset > start.in_unit(unit) && offset <= end.in_unit(unit) {
-                        let place = self.find(unit, offset);
+                        let position = self.find(unit, offset);
                         assert_eq!(
-                            (place.leaf, place.index, place.start),
+                            (position.leaf, position.index, position.start),
                             (*leaf, index, start)
                         );
                     }
@@ -92,6 +94,7 @@ impl Tree {
                 start = end;
             }
         }
+
         assert_eq!(
             before.and_then(|(leaf, index)| self.after(leaf, index)),
             None
@@ -125,6 +128,7 @@ fn span(number: u32) -> Span {
 fn a_tree_is_built_of_any_number_of_spans() {
     let filled = LEAF * 3 / 4;
     let node = filled * (INNER * 3 / 4);
+
     for count in [
         0,
         1,
@@ -155,7 +159,9 @@ fn a_tree_is_built_of_any_number_of_spans() {
 fn leaves_split_wherever_spans_come() {
     for seed in 0..6 {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let (mut tree, mut expected) = (Tree::new(), Vec::new());
+        let mut tree = Tree::new();
+        let mut expected = Vec::new();
+
         for number in 0..1800 {
             let at = match seed % 3 {
                 0 => 0,
@@ -165,8 +171,8 @@ fn leaves_split_wherever_spans_come() {
             let (leaf, index) = match at.checked_sub(1) {
                 None => (0, 0),
                 Some(before) => {
-                    let place = places(&tree)[before];
-                    (place.0, place.1 + 1)
+                    let position = positions(&tree)[before];
+                    (position.0, position.1 + 1)
                 }
             };
             let mut room = (leaf, index);
@@ -183,6 +189,7 @@ fn leaves_split_wherever_spans_come() {
                 tree.assert_sound();
             }
         }
+
         tree.assert_sound();
         assert!(tree.iter().map(|span| span.id).eq(expected), "seed {seed}");
         assert!(tree.height >= 2, "there are inner nodes to split");
@@ -201,7 +208,7 @@ fn leaves_split_wherever_spans_come() {
     }
 }
 
-fn places(tree: &Tree) -> Vec<(u32, usize)> {
+fn positions(tree: &Tree) -> Vec<(u32, usize)> {
     let spans_of = |leaf| (0..tree.leaf(leaf).spans.len()).map(move |index| (leaf, index));
     tree.leaves_in_order().flat_map(spans_of).collect()
 }

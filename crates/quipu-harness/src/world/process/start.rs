@@ -9,7 +9,7 @@ use quipu_sim::{NetworkConfig, SeqKvModel};
 
 use super::launch::{Launch, LaunchError};
 use super::names::NodeNames;
-use crate::history::{LastWords, Mistake};
+use crate::history::{Mistake, StderrTail};
 
 /// A cluster of child processes that run the same program. `P` is the program: a [`Launch`] in real time.
 #[derive(Clone, Debug)]
@@ -27,9 +27,9 @@ pub struct ProcessConfig<P = Launch> {
     /// Seed of the random choices of the network and the services. In real time it does not determine a run, because
     /// nodes behave randomly too.
     pub seed: u64,
-    /// The folder for the nodes' logs. It must exist.
+    /// The directory for the nodes' logs. It must exist.
     pub logs: PathBuf,
-    /// The folder that contains the working directories of the nodes: n0, n1, ... They are emptied at the start, and
+    /// The directory that contains the working directories of the nodes: n0, n1, ... They are emptied at the start, and
     /// kept when a node is killed and restarted.
     pub folders: PathBuf,
     /// Maximum time for a node to answer `init`. Maelstrom allows 10 s.
@@ -68,7 +68,7 @@ impl<P> ProcessConfig<P> {
 pub enum StartError {
     /// The program cannot be started, which is the user's mistake.
     Launch(LaunchError),
-    /// A node's log or folder cannot be written.
+    /// A node's log or directory cannot be written.
     Unwritable {
         /// The path.
         path: PathBuf,
@@ -80,7 +80,7 @@ pub enum StartError {
         /// All mistakes of nodes so far. At least one node did not answer `init`, gave a wrong answer, or exited.
         mistakes: Vec<Mistake>,
         /// The last lines on stderr of nodes that had not exited.
-        last_words: Vec<LastWords>,
+        stderr_tails: Vec<StderrTail>,
     },
 }
 
@@ -100,16 +100,19 @@ impl fmt::Display for StartError {
             }
             Self::NoInitOk {
                 mistakes,
-                last_words,
+                stderr_tails,
             } => {
                 let mut lines: Vec<String> = mistakes.iter().map(ToString::to_string).collect();
-                if mistakes.iter().any(|mistake| mistake.kind.deafens()) {
+                if mistakes
+                    .iter()
+                    .any(|mistake| mistake.kind.makes_maelstrom_ignore_node())
+                {
                     lines.push(
                         "Maelstrom ignores the node after such a line, including its init_ok"
                             .into(),
                     );
                 }
-                lines.extend(last_words.iter().map(ToString::to_string));
+                lines.extend(stderr_tails.iter().map(ToString::to_string));
                 f.write_str(&lines.join("\n"))
             }
         }

@@ -1,5 +1,7 @@
 //! `QUIPU.RACES`: concurrent writes whose replies cannot both come from one Redis.
 
+use quipu_site::Site;
+
 use super::{Response, Result, is, map};
 use crate::client::session::Session;
 use crate::server::Server;
@@ -13,7 +15,9 @@ pub(super) fn races(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Res
         [option] if is(option, "reset") => reset(server),
         _ => return Err("ERR syntax error: the only option of QUIPU.RACES is RESET".into()),
     }
-    let (now, long_names) = (server.now(), server.shards.long_names());
+
+    let now = server.now();
+    let long_names = server.shards.long_names();
     Ok(Response::array(races.into_iter().map(|race| {
         map!(
             "prefix" => race.prefix,
@@ -28,8 +32,5 @@ pub(super) fn races(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Res
 }
 
 pub(super) fn reset(server: &mut Server) {
-    server
-        .shards
-        .stores_mut()
-        .for_each(|store| store.races.found.reset());
+    server.shards.sites_mut().for_each(Site::reset_races);
 }

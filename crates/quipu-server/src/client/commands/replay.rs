@@ -3,7 +3,8 @@
 //! The server holds the TTLs of replayed commands for as long as a connection that has replayed one is open.
 //! So no signal, crash or restart leaves keys that never expire.
 
-use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key, translate};
+use quipu_site::Site;
+use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key};
 
 use super::{OK, Response, Result, SYNTAX, find, is, text};
 use crate::acl::Occasion;
@@ -37,12 +38,13 @@ pub(super) fn replay(
             ([arg], _) if is(arg, "end") => end(server, session).map(Response::from),
             ([_, call @ ..], Some(database)) if !call.is_empty() => {
                 add_replayer(server, session);
+                let calls = split_by_key(call);
                 first_error(
-                    split_by_key(call)
+                    calls
                         .iter()
                         .map(|call| route(server, session, database, call)),
-                )
-                .and(OK)
+                )?;
+                OK
             }
             _ => Err(SYNTAX.into()),
         }
@@ -62,13 +64,12 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     if migration.retain_replayers(&|id| id != session.client().id && clients.get(id).is_some()) {
         return Ok(false);
     }
+
     let mut has_more = false;
     for range in server.shards.ranges() {
         let (shard, global) = session.use_shard(server, range)?;
-        shard
-            .refusal(&global.config, true, false)
-            .map_or(Ok(()), Err)?;
-        has_more |= shard.site.store.release_expiries(MAX_RELEASED);
+        shard.check_available(&global.config, true, false)?;
+        has_more |= shard.site.release_expiries(MAX_RELEASED);
         session.note_write(shard, global);
     }
     Ok(has_more)
@@ -90,6 +91,7 @@ fn route(
             args,
         );
     };
+
     let command = find(args);
     // The commands of newer servers begin with their key.
     let keys = command.map_or_else(
@@ -102,6 +104,7 @@ fn route(
         .collect();
     let has_patterns = command.is_some_and(CommandSpec::reads_by_pattern)
         && args.iter().skip(2).any(|arg| arg.contains(&b'*'));
+
     let mut run_in = |server: &mut Server, range, args: &[&[u8]]| {
         if server.shards.holds(range) {
             run(server, session, range, database, args)
@@ -121,6 +124,8 @@ fn route(
     if !has_patterns && ranges.iter().all(|range| *range == first) {
         return run_in(server, first, args);
     }
+
+    // The keys are in several ranges, so the command cannot run. Its source is still removed.
     if let Some(removal) = command.and_then(|command| command.source_removal(&args[1..])) {
         run_in(server, first, &[removal.as_bytes(), args[1]])?;
     }
@@ -140,18 +145,20 @@ fn run(
     database: usize,
     args: &[&[u8]],
 ) -> Result<()> {
-    let store = &mut session.use_shard(server, range)?.0.site.store;
-    let Translation { calls, lacks, .. } = translate(store, store.database(database)?, args);
+    let site = &mut session.use_shard(server, range)?.0.site;
+    let Translation { calls, lacks, .. } = site.translate_replayed(site.database(database)?, args);
     let result = first_error(
         calls
             .iter()
             .map(|call| run_call(server, session, range, database, call)),
     );
+
     let (shard, global) = server.shard_mut(range)?;
     session.finish_write(shard, global);
     result.and(lacks.map_or(Ok(()), |reason| Err(reason.into())))
 }
 
+/// Checks and runs one of the calls that a replayed command was translated to.
 fn run_call(
     server: &mut Server,
     session: &Session,
@@ -159,39 +166,40 @@ fn run_call(
     database: usize,
     call: &ReplayCall<'_>,
 ) -> Result<()> {
-    let database = server.store_mut(range)?.database(database)?;
+    let database = server.site(range)?.database(database)?;
     let args = call.args();
     let Some(command) =
         find(&args).filter(|command| command.is_store() && command.takes(args.len()))
     else {
-        return Ok(call.run(server.store_mut(range)?, database)?);
+        return server.site_mut(range)?.run_replayed(database, call);
     };
+
     if command.is_script() || command.has_reserved_key(&args) {
         return Err("ERR a script or a reserved key cannot be replayed".into());
     }
     if server.acl.renames.hides(args[0]) && !session.client().is_own() {
         return Err("ERR `rename-command` hides this command, so it cannot be replayed".into());
     }
-    server
-        .deny(session.client(), command, &args, Occasion::Sent)
-        .map_or(Ok(()), Err)?;
+    server.check_permission(session.client(), command, &args, Occasion::Sent)?;
+
+    // This evicts keys if memory is full. The check below reports the result.
     has_new_room(server, range);
     let (shard, global) = server.shard_mut(range)?;
-    if shard.refusal(&global.config, true, command.grows).is_some() {
-        shard
-            .refusal_of_call(&global.config, command, &args)
-            .map_or(Ok(()), Err)?;
+    if shard
+        .check_available(&global.config, true, command.grows)
+        .is_err()
+    {
+        shard.check_call(&global.config, command, &args)?;
     }
-    let result = call.run(&mut shard.site.store, database);
+
+    let result = shard.site.run_replayed(database, call);
     shard.publish_events(global);
-    Ok(result?)
+    result
 }
 
+/// Registers the client as a replayer. The first one makes all shards hold their TTLs.
 fn add_replayer(server: &mut Server, session: &Session) {
     if server.global.migration.add_replayer(session.client().id) {
-        server
-            .shards
-            .stores_mut()
-            .for_each(|store| store.replay.begin());
+        server.shards.sites_mut().for_each(Site::begin_replay);
     }
 }

@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use quipu_store::Output;
+use quipu_store::{ErrorReply, Output};
 
 use crate::net::resp::Writer;
 
-/// The result of a handler. The error is the text of an error reply.
-pub(crate) type Result<T = Response, E = Cow<'static, str>> = std::result::Result<T, E>;
+/// The result of a handler. The client receives the error as its reply.
+pub(crate) type Result<T = Response, E = ErrorReply> = std::result::Result<T, E>;
 
 pub(super) const OK: Result = Ok(Response::status("OK"));
 
@@ -56,6 +56,7 @@ impl Response {
         Self::Map(Vec::new()).and(pairs)
     }
 
+    /// Appends pairs to a map. Any other response stays unchanged.
     pub(super) fn and(
         mut self,
         more: impl IntoIterator<Item = (impl Into<Self>, impl Into<Self>)>,
@@ -100,6 +101,7 @@ impl Response {
     }
 }
 
+/// Writes the result of a handler.
 pub(crate) fn respond(result: Result, out: &mut Writer) {
     match result {
         Ok(response) => response.write(out),

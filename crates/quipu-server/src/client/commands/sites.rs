@@ -2,16 +2,18 @@
 
 use quipu_crdt::{NodeName, wire};
 use quipu_site::{ElectionStatus, Site, WalOffset};
-use quipu_store::{ELECTED, Output, flag, move_home};
+use quipu_store::{ELECTED, Output, flag};
 
 use super::{Response, Result, array, integer, is, text, timeout};
 use crate::acl::Occasion;
+use crate::client::error::Rejection;
 use crate::client::fan_out::{Routed, in_each_shard};
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
 use crate::config::network::SharedLog;
 use crate::net::resp::{hex, hex_byte};
 use crate::server::Server;
+use crate::shard::Unavailable;
 
 const CANNOT_MOVE: &str = "MISCONF the write-ahead log cannot be written, and the home cannot be moved safely: free disk space, or \
     stop this site and run `quipu home SITE --force` at another one";
@@ -28,9 +30,7 @@ pub(super) fn members(
 ) -> Result {
     let long_names = server.shards.long_names();
     let lists = in_each_shard(server, session, range, |shard, global| {
-        shard
-            .refusal(&global.config, false, false)
-            .map_or(Ok(()), Err)?;
+        shard.check_available(&global.config, false, false)?;
         let describe = |(name, address): (String, String)| {
             let state = match shard.site.peer(name.as_str().into()) {
                 _ if name == shard.site.name().as_str() => "this site",
@@ -62,15 +62,14 @@ pub(super) fn forget(
     args: &[&[u8]],
 ) -> Result {
     let counts = in_each_shard(server, session, range, |shard, global| {
-        shard
-            .refusal(&global.config, false, false)
-            .map_or(Ok(()), Err)?;
+        shard.check_available(&global.config, false, false)?;
         let name = NodeName::new(&text(args[0]));
         let is_voter =
             |status: ElectionStatus| status.voters.iter().any(|voter| voter.name == name);
         if shard.site.election().is_some_and(is_voter) && !shard.site.is_reachable(ELECTED) {
             return Err(NO_MAJORITY.into());
         }
+
         let was_member = shard
             .site
             .forget(&text(args[0]))
@@ -94,6 +93,7 @@ pub(super) fn wait(
     }
     let wanted = integer(args[0])?;
     let millis = timeout(args[1])?;
+
     shard.commit(global);
     let position = session.written(shard);
     session.wait(shard, global, WaitFor::Sites { wanted, position }, millis);
@@ -120,6 +120,7 @@ pub(super) fn waitaof(
     if shard.site.only_reads() {
         return Err("ERR WAITAOF cannot be used with replica instances.".into());
     }
+
     shard.commit(global);
     let position = session.written(shard);
     if here {
@@ -133,6 +134,7 @@ pub(super) fn waitaof(
             .request_elsewhere(position.max(WalOffset(1)));
         shard.notify_progress();
     }
+
     session.wait(
         shard,
         global,
@@ -150,7 +152,7 @@ pub(super) fn waitaof(
 pub(super) fn token(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let (shard, global) = server.shard_mut(range)?;
     shard.commit(global);
-    Ok(hex(&wire::encode(&shard.site.store.frontier())).into())
+    Ok(hex(&wire::encode(&shard.site.frontier())).into())
 }
 
 /// Waits until this site has all changes of a token.
@@ -160,7 +162,7 @@ pub(super) fn read_after(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    let version = bytes_of(args[0]).and_then(|bytes| wire::decode(&bytes).ok());
+    let version = decode_hex(args[0]).and_then(|bytes| wire::decode(&bytes).ok());
     let version = version.ok_or("ERR invalid token: get one with QUIPU.TOKEN")?;
     session.wait(
         server.shard(range)?,
@@ -171,7 +173,7 @@ pub(super) fn read_after(
     Ok(Response::Written)
 }
 
-fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
+fn decode_hex(digits: &[u8]) -> Option<Vec<u8>> {
     let (pairs, []) = digits.as_chunks::<2>() else {
         return None;
     };
@@ -181,7 +183,7 @@ fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
         .collect()
 }
 
-/// Runs a move of a home that only the WAL prevents, as `error` says. Returns false for any other command.
+/// Runs a move of a home that was rejected only because of the WAL. Returns false for any other command.
 ///
 /// The move is sent unlogged. After a crash, the directory's mark makes the site learn of it first.
 #[cold]
@@ -189,25 +191,26 @@ pub(crate) fn move_home_unlogged(
     server: &mut Server,
     session: &mut Session,
     call: Routed<'_>,
-    error: &str,
+    rejection: &Rejection,
 ) -> bool {
     let Routed { command, args, .. } = call;
     let is_move =
         command.has(flag::MOVES_HOME) && args.len() == 3 && !session.transaction().is_open();
+    let is_due_to_wal = matches!(
+        rejection,
+        Rejection::Unavailable(Unavailable::WalUnwritable(_))
+    );
     // An election begins only with a move that is on disk.
-    if !is_move || is(args[2], "auto") || !error.starts_with("MISCONF the write-ahead log") {
+    if !is_move || is(args[2], "auto") || !is_due_to_wal {
         return false;
     }
-    if let Some(denial) = server.deny(session.client(), command, args, Occasion::Sent) {
-        session.out().error(&denial);
+
+    if let Err(error) = server.check_permission(session.client(), command, args, Occasion::Sent) {
+        session.out().error(&error.to_string());
         return true;
     }
-    let is_home = |site: &Site| {
-        site.store
-            .homes
-            .home_of(args[1])
-            .is_some_and(|(_, home)| home.site == site.name().as_str())
-    };
+
+    let is_home = |site: &Site| site.home_of(args[1]) == Some(site.name().as_str());
     let mut result = None;
     for shard in server
         .shards
@@ -219,15 +222,17 @@ pub(crate) fn move_home_unlogged(
         shard
             .home_health
             .keep_mark(&mut shard.site, &shard.wal, &directory, true);
-        let is_unsafe = shard.wal.disk().has_problem() && !shard.site.can_move_unlogged(&shard.wal);
+
+        let is_unsafe = shard.wal.disk().has_error() && !shard.site.can_move_unlogged(&shard.wal);
         let moved = if is_unsafe {
-            Err(CANNOT_MOVE.to_owned())
+            Err(CANNOT_MOVE.into())
         } else {
-            move_home(&mut shard.site.store, args[1], args[2])
+            shard.site.move_home(args[1], args[2])
         };
         shard.commit(&mut server.global);
         result = Some(result.unwrap_or(Ok(())).and(moved));
     }
+
     match result {
         None => return false,
         Some(Ok(())) => session.out().status("OK"),
@@ -238,11 +243,11 @@ pub(crate) fn move_home_unlogged(
 
 #[cfg(test)]
 mod tests {
-    use super::bytes_of;
+    use super::decode_hex;
 
     #[test]
     fn digits_are_read_in_pairs() {
-        assert_eq!(bytes_of(b"00fF1a"), Some(vec![0, 255, 26]));
-        assert_eq!((bytes_of(b"0"), bytes_of(b"0g")), (None, None));
+        assert_eq!(decode_hex(b"00fF1a"), Some(vec![0, 255, 26]));
+        assert_eq!((decode_hex(b"0"), decode_hex(b"0g")), (None, None));
     }
 }

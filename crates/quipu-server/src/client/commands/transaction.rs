@@ -1,9 +1,6 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
-use quipu_site::{Place, Site};
-use quipu_store::{
-    BatchErrors, CommandSpec, Mode, Output, SharedBytes, announce_watched, can_race,
-};
+use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
 
 use super::{OK, Response, Result};
 use crate::acl::Occasion;
@@ -13,7 +10,7 @@ use crate::client::transaction::{Queued, borrowed};
 use crate::cluster::route::CROSS_SLOT;
 use crate::config::Config;
 use crate::server::Server;
-use crate::shard::execute::OUT_OF_MEMORY;
+use crate::shard::Unavailable;
 
 /// The number of bytes by which a transaction may exceed `maxmemory`.
 const MAX_EXCESS: u64 = 128 << 20;
@@ -46,6 +43,7 @@ pub(super) fn watch(
     if session.transaction().watches_beside(range) {
         return Err(CROSS_SLOT.into());
     }
+
     let (shard, _) = server.shard_mut(range)?;
     keys.iter().try_for_each(|key| session.watch(shard, key))?;
     OK
@@ -60,8 +58,9 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
     if !session.transaction().is_open() {
         return Err("ERR EXEC without MULTI".into());
     }
+
     let result = check_and_run(server, session, range);
-    let now = server.store_mut(range)?.now();
+    let now = server.site(range)?.now();
     server.monitors.show(
         now,
         session.database(),
@@ -69,6 +68,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
         &[b"exec"],
         1,
     );
+
     session.end_transaction(&mut server.shards);
     let (shard, global) = server.shard_mut(range)?;
     shard.serve_blocked(global);
@@ -79,54 +79,47 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
 fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Result {
     let queue = session.take_queue()?;
     let shard = server.shard(range)?;
-    let of_store = || {
+    let store_commands = || {
         queue
             .iter()
             .map(|(command, _)| command)
             .filter(|command| command.is_store())
     };
     // A read replica has refused all commands that write, except scripts, which may only read.
-    let writes = of_store().any(|command| command.writes) && !shard.site.only_reads();
-    let grows = of_store().any(|command| command.grows);
-    if let Some(error) = shard.refusal(&server.global.config, writes, grows) {
+    let writes = store_commands().any(|command| command.writes) && !shard.site.only_reads();
+    let grows = store_commands().any(|command| command.grows);
+    if let Err(error) = shard.check_available(&server.global.config, writes, grows) {
         return Err(format!("EXECABORT Transaction discarded because of: {error}").into());
     }
+
     let keys = queue
         .iter()
         .flat_map(|(command, args)| command.keys_of(&borrowed(args)));
-    server
-        .misplaced(session.client(), keys)
-        .map_or(Ok(()), Err)?;
+    server.check_keys(session.client(), keys)?;
     if session.transaction().watches_beside(shard.range()) {
         return Err(CROSS_SLOT.into());
     }
-    if session.transaction().has_changed_key(&shard.site.store) {
+
+    if session.transaction().has_changed_key(&shard.site) {
         session.out().null_array();
     } else if session.has_destination() {
         session.forward_transaction(server, range, queue)?;
     } else {
         if writes {
-            announce_watches(&mut server.shard_mut(range)?.0.site, session);
+            // The home does the same for a forwarded transaction.
+            let site = server.site_mut(range)?;
+            for name in session.transaction().watched() {
+                site.announce_watched(name);
+            }
         }
         run_queue(server, session, range, queue, grows)?;
         if writes {
-            // After a spill, the last changes are in a later frame than their commands have noted.
+            // After a spill, the last changes are in a later frame than their commands have recorded.
             let (shard, global) = server.shard_mut(range)?;
             session.note_write(shard, global);
         }
     }
     Ok(Response::Written)
-}
-
-/// Announces the watched keys whose home is this site, as it does for a forwarded transaction.
-fn announce_watches(site: &mut Site, session: &Session) {
-    for name in session.transaction().watched() {
-        if can_race(&site.store)
-            && !matches!(site.place_of(name, Mode::Decisions), Place::Everywhere)
-        {
-            announce_watched(&mut site.store, name);
-        }
-    }
 }
 
 /// Takes the large arguments, each with its index, so that the store and the frames need not copy them.
@@ -149,6 +142,7 @@ fn run_queue(
     grows: bool,
 ) -> Result<()> {
     session.start_transaction(&mut server.shards);
+
     // The remaining commands fail at this memory. Redis has no such limit, and is killed by the system.
     let used = |server: &Server| {
         server
@@ -160,17 +154,19 @@ fn run_queue(
         allocated,
         ..
     } = server.global.config;
-    let ceiling = (grows && max_memory > 0 && allocated.is_some())
+    let limit = (grows && max_memory > 0 && allocated.is_some())
         .then(|| used(server).max(max_memory).saturating_add(MAX_EXCESS));
+
     let start = session.out().bytes.len();
     session.out().array(queue.len());
     let mut batch = None;
-    for (following, (command, mut args)) in (0..queue.len()).rev().zip(queue) {
+    for (remaining, (command, mut args)) in (0..queue.len()).rev().zip(queue) {
         let large = share_large(&mut args);
         let mut args = borrowed(&args);
         for (index, arg) in &large {
             args[*index] = arg;
         }
+
         let begin = session.out().bytes.len();
         // A batch begins if its first command advances the position under its key.
         let begins_batch = command.begins_batch(&args[1..]);
@@ -178,23 +174,25 @@ fn run_queue(
             // If the database is missing, the command fails too.
             let _ = session.watch(server.shard_mut(range)?.0, args[1]);
         }
-        if command.may_grow() && ceiling.is_some_and(|ceiling| used(server) > ceiling) {
-            session.out().error(OUT_OF_MEMORY);
-        } else if let Some(error) = server.deny(session.client(), command, &args, Occasion::Exec) {
-            session.out().error(&error);
+
+        if command.may_grow() && limit.is_some_and(|limit| used(server) > limit) {
+            session.out().error(&Unavailable::OutOfMemory.to_string());
+        } else if let Err(error) =
+            server.check_permission(session.client(), command, &args, Occasion::Exec)
+        {
+            session.out().error(&error.to_string());
         } else {
-            session.route(
-                server,
-                Routed {
-                    range,
-                    command,
-                    args: &args,
-                },
-            )?;
+            let call = Routed {
+                range,
+                command,
+                args: &args,
+            };
+            session.route(server, call)?;
         }
+
         let (shard, global) = server.shard_mut(range)?;
         shard.spill(&global.config);
-        if begins_batch && !session.transaction().has_changed_key(&shard.site.store) {
+        if begins_batch && !session.transaction().has_changed_key(&shard.site) {
             // The first command has failed, or the batch is counted already.
             if session.out().error_at(begin).is_some() {
                 session.out().bytes.drain(start..begin);
@@ -204,15 +202,20 @@ fn run_queue(
             }
             break;
         }
+
         if begins_batch {
-            batch = BatchErrors::begin(&shard.site.store, &args);
+            batch = shard.site.begin_batch(&args);
         } else if let Some(batch) = &mut batch
             && let Some(error) = session.out().error_at(begin)
         {
-            batch.note(&args, following, &String::from_utf8_lossy(&error[1..]));
+            batch.note(&args, remaining, &String::from_utf8_lossy(&error[1..]));
         }
     }
-    batch.map_or(Ok(()), |batch| store_errors(server, session, range, &batch))
+
+    match batch {
+        Some(batch) => store_errors(server, session, range, &batch),
+        None => Ok(()),
+    }
 }
 
 /// Ends the transaction of an outbox with the command that stores its errors. The client gets no reply to it.
@@ -228,22 +231,21 @@ fn store_errors(
     let Some(command) = CommandSpec::find(&args) else {
         return Ok(());
     };
+
     if server
-        .deny(session.client(), command, &args, Occasion::Exec)
-        .is_some()
+        .check_permission(session.client(), command, &args, Occasion::Exec)
+        .is_err()
     {
         return Ok(());
     }
 
     let end = session.out().bytes.len();
-    session.route(
-        server,
-        Routed {
-            range,
-            command,
-            args: &args,
-        },
-    )?;
+    let call = Routed {
+        range,
+        command,
+        args: &args,
+    };
+    session.route(server, call)?;
     session.out().bytes.truncate(end);
     Ok(())
 }

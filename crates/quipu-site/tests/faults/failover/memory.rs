@@ -1,9 +1,9 @@
 //! Full memory: a site evicts keys that decisions use, or refuses the commands that need more.
 
-use quipu_site::Input;
+use quipu_site::{EvictionResult, EvictionSettings, Input};
 use quipu_store::{EvictionOrder, Policy};
 
-use super::cluster::{Cluster, Duty};
+use super::cluster::{Cluster, ProcessTask};
 use crate::clients::text;
 
 /// Keys with a TTL that both plain writes and decisions change. Eviction may take them at any time.
@@ -20,20 +20,23 @@ impl Cluster {
         }
         self.set_time(at);
         self.site(at).release_copies();
-        self.site(at)
-            .store
-            .set_policy(Policy::Expiring(EvictionOrder::Random), 5);
+        self.site(at).set_eviction_settings(EvictionSettings {
+            policy: Policy::Expiring(EvictionOrder::Random),
+            samples: 5,
+        });
 
         for _ in 0..self.rng.u8(..3) {
             let holder = text(self.call(at, "GET lock")).and_then(|client| client.parse().ok());
-            let Some(name) = self.site(at).store.evict() else {
+            let EvictionResult::Evicted(name) = self.site(at).evict() else {
                 break;
             };
             self.trace(|| format!("s{at} evicts {}", name.escape_ascii()));
             self.count("evicted keys");
 
             // As in Redis, an evicted lock is free. Any other holder must keep it.
-            if let Some(holder) = holder.filter(|_| name == b"lock") {
+            if name == b"lock"
+                && let Some(holder) = holder
+            {
                 self.clients.locks.release(holder);
             }
         }
@@ -45,7 +48,7 @@ impl Cluster {
         if self.is_serving(at) {
             self.site(at).release_copies();
             self.step(at, Input::Full(true));
-            self.assign(at, millis, Duty::FreeMemory);
+            self.schedule_task(at, millis, ProcessTask::FreeMemory);
         }
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod windows;
 use crate::number::{Number, parse_integer};
 use crate::protocol::{Args, ErrorReply, Output, Result, integer, is, reply};
 use crate::store::Store;
+use crate::store::class::STRING;
 use crate::types::string::Visible;
 use crate::types::{Kind, Target};
 
@@ -29,20 +30,25 @@ pub(crate) fn decrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Result {
+    // An increment of a missing key cannot fail.
+    store.raise_if_new(key);
     if let Some(sum) = store.quick_increment(key, by) {
+        store.raise(STRING, "incrby", key);
         return reply(out, sum);
     }
+
     store.refresh(key);
     let visible = store
         .of_kind(key, Kind::String)?
         .map(|content| content.visible(&store.history));
     let sum = whole_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
     store.increment(key, &by.into());
+    store.raise(STRING, "incrby", key);
     reply(out, sum)
 }
 
 /// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits.
-/// An increment that leads back is then accepted.
+/// An increment that returns to the range is then accepted.
 pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, error: ErrorReply) -> Result<i64> {
     let before = match visible {
         None | Some(Visible::Nothing) => Some(Number::ZERO),
@@ -55,6 +61,7 @@ pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, error: ErrorRepl
     let Some(before) = before else {
         return Err(error);
     };
+
     let too_large = if before.as_integer().is_some() {
         ErrorReply::OVERFLOW
     } else {
@@ -72,17 +79,20 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
         .get(key)
         .map(|content| content.visible(&store.history));
     let sum = sum(store, visible.as_ref(), &by, ErrorReply::NOT_FLOAT)?;
+
+    store.raise_if_new(key);
     store.increment(key, &by);
+    store.raise(STRING, "incrbyfloat", key);
     reply(out, sum.to_string())
 }
 
 /// Parses a decimal. Fails with `infinite` if the text stands for infinity.
 pub(crate) fn decimal(text: &[u8], infinite: ErrorReply) -> Result<Number> {
-    let size = text
+    let magnitude = text
         .strip_prefix(b"-")
         .or_else(|| text.strip_prefix(b"+"))
         .unwrap_or(text);
-    let is_infinite = is(size, "inf") || is(size, "infinity");
+    let is_infinite = is(magnitude, "inf") || is(magnitude, "infinity");
     Number::parse(text).ok_or(if is_infinite {
         infinite
     } else {

@@ -16,6 +16,7 @@ use crate::protocol::{
     index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count,
     popped_elements, reply, seconds, unlimited,
 };
+use crate::store::class::LIST;
 use crate::store::{Portable, Store, races};
 use crate::types::{AnyChange, Change, Few, as_bytes};
 
@@ -24,12 +25,17 @@ const ZERO_RANK: ErrorReply = ErrorReply::new(
      or use negative to start from the end of the list",
 );
 
-/// Adds elements at an end of a list that may be new.
-pub(crate) fn push_new(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) -> Result {
-    store.require(LISTS, "lists")?;
-    store.refresh(key);
-    push_elements(store, key, is_head, values);
-    Ok(())
+/// Fails unless all sites know lists.
+pub(crate) fn require_format(store: &Store) -> Result {
+    store.require(LISTS, "lists")
+}
+
+const fn push_event(is_head: bool) -> &'static str {
+    if is_head { "lpush" } else { "rpush" }
+}
+
+const fn pop_event(is_head: bool) -> &'static str {
+    if is_head { "lpop" } else { "rpop" }
 }
 
 /// A value that a pop hands out, with its encoded position if it may have to be [put back](return_elements).
@@ -74,7 +80,7 @@ pub fn return_elements(store: &mut Store, name: &[u8], is_head: bool, reply: &[u
         return false;
     }
 
-    store.refresh(name);
+    store.open_for_write(name);
     store.change(&part(
         name,
         ListChange::Put {
@@ -82,11 +88,11 @@ pub fn return_elements(store: &mut Store, name: &[u8], is_head: bool, reply: &[u
             values,
         },
     ));
-    store.raise('l', if is_head { "lpush" } else { "rpush" }, name);
+    store.raise(LIST, push_event(is_head), name);
     true
 }
 
-/// Removes elements from an end of a list. Returns them in the order in which they were taken.
+/// Pops elements from an end of a list, and raises the event. Returns them in the order in which they were taken.
 fn take_elements(
     store: &mut Store,
     key: &[u8],
@@ -97,6 +103,7 @@ fn take_elements(
     let Some(list) = store.part::<List>(key).ok().flatten() else {
         return Vec::new();
     };
+
     let len = list.len();
     let count = count.min(len);
     let range = if is_head { 0..count } else { len - count..len };
@@ -109,14 +116,30 @@ fn take_elements(
     if !is_head {
         taken.reverse();
     }
+
     if count > 0 {
         let removed = between(list, range).into_iter().collect();
         claim_elements(store, key, removed);
+        store.raise_removal(LIST, pop_event(is_head), key);
     }
     taken
 }
 
-/// Removes the element at an end of a list, and returns the result of `read` for it.
+/// Pops the element at an end of a list, and raises the event. Returns the result of `read` for the element.
+fn pop_element<T>(
+    store: &mut Store,
+    key: &[u8],
+    is_head: bool,
+    read: impl FnOnce(Element<'_, Step>) -> T,
+) -> Result<Option<T>> {
+    let popped = take_element(store, key, is_head, read)?;
+    if popped.is_some() {
+        store.raise_removal(LIST, pop_event(is_head), key);
+    }
+    Ok(popped)
+}
+
+/// Removes the element at an end of a list without an event, and returns the result of `read` for it.
 fn take_element<T>(
     store: &mut Store,
     key: &[u8],
@@ -158,26 +181,26 @@ pub(crate) fn push(
     store: &mut Store,
     args: Args<'_>,
     is_head: bool,
-    only_known: bool,
+    only_existing: bool,
     out: &mut dyn Output,
 ) -> Result {
     let key = args[0];
     let len = store.part::<List>(key)?.map_or(0, List::len);
-    if len == 0 && only_known {
+    if len == 0 && only_existing {
         return reply(out, len);
     }
+    require_format(store)?;
+
     let values = &args[1..];
+    store.open_for_write(key);
     if is_head && values.len() > 1 {
-        push_new(
-            store,
-            key,
-            is_head,
-            &values.iter().rev().copied().collect::<Vec<_>>(),
-        )?;
+        let reversed: Vec<_> = values.iter().rev().copied().collect();
+        push_elements(store, key, is_head, &reversed);
     } else {
-        push_new(store, key, is_head, values)?;
+        push_elements(store, key, is_head, values);
     }
-    races::note_pushed(store, key);
+    races::record_pushed(store, key);
+    store.raise(LIST, push_event(is_head), key);
     reply(out, len + values.len())
 }
 
@@ -189,20 +212,21 @@ pub(crate) fn pop(
     out: &mut dyn Output,
 ) -> Result {
     if args.len() > 2 {
-        return Err(ErrorReply::wrong_number(if is_head {
-            "lpop"
-        } else {
-            "rpop"
-        }));
+        let command = if is_head { "lpop" } else { "rpop" };
+        return Err(ErrorReply::wrong_number(command));
     }
+
     let key = args[0];
     match optional_count(&args[1..])? {
-        None if keeps_positions(store, out) => reply(
-            out,
-            take_element(store, key, is_head, |it| Popped::new(it, true))?,
-        ),
-        None => take_element(store, key, is_head, |it| out.bulk(it.value()))?
-            .map_or_else(|| reply(out, Null), Ok),
+        None if keeps_positions(store, out) => {
+            let popped = pop_element(store, key, is_head, |it| Popped::new(it, true))?;
+            reply(out, popped)
+        }
+        // The value goes straight to the output, without a copy.
+        None => match pop_element(store, key, is_head, |it| out.bulk(it.value()))? {
+            Some(()) => Ok(()),
+            None => reply(out, Null),
+        },
         Some(_) if store.part::<List>(key)?.is_none() => reply(out, NullArray),
         Some(count) => {
             let taken = take_elements(store, key, is_head, count, out);
@@ -212,15 +236,17 @@ pub(crate) fn pop(
 }
 
 pub(crate) fn llen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    races::note_counted(store, args[0]);
+    races::record_counted(store, args[0]);
     reply(out, store.part::<List>(args[0])?.map_or(0, List::len))
 }
 
 pub(crate) fn lrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (start, stop) = (integer(args[1])?, integer(args[2])?);
+    let start = integer(args[1])?;
+    let stop = integer(args[2])?;
     let Some(list) = store.part::<List>(args[0])? else {
         return reply(out, Vec::<Null>::new());
     };
+
     let range = index_range(list.len(), start, stop);
     out.array(range.len());
     list.elements(range.start)
@@ -249,7 +275,9 @@ pub(crate) fn lset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         .next()
         .and_then(|index| list.position(index));
     let position = position.ok_or("ERR index out of range")?;
+
     put_element(store, key, position, value);
+    store.raise(LIST, "lset", key);
     reply(out, OK)
 }
 
@@ -265,20 +293,18 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let Some(found) = list.range(0..usize::MAX).position(|other| other == pivot) else {
         return reply(out, -1_i64);
     };
+
     let index = found + usize::from(is_after);
     if let Some(left) = index.checked_sub(1).and_then(|left| list.position(left))
         && let Some(right) = list.position(index)
     {
         let (author, number) = next_step(store);
-        put_element(
-            store,
-            key,
-            ListPosition::between(&left, &right, author, number),
-            value,
-        );
+        let position = ListPosition::between(&left, &right, author, number);
+        put_element(store, key, position, value);
     } else {
         push_elements(store, key, !is_after, &[value]);
     }
+    store.raise(LIST, "linsert", key);
     llen(store, args, out)
 }
 
@@ -289,25 +315,28 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     };
     let count = integer(count)?;
     let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
+
     let list = store.part::<List>(key)?;
     let mut found = list.map_or_else(Few::new, |list| {
         list.search(value, count < 0, usize::MAX)
             .take(max)
             .collect()
     });
+
     found.len().write_to(out);
     if !found.is_empty() {
         if count < 0 {
             // The search ran from the tail.
             found.reverse();
         }
-        claim_elements(store, key, joined(found));
+        claim_elements(store, key, merge_adjacent(found));
+        store.raise_removal(LIST, "lrem", key);
     }
     Ok(())
 }
 
 /// Returns the position ranges that cover some elements, given with their indexes. Neighbours share a range.
-fn joined(elements: Few<(usize, ListPosition)>) -> Spans {
+fn merge_adjacent(elements: Few<(usize, ListPosition)>) -> Spans {
     let mut ranges = Spans::new();
     let mut next = 0;
     for (index, position) in elements {
@@ -321,44 +350,51 @@ fn joined(elements: Few<(usize, ListPosition)>) -> Spans {
 }
 
 pub(crate) fn ltrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (start, stop) = (integer(args[1])?, integer(args[2])?);
+    let start = integer(args[1])?;
+    let stop = integer(args[2])?;
     if let Some(list) = store.part::<List>(args[0])? {
         let len = list.len();
         let kept = index_range(len, start, stop);
         let removed = [0..kept.start, kept.end..len].into_iter();
         let removed = removed.filter_map(|range| between(list, range)).collect();
         cut_elements(store, args[0], removed);
+        store.raise_removal(LIST, "ltrim", args[0]);
     }
     reply(out, OK)
 }
 
 /// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub(crate) fn lmove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    shift(store, args, (is_head(args[2])?, is_head(args[3])?), out)
+    move_element(store, args, (is_head(args[2])?, is_head(args[3])?), out)
 }
 
 pub(crate) fn rpoplpush(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    shift(store, args, (false, true), out)
+    move_element(store, args, (false, true), out)
 }
 
 /// Moves an element from an end of a list to an end of another one.
-fn shift(
+fn move_element(
     store: &mut Store,
     args: Args<'_>,
     (from_head, to_head): (bool, bool),
     out: &mut dyn Output,
 ) -> Result {
-    let (from, to) = (args[0], args[1]);
+    let from = args[0];
+    let to = args[1];
     if store.part::<List>(from)?.is_none() {
         return reply(out, Null);
     }
     store.part::<List>(to)?;
-    store.require(LISTS, "lists")?;
+    require_format(store)?;
+
     // A list whose only element goes round is empty for a moment, and must keep its expiry.
-    store.refresh(to);
+    store.open_for_write(to);
     let taken = take_element(store, from, from_head, |it| it.value().to_vec())?;
     if let Some(value) = &taken {
         push_elements(store, to, to_head, &[value]);
+        // Redis reports the destination first.
+        store.raise(LIST, push_event(to_head), to);
+        store.raise_removal(LIST, pop_event(from_head), from);
     }
     reply(out, taken)
 }
@@ -396,6 +432,7 @@ pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             max = at_least(0, number, "ERR MAXLEN can't be negative")?;
         }
     }
+
     let skipped = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let found: Vec<usize> = store.part::<List>(args[0])?.map_or_else(Vec::new, |list| {
         let found = list
@@ -406,6 +443,7 @@ pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             .take(count.map_or(1, unlimited))
             .collect()
     });
+
     if count.is_some() {
         reply(out, found)
     } else {
@@ -422,7 +460,7 @@ pub(crate) fn blocking_pop(
 ) -> Result {
     let keeps = keeps_positions(store, out);
     for key in keys_before_timeout(args)? {
-        if let Some(value) = take_element(store, key, is_head, |it| Popped::new(it, keeps))? {
+        if let Some(value) = pop_element(store, key, is_head, |it| Popped::new(it, keeps))? {
             return reply(out, (key_at(key), value));
         }
     }
@@ -433,13 +471,13 @@ pub(crate) fn blocking_pop(
 pub(crate) fn blmove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let ends = (is_head(args[2])?, is_head(args[3])?);
     seconds(args[4])?;
-    shift(store, args, ends, out)
+    move_element(store, args, ends, out)
 }
 
 /// `BRPOPLPUSH source destination timeout`.
 pub(crate) fn brpoplpush(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     seconds(args[2])?;
-    shift(store, args, (false, true), out)
+    move_element(store, args, (false, true), out)
 }
 
 /// `BLMPOP timeout numkeys key ... LEFT|RIGHT [COUNT count]`.
@@ -449,7 +487,7 @@ pub(crate) fn blmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 /// Adds elements at an end of a list, in the order of the list.
-fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) {
+pub(crate) fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) {
     let end = store
         .keys
         .content(key)
@@ -457,24 +495,23 @@ fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]])
         .and_then(|list| list.end_step(is_head));
     let (author, number) = next_step(store);
     let Step { time, .. } = Step::beyond(end, is_head, store.now().cast_signed(), author, number);
+    let values = as_bytes(values);
     store.change(&part(
         key,
         ListChange::Push {
             is_head,
             time,
-            values: as_bytes(values),
+            values,
         },
     ));
 }
 
 fn put_element(store: &mut Store, key: &[u8], at: ListPosition, value: &[u8]) {
-    store.change(&part(
-        key,
-        ListChange::Put {
-            time: store.now(),
-            values: vec![(at, Bytes::new(value))],
-        },
-    ));
+    let put = ListChange::Put {
+        time: store.now(),
+        values: vec![(at, Bytes::new(value))],
+    };
+    store.change(&part(key, put));
 }
 
 /// Removes the elements between positions, both ends included. Without any, the key only counts as changed.
@@ -490,10 +527,10 @@ fn cut_elements(store: &mut Store, key: &[u8], ranges: Spans) {
 fn claim_elements(store: &mut Store, key: &[u8], ranges: Spans) {
     let first = ranges.first().map(|(first, _)| first.clone());
     cut_elements(store, key, ranges);
-    races::note_removed(store, key, first);
+    races::record_removed(store, key, first);
 }
 
-/// Returns the mark of this incarnation, and the least number of its next change.
+/// Returns the mark of this incarnation, and the lowest number of its next change.
 fn next_step(store: &Store) -> (u32, i64) {
     (mark_of(store.id()), (store.last_number() + 1).cast_signed())
 }
@@ -507,17 +544,13 @@ fn part<'a>(key: &'a [u8], change: ListChange<'a>) -> Change<'a> {
 
 impl Portable for List {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        push_elements(
-            store,
-            key,
-            false,
-            &self.range(0..usize::MAX).collect::<Vec<_>>(),
-        );
+        let values: Vec<_> = self.range(0..usize::MAX).collect();
+        push_elements(store, key, false, &values);
     }
 
     fn check_dump(store: &Store, value: &Value) -> Result {
         if matches!(value, Value::List(_)) {
-            store.require(LISTS, "lists")
+            require_format(store)
         } else {
             Ok(())
         }

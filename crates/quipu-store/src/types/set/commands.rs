@@ -11,12 +11,14 @@ use crate::protocol::{
     Args, ErrorReply, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least,
     distinct_indexes, is, optional_count, reply, unlimited,
 };
+use crate::store::class::SET;
 use crate::store::{Portable, Store, races};
 use crate::types::{Change, as_bytes, distinct, distinct_names};
 
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching.
 pub(crate) const SMALLER: usize = 8;
 
+/// Returns the members of a set, in no particular order.
 fn names(set: Option<&Members>) -> Vec<&[u8]> {
     set.map_or_else(Vec::new, |set| set.names().collect())
 }
@@ -31,9 +33,13 @@ pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         .copied()
         .filter(|member| set.is_none_or(|set| !set.contains(member)));
     let new = distinct_names(new);
-    store.refresh(key);
+
+    store.open_for_write(key);
     write_members(store, key, members, new.is_empty());
-    races::note_added(store, key, new.iter().copied());
+    races::record_added(store, key, new.iter().copied());
+    if !new.is_empty() {
+        store.raise(SET, "sadd", key);
+    }
     reply(out, new.len())
 }
 
@@ -42,52 +48,55 @@ pub(crate) fn srem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return Err(ErrorReply::SYNTAX);
     };
     let set = store.part::<Members>(key)?;
-    let there = members
+    let present = members
         .iter()
         .copied()
         .filter(|member| set.is_some_and(|set| set.contains(member)));
-    let there = distinct_names(there);
-    if !there.is_empty() {
-        remove_members(store, key, &there);
+    let present = distinct_names(present);
+    if !present.is_empty() {
+        remove_members(store, key, &present);
+        store.raise_removal(SET, "srem", key);
     }
-    reply(out, there.len())
+    reply(out, present.len())
 }
 
 pub(crate) fn smove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [from, to, member] = [args[0], args[1], args[2]];
+    let [from, to, member] = *args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let Some(set) = store.part::<Members>(from)? else {
         return reply(out, 0_i64);
     };
-    let is_there = set.contains(member);
+    let is_member = set.contains(member);
     store.part::<Members>(to)?;
-    if is_there && from != to {
+
+    if is_member && from != to {
         remove_members(store, from, &[member]);
-        store.refresh(to);
-        add_members(store, to, &[member]);
+        store.raise_removal(SET, "srem", from);
+        store.open_for_write(to);
+        if add_members(store, to, &[member]) {
+            store.raise(SET, "sadd", to);
+        }
     }
-    reply(out, is_there)
+    reply(out, is_member)
 }
 
 pub(crate) fn scard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    races::note_counted(store, args[0]);
+    races::record_counted(store, args[0]);
     reply(out, store.part::<Members>(args[0])?.map_or(0, Members::len))
 }
 
 pub(crate) fn sismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(
-        out,
-        store
-            .part::<Members>(args[0])?
-            .is_some_and(|set| set.contains(args[1])),
-    )
+    let set = store.part::<Members>(args[0])?;
+    reply(out, set.is_some_and(|set| set.contains(args[1])))
 }
 
 pub(crate) fn smismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<Members>(args[0])?;
     out.array(args.len() - 1);
-    args[1..]
-        .iter()
-        .for_each(|member| set.is_some_and(|set| set.contains(member)).write_to(out));
+    for member in &args[1..] {
+        set.is_some_and(|set| set.contains(member)).write_to(out);
+    }
     Ok(())
 }
 
@@ -139,13 +148,13 @@ pub(crate) fn spop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             .collect()
     });
     store.rng = rng;
+
     if !taken.is_empty() {
-        remove_members(
-            store,
-            key,
-            &taken.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-        );
+        let members: Vec<_> = taken.iter().map(Vec::as_slice).collect();
+        remove_members(store, key, &members);
+        store.raise_removal(SET, "spop", key);
     }
+
     if count.is_some() {
         reply_with_set(&taken, out)
     } else {
@@ -171,11 +180,11 @@ pub(crate) fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]
 }
 
 pub(crate) fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
-    Ok(distinct(common(store, keys)?.collect()))
+    Ok(distinct(common_members(store, keys)?.collect()))
 }
 
 /// Returns the members that all sets have. Each is searched when the iterator reaches it.
-fn common<'a>(
+fn common_members<'a>(
     store: &'a Store,
     keys: &[&[u8]],
 ) -> Result<impl Iterator<Item = &'a [u8]> + use<'a>> {
@@ -215,27 +224,26 @@ pub(crate) fn reply_with_set(members: &[impl ToReply], out: &mut dyn Output) -> 
     Ok(())
 }
 
-/// Replaces the content of the first key with a combination of the others.
+/// Replaces the content of the first key with a combination of the others, and raises `event`.
 pub(crate) fn store_result(
     store: &mut Store,
     args: Args<'_>,
     combine: Combine,
+    event: &'static str,
     out: &mut dyn Output,
 ) -> Result {
     let members: Vec<_> = combine(store, &args[1..])?
         .into_iter()
         .map(<[u8]>::to_vec)
         .collect();
-    if store.keys.table().find(args[0]).is_some() {
-        store.clear(args[0]);
-    }
+
+    let key = args[0];
+    store.clear_destination(key, !members.is_empty());
     if !members.is_empty() {
-        store.refresh(args[0]);
-        add_members(
-            store,
-            args[0],
-            &members.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-        );
+        let members: Vec<_> = members.iter().map(Vec::as_slice).collect();
+        store.refresh(key);
+        add_members(store, key, &members);
+        store.raise(SET, event, key);
     }
     reply(out, members.len())
 }
@@ -249,14 +257,19 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         [arg, limit] if is(arg, "limit") => at_least(0, limit, "ERR LIMIT can't be negative")?,
         _ => return Err(ErrorReply::SYNTAX),
     };
-    reply(out, common(store, keys)?.take(unlimited(limit)).count())
+    reply(
+        out,
+        common_members(store, keys)?.take(unlimited(limit)).count(),
+    )
 }
 
-/// Adds members. Adding a known one protects it from concurrent removals, and wakes no watcher.
-pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
+/// Adds members, and returns true if one is new. Adding a known one protects it from concurrent removals,
+/// and wakes no watcher.
+pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) -> bool {
     let set = store.get(key).and_then(Content::part::<Members>);
     let are_known = set.is_some_and(|set| members.iter().all(|member| set.contains(member)));
     write_members(store, key, members, are_known);
+    !are_known
 }
 
 /// Adds members. `are_known` is true if the set has all of them.
@@ -275,7 +288,7 @@ fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
         key: Bytes::new(key),
         members: as_bytes(members),
     });
-    races::note_removed(store, key, members);
+    races::record_removed(store, key, members);
 }
 
 impl Portable for Members {

@@ -1,10 +1,11 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
-use super::writes::{add_stock, give_stock, linked_directory, note_sale, stock_at, take_stock};
+use super::writes::{add_stock, give_stock, linked_directory, record_sale, stock_at, take_stock};
 use crate::protocol::{
     Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map,
 };
 use crate::store::Store;
+use crate::store::class::HASH;
 use crate::types::counter::commands::once;
 use crate::types::counter::commands::once::count_once;
 
@@ -21,6 +22,7 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     if store.draft.is_on() {
         return Err(ErrorReply::new(NOT_ELECTED));
     }
+
     let stock = stock_at(store, key)?;
     match args {
         [action, _] if is(action, "show") => {
@@ -42,11 +44,13 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
                     "MISCONF the disk is full, and the data directory has no ID yet: free space and restart",
                 ));
             }
+
             let left = stock
                 .left()
                 .checked_add(count)
                 .ok_or(ErrorReply::OVERFLOW)?;
             add_stock(store, key, count);
+            store.raise(HASH, "hincrby", key);
             out.integer(left);
         }
         [action, _, count, options @ ..] if is(action, "take") => {
@@ -75,6 +79,7 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
                     "TRYAGAIN the stock was just created at a site whose clock is ahead".into(),
                 );
             }
+            store.raise(HASH, "hincrby", key);
             out.integer(stock.here - count);
         }
         _ => return Err(ErrorReply::MISUSE),
@@ -87,20 +92,22 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
     let sold = [key, b":sold"].concat();
     let id = match options {
         [] => None,
-        [arg, id] if is(arg, "id") => match once::look(store, &sold, count, id)? {
+        [arg, id] if is(arg, "id") => match once::check_id(store, &sold, count, id)? {
             (_, None) => return Ok(Some(0)),
             (_, id) => id,
         },
         _ => return Err(ErrorReply::MISUSE),
     };
+
     if take_stock(store, key, count).is_none() {
         return Ok(None);
     }
     if let Some(id) = id {
-        note_sale(store, key, id, count);
+        record_sale(store, key, id, count);
         store.refresh(&sold);
         count_once(store, &sold, id, count);
     }
+    store.raise(HASH, "hincrby", key);
     Ok(Some(count))
 }
 

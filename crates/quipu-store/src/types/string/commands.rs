@@ -21,6 +21,7 @@ use crate::protocol::{
     Args, ErrorReply, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit,
     choice, index_range, integer, is, reply, unsigned,
 };
+use crate::store::class::{GENERIC, STRING};
 use crate::store::updates::update;
 use crate::store::{Store, races};
 use crate::types::counter::partial_sum::PackedSum;
@@ -91,8 +92,8 @@ pub(crate) fn strlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 #[expect(clippy::struct_excessive_bools, reason = "one for each option")]
 struct SetOptions<'a> {
     if_missing: bool,
-    if_there: bool,
-    answers_old: bool,
+    if_exists: bool,
+    returns_old: bool,
     keeps_expiry: bool,
     persists: bool,
     /// The condition on the old value, and its argument.
@@ -105,22 +106,22 @@ impl<'a> SetOptions<'a> {
     /// Parses the options of `SET`, or those of `GETEX` if `is_set` is false.
     fn parse(options: Args<'a>, is_set: bool) -> Result<Self> {
         let mut parsed = Self::default();
+        let units = [
+            ("ex", SECONDS),
+            ("px", MILLIS),
+            ("exat", SECONDS_AT),
+            ("pxat", MILLIS_AT),
+        ];
         let mut rest = options.iter();
         while let Some(option) = rest.next() {
-            let units = [
-                ("ex", SECONDS),
-                ("px", MILLIS),
-                ("exat", SECONDS_AT),
-                ("pxat", MILLIS_AT),
-            ];
             let has_ttl = parsed.time.is_some() || parsed.keeps_expiry || parsed.persists;
             match () {
                 () if !has_ttl && let Some(unit) = choice(option, &units) => {
                     parsed.time = Some((rest.next().ok_or(ErrorReply::SYNTAX)?, unit));
                 }
-                () if is_set && is(option, "nx") && !parsed.if_there => parsed.if_missing = true,
-                () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_there = true,
-                () if is_set && is(option, "get") => parsed.answers_old = true,
+                () if is_set && is(option, "nx") && !parsed.if_exists => parsed.if_missing = true,
+                () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_exists = true,
+                () if is_set && is(option, "get") => parsed.returns_old = true,
                 () if is_set && is(option, "keepttl") && parsed.time.is_none() => {
                     parsed.keeps_expiry = true;
                 }
@@ -128,15 +129,17 @@ impl<'a> SetOptions<'a> {
                     parsed.persists = true;
                 }
                 () if is_set && let Some(new) = Comparison::parse(option) => {
-                    let is_only = parsed.comparison.is_none_or(|(old, _)| old == new);
-                    let expected = rest.next().filter(|_| is_only).ok_or(ErrorReply::SYNTAX)?;
-                    parsed.comparison = Some((new, expected));
+                    if parsed.comparison.is_some_and(|(old, _)| old != new) {
+                        return Err(ErrorReply::SYNTAX);
+                    }
+                    parsed.comparison = Some((new, rest.next().ok_or(ErrorReply::SYNTAX)?));
                 }
                 () => return Err(ErrorReply::SYNTAX),
             }
         }
+
         let has_two_conditions =
-            parsed.comparison.is_some() && (parsed.if_missing || parsed.if_there);
+            parsed.comparison.is_some() && (parsed.if_missing || parsed.if_exists);
         if has_two_conditions {
             Err(ErrorReply::SYNTAX)
         } else {
@@ -146,7 +149,7 @@ impl<'a> SetOptions<'a> {
 
     fn expiry(&self, now: u64, command: &str) -> Result<Option<u64>> {
         self.time
-            .map(|(time, unit)| positive(time, unit, now, command))
+            .map(|(time, unit)| positive_expiry(time, unit, now, command))
             .transpose()
     }
 }
@@ -164,7 +167,7 @@ pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> boo
 }
 
 /// Parses a time, which must be positive, and returns the expiry.
-fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
+fn positive_expiry(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
     match integer(time)? {
         ..=0 => Err(ErrorReply::expire_time(command)),
         time => unit.expiry(time, now, command),
@@ -179,50 +182,83 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         set_string(store, key, value);
         return reply(out, OK);
     }
+
     let options = SetOptions::parse(options, true)?;
     let expiry = options.expiry(store.now(), "set")?;
-    let old = if options.answers_old {
+    let old = if options.returns_old {
         string_or_hll(store, key)?.map(Cow::into_owned)
     } else {
         None
     };
+
     let allowed = match options.comparison {
         Some((comparison, expected)) => {
             comparison.holds(string_or_hll(store, key)?.as_deref(), expected)?
         }
-        None => !(options.if_missing && store.has(key) || options.if_there && !store.has(key)),
+        None if options.if_missing => !store.has(key),
+        None if options.if_exists => store.has(key),
+        None => true,
     };
     if allowed {
-        store.refresh(key);
-        // After an expiry, removing the old TTL is a change of its own. A new TTL makes that unnecessary.
-        let keeps_expiry = options.keeps_expiry || expiry.is_some() && store.passed(key) > 0;
-        if options.if_missing || options.comparison.is_some() {
-            claim(store, key, value, keeps_expiry);
-        } else if options.if_there {
-            let write = if store.is_claim(key) {
-                claim
-            } else {
-                write_string
-            };
-            update(store, Target::key(key), |store| {
-                write(store, key, value, keeps_expiry);
-            });
-        } else {
-            write_string(store, key, value, keeps_expiry);
-        }
-        if options.if_missing {
-            races::note_created(store, key);
-        } else if options.answers_old {
-            races::note_swapped(store, key);
-        }
-        if let Some(expiry) = expiry {
-            store.expire_written(key, expiry);
-        }
+        write_with_options(store, key, value, &options, expiry);
     }
-    if options.answers_old {
+
+    if options.returns_old {
         reply(out, old)
     } else {
         reply(out, allowed.then_some(OK))
+    }
+}
+
+/// Makes the write of a `SET` whose conditions hold.
+fn write_with_options(
+    store: &mut Store,
+    key: &[u8],
+    value: &[u8],
+    options: &SetOptions<'_>,
+    expiry: Option<u64>,
+) {
+    // With an expiry in the past, clients see at most a deletion.
+    let has_expired = expiry.is_some_and(|expiry| store.has_passed(expiry));
+    let is_deleted = has_expired && store.has(key);
+    store.refresh(key);
+    if !has_expired {
+        store.raise_if_new(key);
+    }
+
+    // After an expiry, removing the old TTL is a change of its own. A new TTL makes that unnecessary.
+    let keeps_expiry = options.keeps_expiry || expiry.is_some() && store.passed(key) > 0;
+    if options.if_missing || options.comparison.is_some() {
+        claim(store, key, value, keeps_expiry);
+    } else if options.if_exists {
+        let write = if store.is_claim(key) {
+            claim
+        } else {
+            write_string
+        };
+        update(store, Target::key(key), |store| {
+            write(store, key, value, keeps_expiry);
+        });
+    } else {
+        write_string(store, key, value, keeps_expiry);
+    }
+
+    if options.if_missing {
+        races::record_created(store, key);
+    } else if options.returns_old {
+        races::record_swapped(store, key);
+    }
+    if let Some(expiry) = expiry {
+        store.expire_written(key, expiry);
+    }
+
+    if is_deleted {
+        store.raise(GENERIC, "del", key);
+    } else if !has_expired {
+        store.raise(STRING, "set", key);
+        if expiry.is_some() {
+            store.raise(GENERIC, "expire", key);
+        }
     }
 }
 
@@ -238,24 +274,25 @@ pub(crate) fn setex(
     command: &str,
     out: &mut dyn Output,
 ) -> Result {
-    let expiry = positive(args[1], unit, store.now(), command)?;
+    let expiry = positive_expiry(args[1], unit, store.now(), command)?;
     set_string(store, args[0], args[2]);
     store.expire_written(args[0], expiry);
+    store.raise(GENERIC, "expire", args[0]);
     reply(out, OK)
 }
 
 pub(crate) fn getset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     set_string(store, args[0], args[1]);
-    races::note_swapped(store, args[0]);
+    races::record_swapped(store, args[0]);
     reply(out, old)
 }
 
 pub(crate) fn getdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if old.is_some() {
-        store.clear(args[0]);
-        races::note_deleted(store, args[0]);
+        store.delete(args[0]);
+        races::record_deleted(store, args[0]);
     }
     reply(out, old)
 }
@@ -265,9 +302,10 @@ pub(crate) fn getex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let value = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if value.is_some() {
         if let Some(expiry) = options.expiry(store.now(), "getex")? {
-            store.expire_at(args[0], expiry);
-        } else if options.persists {
-            store.persist(args[0]);
+            let stays = store.expire_at(args[0], expiry);
+            store.raise(GENERIC, if stays { "expire" } else { "del" }, args[0]);
+        } else if options.persists && store.persist(args[0]) {
+            store.raise(GENERIC, "persist", args[0]);
         }
     }
     reply(out, value)
@@ -287,15 +325,17 @@ pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let (pairs, []) = args.as_chunks::<2>() else {
         return Err(ErrorReply::wrong_number("msetnx"));
     };
-    let free = pairs.iter().all(|[key, _]| store.get(key).is_none());
-    if free {
+
+    let are_all_new = pairs.iter().all(|[key, _]| store.get(key).is_none());
+    if are_all_new {
         for [key, value] in pairs {
-            store.refresh(key);
+            store.open_for_write(key);
             claim(store, key, value, false);
-            races::note_created(store, key);
+            races::record_created(store, key);
+            store.raise(STRING, "set", key);
         }
     }
-    reply(out, free)
+    reply(out, are_all_new)
 }
 
 pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -304,11 +344,13 @@ pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     if length + args[1].len() > LONGEST {
         return Err(ErrorReply::TOO_LONG);
     }
+
     if merges_edits(store) {
         edit(store, args[0], Edit::Append(Bytes::new(args[1])));
     } else {
         write_part(store, args[0], length, args[1]);
     }
+    store.raise(STRING, "append", args[0]);
     reply(out, length + args[1].len())
 }
 
@@ -323,34 +365,30 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
         .checked_add(args[2].len())
         .filter(|end| *end <= LONGEST)
         .ok_or(ErrorReply::TOO_LONG)?;
+
     match u32::try_from(offset) {
         Ok(from) if merges_edits(store) => {
-            edit(
-                store,
-                args[0],
-                Edit::Overwrite {
-                    from,
-                    bytes: Bytes::new(args[2]),
-                },
-            );
+            let bytes = Bytes::new(args[2]);
+            edit(store, args[0], Edit::Overwrite { from, bytes });
         }
         _ => write_part(store, args[0], offset, args[2]),
     }
+    store.raise(STRING, "setrange", args[0]);
     reply(out, length.max(end))
 }
 
 pub(crate) fn getrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (start, end) = (integer(args[1])?, integer(args[2])?);
+    let start = integer(args[1])?;
+    let end = integer(args[2])?;
     let text = text_or_hll(store, args[0])?;
+
     let is_reversed = start < 0 && end < 0 && start > end;
-    reply(
-        out,
-        text.get(if is_reversed {
-            0..0
-        } else {
-            string_range(text.len(), start, end)
-        }),
-    )
+    let range = if is_reversed {
+        0..0
+    } else {
+        string_range(text.len(), start, end)
+    };
+    reply(out, text.get(range))
 }
 
 /// Returns the indexes from `start` to `end`, inclusive. Negative ones count from the end, down to 0.

@@ -11,24 +11,28 @@ use super::value::GAP;
 use crate::format::{EDITS, PATCHES, RANKED_EXPIRIES};
 use crate::keyspace::{Content, NEVER, Object};
 use crate::protocol::Result;
+use crate::store::class::STRING;
 use crate::store::{Store, borrowed};
 use crate::types::change::Base;
 use crate::types::expiries::RANKED;
 use crate::types::{Change, Kind, Target};
 
-/// Bytes that a patch must save. Shorter values are written whole, so that nobody can lack them.
-const SAVED: usize = 1 << 10;
+/// Bytes that a patch must save. Shorter values are written whole, so that no site can lack them.
+const MIN_SAVED_BYTES: usize = 1 << 10;
 
-/// Gives a key a string as its only content, without an expiry.
+/// Replaces the content and the expiry of a key with a string, and raises `set`.
 pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
-    store.refresh(key);
+    store.open_for_write(key);
     write_string(store, key, value, false);
+    store.raise(STRING, "set", key);
 }
 
+/// Replaces the content of a key with a string. Raises no event.
 pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     // One lookup shows for most keys that they have neither hidden values nor increments.
     let is_plain = store.keys.is_missing_or_plain(key);
     let hides = !is_plain && store.passed(key) > 0;
+
     let rank = store.rank(key);
     // The expiry of a decided value needs the epoch, or that of a later plain value would overrule it.
     let flag = if rank > 0 && store.format() >= RANKED_EXPIRIES {
@@ -41,6 +45,7 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     } else {
         store.increments_under(key)
     };
+
     store.change(&Change::Write {
         at: Target::key(key),
         time: store.now() + rank + flag,
@@ -54,19 +59,21 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
 }
 
 /// Changes a bit, now `old`, of a string of `length` bytes. Sites can change other bits concurrently.
+/// Returns true if the string has changed.
 pub(crate) fn set_bit(
     store: &mut Store,
     key: &[u8],
     at: u32,
     is_one: bool,
     (old, length): (bool, usize),
-) {
+) -> bool {
     let byte = (at / 8) as usize;
     // Sums and edits lie on top of the bits, and would hide this one.
     let is_covered = store.get(key).is_some_and(|content| match content {
         Content::Object(object) => object.scalar.has_sums() || object.scalar.is_edited(),
         _ => true,
     });
+
     let changes = old != is_one || byte >= length;
     if is_covered {
         if changes && merges_edits(store) {
@@ -76,17 +83,19 @@ pub(crate) fn set_bit(
             let known = string.get(byte).copied().unwrap_or(0);
             write_part(store, key, byte, &[with_bit(known, at as usize, is_one)]);
         }
-        return;
+        return changes;
     }
+
     let digit = match is_one {
         true => Digit::One,
         false if byte + 1 >= length => Digit::LastZero,
         false => Digit::Zero,
     };
+
     // Writing a 1 again protects it from a concurrent 0.
     if is_one || changes {
         drop_expired_string(store, key);
-        store.refresh(key);
+        store.open_for_write(key);
         store.make(&Change::Bit {
             key: Bytes::new(key),
             at,
@@ -96,6 +105,7 @@ pub(crate) fn set_bit(
     if changes {
         store.notify(key);
     }
+    changes
 }
 
 /// Removes an expired string. All its bits are as old as the last, so a new one would bring them back.
@@ -109,7 +119,8 @@ fn drop_expired_string(store: &mut Store, key: &[u8]) {
     }
 }
 
-/// Returns true if changes of a part of a string are edits. A site without others saves their memory.
+/// Returns true if changes to a part of a string are written as edits. A site without others saves
+/// their memory by writing values.
 pub fn merges_edits(store: &Store) -> bool {
     store.format() >= EDITS && !store.history.is_alone()
 }
@@ -126,12 +137,14 @@ pub(crate) fn redo_edits(store: &mut Store, key: &[u8]) {
 /// Edits a string, or creates it. Other sites can edit it concurrently, and the expiry stays.
 pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
     drop_expired_string(store, key);
-    store.refresh(key);
-    if store.get(key).is_some_and(|content| {
+    store.open_for_write(key);
+
+    let has_sums = |content: Content<'_>| {
         content
             .object()
             .is_none_or(|object| object.scalar.has_sums())
-    }) {
+    };
+    if store.get(key).is_some_and(has_sums) {
         // Increments lie on top of edits, so the number becomes a written value first.
         let number = store
             .string(key)
@@ -156,7 +169,8 @@ pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
 
 /// Writes bytes at an offset. Zeros fill a gap, and the expiry stays. The result replaces concurrent values.
 pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
-    store.refresh(key);
+    store.open_for_write(key);
+
     // Other sites may lack the base of a patch, and could not ask a draft for the value.
     let may_patch = store.format() >= PATCHES && !store.draft.is_on();
     if may_patch && from > GAP && base_of(store, key).is_none() {
@@ -170,15 +184,17 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
             write_string(store, key, &before, true);
         }
     }
+
     let before = store.string(key).ok().flatten().unwrap_or_default();
     let end = before.len();
     let length = end.max(from + bytes.len());
-    if !may_patch || length - bytes.len() < SAVED || base_of(store, key).is_none() {
+    if !may_patch || length - bytes.len() < MIN_SAVED_BYTES || base_of(store, key).is_none() {
         let mut whole = before.into_owned();
         whole.resize(length, 0);
         whole[from..from + bytes.len()].copy_from_slice(bytes);
         return write_string(store, key, &whole, true);
     }
+
     for gap in (end..from.saturating_sub(GAP)).step_by(GAP) {
         patch(store, key, gap + GAP - 1, b"\0");
     }
@@ -189,6 +205,7 @@ fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
     let Some(base) = base_of(store, key) else {
         return;
     };
+
     let increments = store.increments_under(key);
     let key = Bytes::new(key);
     let from = from as u64;
@@ -203,7 +220,8 @@ fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
     });
 }
 
-/// Returns the value that readers of a string see. Returns `None` for a counter.
+/// Returns the id of the value that readers of a string see, on which a patch builds. Returns
+/// `None` for a counter.
 fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
     let Some(content) = store.get(key) else {
         return Some(Base::Empty);

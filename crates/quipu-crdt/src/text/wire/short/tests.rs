@@ -1,4 +1,4 @@
-//! Tests of the short form: it says the same as the long one, in fewer bytes, and damage is found or harmless.
+//! Tests of the short encoding: it says the same as the long one, in fewer bytes, and corruption is found or harmless.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -17,8 +17,10 @@ fn deltas() -> Vec<Text> {
     let mut text = Text::default();
     let mut random = fastrand::Rng::with_seed(21);
     let edit = |_| {
-        let (writer, len) = (writers[random.usize(..2)], text.to_string().chars().count());
-        let (start, typed) = (random.usize(..=len), ["a", "é€", "milk"][random.usize(..3)]);
+        let writer = writers[random.usize(..2)];
+        let len = text.to_string().chars().count();
+        let start = random.usize(..=len);
+        let typed = ["a", "é€", "milk"][random.usize(..3)];
         let removed = start..random.usize(start..=len.min(start + 2));
         let deleted = text.delete(writer, offsets(removed)).unwrap();
         let inserted = text.insert(writer, Offset::Chars(start), typed).unwrap();
@@ -40,7 +42,8 @@ fn offsets(chars: Range<usize>) -> Range<Offset> {
 #[test]
 fn it_says_the_same_in_fewer_bytes() {
     for delta in deltas() {
-        let (short, long) = (delta.encode_short(), encode(&delta));
+        let short = delta.encode_short();
+        let long = encode(&delta);
         assert_eq!(decode::<Text>(&short).as_ref(), Ok(&delta), "{short:?}");
         assert!(
             short == long || short.len() + 4 <= long.len(),
@@ -50,7 +53,7 @@ fn it_says_the_same_in_fewer_bytes() {
 }
 
 #[test]
-fn damaged_bytes_are_refused_or_another_change() {
+fn corrupt_bytes_are_rejected_or_another_change() {
     for delta in deltas().into_iter().take(90) {
         let short = delta.encode_short();
         if short[0] == 1 {
@@ -72,7 +75,7 @@ fn damaged_bytes_are_refused_or_another_change() {
 }
 
 #[test]
-fn other_types_have_no_such_form() {
+fn other_types_have_no_short_encoding() {
     let short = deltas()[1].encode_short();
     assert_eq!(
         decode::<GCounter>(&short),

@@ -10,7 +10,10 @@ use super::{total_after, whole_sum};
 use crate::format::{IDS, SOURCE_MARKS};
 use crate::keyspace::Object;
 use crate::number::parse_integer;
-use crate::protocol::{Args, ErrorReply, Null, OK, Output, Result, integer, is, reply};
+use crate::protocol::{
+    Args, ErrorReply, ID_CONFLICT, Null, OK, OLDER_SITES, Output, Result, integer, is, reply,
+};
+use crate::store::class::STRING;
 use crate::store::{Portable, Store};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::counter::source::{MarkSource, is_of_outbox};
@@ -24,22 +27,29 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     if !is(args[2], "id") {
         return Err(ErrorReply::MISUSE);
     }
-    let (sum, new) = look(store, key, by, args[3])?;
+    let (sum, new) = check_id(store, key, by, args[3])?;
     if let Some(id) = new {
-        store.refresh(key);
+        store.open_for_write(key);
         count_once(store, key, id, by);
+        store.raise(STRING, "incrby", key);
     }
     reply(out, sum)
 }
 
 /// Returns the value of a counter after an increment with an id, and the digest of the id unless it is known.
-pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64, Option<Digest>)> {
+pub(crate) fn check_id(
+    store: &Store,
+    key: &[u8],
+    by: i64,
+    id: &[u8],
+) -> Result<(i64, Option<Digest>)> {
     if store.format() < IDS {
-        return Err("ERR some sites of the cluster run an older Quipu, which knows no ids".into());
+        return Err(format!("{OLDER_SITES}, which knows no ids").into());
     }
     if id.is_empty() {
         return Err("ERR the id is empty, so it cannot tell one event from another".into());
     }
+
     let id = digest(id);
     let known = store
         .keys
@@ -47,17 +57,18 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
         .and_then(Object::ids)
         .and_then(|ids| ids.get(&id));
     if let Some(known) = known.filter(|known| *known != by) {
-        return Err(format!("ERR this id was counted with {known}").into());
+        return Err(format!("{ID_CONFLICT} {known}").into());
     }
+
     let visible = store
         .of_kind(key, Kind::String)?
         .map(|content| content.visible(&store.history));
-    let sum = whole_sum(
-        visible.as_ref(),
-        if known.is_some() { 0 } else { by },
-        ErrorReply::NOT_INTEGER,
-    )?;
-    Ok((sum, Some(id).filter(|_| known.is_none())))
+    if known.is_some() {
+        let sum = whole_sum(visible.as_ref(), 0, ErrorReply::NOT_INTEGER)?;
+        return Ok((sum, None));
+    }
+    let sum = whole_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
+    Ok((sum, Some(id)))
 }
 
 /// Returns the beginning of the SHA-1 hash of an id.
@@ -79,7 +90,7 @@ pub(crate) fn count_once(store: &mut Store, key: &[u8], id: Digest, by: i64) {
 /// A position in a source of events: a number, or two with a hyphen, as the ids of streams.
 type SourcePosition = (u64, u64);
 
-/// `QUIPU.FROM source [position [AFTER previous]]`: notes that the events up to a position are counted.
+/// `QUIPU.FROM source [position [AFTER previous]]`: records that the events up to a position are counted.
 /// Replies with null if they are already, or if others than the `previous` ones were counted before. Without
 /// a position, replies with the last one.
 pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -96,7 +107,7 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     }
 
     let key = args[0];
-    store.refresh(key);
+    store.open_for_write(key);
     claim(store, key, position, false);
     if store.format() >= SOURCE_MARKS && !is_of_outbox(key) {
         store.make(&Change::Part {
@@ -104,6 +115,7 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             change: AnyChange::Source(MarkSource),
         });
     }
+    store.raise(STRING, "set", key);
     reply(out, OK)
 }
 

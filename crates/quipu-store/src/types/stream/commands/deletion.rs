@@ -1,8 +1,9 @@
-//! `XDELEX` and `XACKDEL`: removals that say what happens to the references of consumer groups.
+//! `XDELEX` and `XACKDEL`: removals that specify what happens to the references of consumer groups.
 
 use super::id;
 use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, at_least, choice, reply};
 use crate::store::Store;
+use crate::store::class::STREAM;
 use crate::types::Stream;
 use crate::types::stream::groups::GroupChange;
 use crate::types::stream::id::Id;
@@ -58,32 +59,33 @@ fn delete(
 ) -> Result {
     let stream = store.part::<Stream>(key)?;
     let (references, ids) = parse(options)?;
-    let Some(before) =
-        stream.filter(|stream| group.is_none_or(|name| stream.group(name).is_some()))
-    else {
+    if stream.is_none_or(|stream| group.is_some_and(|name| stream.group(name).is_none())) {
         return reply(out, vec![NOT_FOUND; ids.len()]);
-    };
-    let length = before.len();
+    }
     let ids = ids
         .iter()
         .map(|text| id(text, 0))
         .collect::<Result<Vec<_>>>()?;
+
+    let mut has_removed = false;
     let results: Vec<_> = ids
         .into_iter()
-        .map(|id| delete_one(store, key, group, references, id))
+        .map(|id| delete_one(store, key, group, references, id, &mut has_removed))
         .collect();
-    if store.stream_counts(key).0 < length {
-        store.raise('t', "xdel", key);
+    if has_removed {
+        store.raise(STREAM, "xdel", key);
     }
     reply(out, results)
 }
 
+/// Returns the reply for one id. Sets `has_removed` if the entry existed and was removed.
 fn delete_one(
     store: &mut Store,
     key: &[u8],
     group: Option<&[u8]>,
     references: References,
     id: Id,
+    has_removed: &mut bool,
 ) -> i64 {
     if group.is_some_and(|name| !acknowledge(store, key, name, id)) {
         return NOT_FOUND;
@@ -91,6 +93,7 @@ fn delete_one(
     let Ok(Some(stream)) = store.part::<Stream>(key) else {
         return NOT_FOUND;
     };
+
     let exists = stream.has_entry(id);
     match references {
         References::Acked if stream.is_referenced(id) => return STILL_REFERENCED,
@@ -104,8 +107,10 @@ fn delete_one(
         }
         References::Keep | References::Acked => {}
     }
+
     if exists {
         cut_entries(store, key, vec![(id, None)]);
+        *has_removed = true;
     }
     if exists || group.is_some() {
         REMOVED
@@ -130,21 +135,23 @@ fn acknowledge(store: &mut Store, key: &[u8], name: &[u8], id: Id) -> bool {
 
 /// Parses the options, which can come in any order. Returns the ids as text.
 fn parse(args: Args<'_>) -> Result<(References, Args<'_>)> {
-    let (mut references, mut ids) = (None, None);
+    let mut references = None;
+    let mut ids = None;
     let mut options = OptionParser(args);
     while let [option, rest @ ..] = options.0 {
         if let Some(count) = options.value("ids") {
             let count = at_least(1, count, "ERR Number of IDs must be a positive integer")?;
             let too_few = "ERR The `numids` parameter must match the number of arguments";
             let (listed, rest) = options.0.split_at_checked(count).ok_or(too_few)?;
-            (ids, options.0) = (Some(listed), rest);
-        } else {
-            references = Some(
-                References::parse(option)
-                    .filter(|_| references.is_none())
-                    .ok_or(ErrorReply::SYNTAX)?,
-            );
+            ids = Some(listed);
             options.0 = rest;
+        } else if references.is_none()
+            && let Some(parsed) = References::parse(option)
+        {
+            references = Some(parsed);
+            options.0 = rest;
+        } else {
+            return Err(ErrorReply::SYNTAX);
         }
     }
     Ok((

@@ -6,6 +6,7 @@ use super::string_range;
 use crate::format::BITS;
 use crate::keyspace::Content;
 use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
+use crate::store::class::STRING;
 use crate::store::{Store, races};
 use crate::types::Kind;
 use crate::types::string::bits::has;
@@ -16,7 +17,7 @@ use crate::types::string::writes::{
 };
 
 /// Number of bytes that `BITPOS` reads at a time.
-const SEARCHED: usize = 4096;
+const SEARCH_STEP: usize = 4096;
 
 /// Maximum number of bytes between two numbers of `BITFIELD` that are read and written as one part.
 const MAX_GAP: usize = 1024;
@@ -51,11 +52,15 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         .and_then(as_bit)
         .ok_or("ERR bit is not an integer or out of range")?;
     store.require(BITS, "bitmaps")?;
+
     redo_edits(store, args[0]);
     let before = bit_of(store, args[0], at)?;
-    set_bit(store, args[0], at, is_one, before);
+    let is_changed = set_bit(store, args[0], at, is_one, before);
     if is_one && !before.0 {
-        races::note_bit_set(store, args[0], at);
+        races::record_bit_set(store, args[0], at);
+    }
+    if is_changed {
+        store.raise(STRING, "setbit", args[0]);
     }
     reply(out, before.0)
 }
@@ -92,20 +97,24 @@ pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     let Some(string) = string_text(store, args[0])? else {
         return reply(out, 0_i64);
     };
+
     let is_reversed = ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1];
     let bits = if is_reversed {
         0..0
     } else {
         range(ends, width, string.len())
     };
+
     let bytes = string.get(bits.start / 8..bits.end.div_ceil(8));
     let all: u64 = bytes.iter().map(|byte| u64::from(byte.count_ones())).sum();
     // The first and the last byte can have bits outside of the range.
     let before = bytes
         .first()
         .map_or(0, |byte| (byte & !(0xff >> (bits.start % 8))).count_ones());
-    let after = bytes.last().filter(|_| bits.end % 8 > 0);
-    let after = after.map_or(0, |byte| (byte & 0xff >> (bits.end % 8)).count_ones());
+    let after = match bytes.last() {
+        Some(byte) if bits.end % 8 > 0 => (byte & 0xff >> (bits.end % 8)).count_ones(),
+        _ => 0,
+    };
     reply(out, all - u64::from(before + after))
 }
 
@@ -122,16 +131,18 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let Some(string) = string_text(store, args[0])? else {
         return reply(out, -i64::from(is_one));
     };
+
     let bits = range([start, end.unwrap_or(-1)], width, string.len());
     let found = (bits.start / 8..bits.end.div_ceil(8))
-        .step_by(SEARCHED)
+        .step_by(SEARCH_STEP)
         .find_map(|from| {
-            let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCHED));
+            let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCH_STEP));
             let before = 8 * from;
             let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
             find(&part, &bits, is_one).map(|at| before + at)
         });
-    // The string goes on with zeros, unless the client has named its end.
+
+    // The string is padded with zeros, unless the client has named its end.
     let found =
         found.or_else(|| (!is_one && end.is_none() && !bits.is_empty()).then_some(bits.end));
     reply(
@@ -149,16 +160,12 @@ fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
         at += string[at..end].iter().position(|byte| *byte != other)?;
         let mut byte = string[at] ^ other;
         // The first and the last byte can have bits outside of the range.
-        byte &= if at == bits.start / 8 {
-            0xff >> (bits.start % 8)
-        } else {
-            0xff
-        };
-        byte &= if at == bits.end / 8 {
-            !(0xff >> (bits.end % 8))
-        } else {
-            0xff
-        };
+        if at == bits.start / 8 {
+            byte &= 0xff >> (bits.start % 8);
+        }
+        if at == bits.end / 8 {
+            byte &= !(0xff >> (bits.end % 8));
+        }
         if byte != 0 {
             return Some(8 * at + byte.leading_zeros() as usize);
         }
@@ -171,17 +178,17 @@ pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let [operation, target, keys @ ..] = args else {
         return Err(ErrorReply::SYNTAX);
     };
-    let result = joined(store, operation, keys)?;
+    let result = combine(store, operation, keys)?;
     if !result.is_empty() {
         set_string(store, target, &result);
     } else if store.get(target).is_some() {
-        store.clear(target);
+        store.delete(target);
     }
     reply(out, result.len())
 }
 
-/// Returns the result of an operation on several strings. Short ones go on with zeros.
-fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
+/// Returns the result of an operation on several strings. Short ones are padded with zeros.
+fn combine(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
     let join: fn(u8, u8) -> u8 = match () {
         () if is(operation, "and") => |one, other| one & other,
         () if is(operation, "or") => |one, other| one | other,
@@ -192,18 +199,19 @@ fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
         }
         () => return Err(ErrorReply::SYNTAX),
     };
+
     let mut result = store.string(keys[0])?.unwrap_or_default().into_owned();
     if is(operation, "not") {
         result = result.into_iter().map(|byte| !byte).collect();
     }
+
     // A string with changed bits is built when it is read, so only one is held at a time.
     for key in &keys[1..] {
         let string = store.string(key)?.unwrap_or_default();
         result.resize(result.len().max(string.len()), 0);
-        result
-            .iter_mut()
-            .zip(&*string)
-            .for_each(|(byte, other)| *byte = join(*byte, *other));
+        for (byte, other) in result.iter_mut().zip(&*string) {
+            *byte = join(*byte, *other);
+        }
         if is(operation, "and") {
             result[string.len()..].fill(0);
         }
@@ -227,6 +235,7 @@ fn parse_field(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<BitFie
     let width = width.ok_or(
         "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
     )?;
+
     let (text, factor) = args[1]
         .strip_prefix(b"#")
         .map_or((args[1], 1), |text| (text, width));
@@ -234,6 +243,7 @@ fn parse_field(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<BitFie
         .ok()
         .and_then(|at| u32::try_from(at.checked_mul(factor.into())?).ok());
     let from = from.ok_or(BAD_OFFSET)?;
+
     let action = match args.get(2) {
         None => FieldAction::Get,
         Some(value) if is(name, "set") => FieldAction::Set(integer(value)?),
@@ -277,28 +287,37 @@ pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     let fields = fields(&args[1..])?;
     redo_edits(store, args[0]);
     string_text(store, args[0])?;
-    if merges_edits(store) {
-        let replies: Result<Vec<_>> = fields
-            .iter()
-            .map(|field| edit_field(store, args[0], *field))
-            .collect();
-        return reply(out, replies?);
-    }
 
     let mut replies = vec![None; fields.len()];
-    let mut order: Vec<_> = fields.iter().enumerate().collect();
-    order.sort_by_key(|(_, field)| field.from);
-    for near in
-        order.chunk_by_mut(|(_, one), (_, next)| next.bytes().start - one.bytes().start <= MAX_GAP)
-    {
-        near.sort_by_key(|(index, _)| *index);
-        run_fields(store, args[0], near, &mut replies)?;
+    let mut is_changed = false;
+    if merges_edits(store) {
+        for (field, reply) in fields.iter().zip(&mut replies) {
+            is_changed |= edit_field(store, args[0], *field, reply)?;
+        }
+    } else {
+        let mut order: Vec<_> = fields.iter().enumerate().collect();
+        order.sort_by_key(|(_, field)| field.from);
+        for near in order
+            .chunk_by_mut(|(_, one), (_, next)| next.bytes().start - one.bytes().start <= MAX_GAP)
+        {
+            near.sort_by_key(|(index, _)| *index);
+            is_changed |= run_fields(store, args[0], near, &mut replies)?;
+        }
+    }
+
+    if is_changed {
+        store.raise(STRING, "setbit", args[0]);
     }
     reply(out, replies)
 }
 
-/// Runs one operation as an edit, and returns its reply.
-fn edit_field(store: &mut Store, key: &[u8], field: BitField) -> Result<Option<i64>> {
+/// Runs one operation as an edit, and sets its `result`. Returns true if the string has changed.
+fn edit_field(
+    store: &mut Store,
+    key: &[u8],
+    field: BitField,
+    result: &mut Option<i64>,
+) -> Result<bool> {
     let string = string_text(store, key)?.unwrap_or_default();
     let bytes = field.bytes();
     let grows = field.action != FieldAction::Get && bytes.end > string.len();
@@ -306,8 +325,9 @@ fn edit_field(store: &mut Store, key: &[u8], field: BitField) -> Result<Option<i
     part.resize(bytes.len(), 0);
 
     let before = part.clone();
-    let result = field.run(&mut part);
-    if part != before || grows {
+    *result = field.run(&mut part);
+    let is_changed = part != before || grows;
+    if is_changed {
         // The string grows even if the number did not fit. The client knows that its operation had no effect.
         let action = if result.is_some() {
             field.action
@@ -316,22 +336,24 @@ fn edit_field(store: &mut Store, key: &[u8], field: BitField) -> Result<Option<i
         };
         edit(store, key, Edit::Field(BitField { action, ..field }));
     }
-    Ok(result)
+    Ok(is_changed)
 }
 
 /// Runs operations on numbers that are near each other. Each comes with the index of its reply.
+/// Returns true if the string has changed.
 fn run_fields(
     store: &mut Store,
     key: &[u8],
     near: &[(usize, &BitField)],
     replies: &mut [Option<i64>],
-) -> Result {
+) -> Result<bool> {
     let fields = || near.iter().map(|(_, field)| *field);
     let is_written = |field: &&BitField| field.action != FieldAction::Get;
     let written = fields()
         .filter(is_written)
         .map(|field| field.bytes().end)
         .max();
+
     // The part of the string with all numbers that are written, or not behind its end.
     let from = fields().map(|field| field.bytes().start).min().unwrap_or(0);
     let read = fields().map(|field| field.bytes().end).max().unwrap_or(0);
@@ -339,6 +361,7 @@ fn run_fields(
     let length = string.len();
     let mut part = string.get(from..read).into_owned();
     part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
+
     let before = part.clone();
     for (index, field) in near {
         replies[*index] = field.run(
@@ -346,16 +369,18 @@ fn run_fields(
                 .unwrap_or_default(),
         );
     }
+
     let differs = |at: &usize| part[*at] != before[*at];
     let last = (0..part.len()).rfind(differs).map(|at| from + at + 1);
     // The string grows even if a number did not fit.
-    if let Some(end) = last.max(written.filter(|end| *end > length)) {
-        let first = (0..part.len())
-            .find(differs)
-            .map_or(end - 1, |at| from + at);
-        write_part(store, key, first, &part[first - from..end - from]);
-    }
-    Ok(())
+    let Some(end) = last.max(written.filter(|end| *end > length)) else {
+        return Ok(false);
+    };
+    let first = (0..part.len())
+        .find(differs)
+        .map_or(end - 1, |at| from + at);
+    write_part(store, key, first, &part[first - from..end - from]);
+    Ok(true)
 }
 
 pub(crate) fn bitfield_ro(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

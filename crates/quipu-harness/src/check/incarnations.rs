@@ -1,0 +1,283 @@
+//! The incarnations of the nodes, and the time until which an indeterminate operation can take effect.
+//!
+//! Such an operation may have happened, or may still happen, but not forever. A node that has answered with an error no
+//! longer works on the operation, and a node that died does not resume it. Only messages that the node had already sent
+//! can still carry it out elsewhere. The operation can therefore take effect only until the error or the death, plus the longest time that
+//! a message can be in transit.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quipu_node::Time;
+use quipu_sim::Fault;
+
+use crate::history::{
+    Action, CLIENT_TIMEOUT, HistoryEvent, LatencyDistribution, Operation, Options, Outcome, events,
+    fault_window,
+};
+
+/// The times at which each node was dead, restarted or paused.
+pub(crate) struct Incarnations {
+    /// For each node, the spans from its death to its restart.
+    outages: BTreeMap<u16, Vec<Span>>,
+    pauses: Vec<(u16, Span)>,
+    /// The times at which each node began a new incarnation, or may have. If a node exited by itself, only its restart is
+    /// known.
+    starts: BTreeMap<u16, Vec<Time>>,
+    /// The spans in which links between nodes, or to the services, were cut.
+    cuts: Vec<Span>,
+    /// The longest time that a message is in transit, not counting pauses of its receiver.
+    max_transit: Duration,
+    options: Options,
+}
+
+/// A time span. It may have no end, which is `NEVER`.
+#[derive(Clone, Copy, Debug)]
+struct Span {
+    from: Time,
+    to: Time,
+}
+
+/// A time that is never reached.
+const NEVER: Time = Time::from_nanos(u64::MAX);
+
+impl Incarnations {
+    /// Derives the incarnations of a run's nodes from its faults, which are in order of time.
+    pub(crate) fn new(options: &Options, faults: &[(Time, Fault)]) -> Self {
+        let mut incarnations = Self {
+            outages: BTreeMap::new(),
+            pauses: Vec::new(),
+            starts: BTreeMap::new(),
+            cuts: cuts(faults),
+            max_transit: max_transit(options, faults),
+            options: options.clone(),
+        };
+
+        for (at, fault) in faults {
+            match fault {
+                Fault::Kill(nodes) => nodes.iter().for_each(|node| incarnations.kill(*node, *at)),
+                Fault::Restart(nodes) => nodes
+                    .iter()
+                    .for_each(|node| incarnations.restart(*node, *at)),
+                Fault::Pause(nodes) => {
+                    incarnations.pauses.extend(nodes.iter().map(|node| {
+                        (
+                            *node,
+                            Span {
+                                from: *at,
+                                to: NEVER,
+                            },
+                        )
+                    }));
+                }
+                Fault::Resume(nodes) => nodes
+                    .iter()
+                    .for_each(|node| incarnations.resume(*node, *at)),
+                Fault::Partition(_)
+                | Fault::Heal
+                | Fault::StorePartition(_)
+                | Fault::StoreHeal
+                | Fault::Slow
+                | Fault::Fast => {}
+            }
+        }
+        incarnations
+    }
+
+    /// The options of the run.
+    pub(crate) const fn options(&self) -> &Options {
+        &self.options
+    }
+
+    /// The last time at which an operation may have begun to take effect; none if it cannot have.
+    pub(crate) fn last_effect(&self, op: &Operation) -> Option<Time> {
+        match &op.outcome {
+            Outcome::Ok(_) => Some(op.completed),
+            Outcome::Fail(_) => None,
+            Outcome::Info(_) if was_answered(op) => Some(self.arrived(op.completed)),
+            Outcome::Info(_) => {
+                let outages = self.outages.get(&op.node).map_or(&[][..], Vec::as_slice);
+                // A message to a dead node is lost, unless it is still in transit when the node restarts.
+                let dead = outages
+                    .iter()
+                    .find(|span| span.from <= op.invoked && op.invoked < span.to);
+                if dead.is_some_and(|span| op.invoked + self.max_transit < span.to) {
+                    return None;
+                }
+
+                let death = outages
+                    .iter()
+                    .map(|span| span.from)
+                    .find(|died| *died > op.invoked);
+                Some(death.map_or(NEVER, |died| self.arrived(died)))
+            }
+        }
+    }
+
+    /// True if the operation's node was neither dead nor paused at any time during the operation.
+    pub(crate) fn is_up(&self, op: &Operation) -> bool {
+        let outages = self.outages.get(&op.node).into_iter().flatten();
+        let pauses = self
+            .pauses
+            .iter()
+            .filter(|(node, _)| *node == op.node)
+            .map(|(_, pause)| pause);
+        !outages
+            .chain(pauses)
+            .any(|span| span.from <= op.completed && op.invoked < span.to)
+    }
+
+    /// The end of the last partition before `at`, or `at` itself during a partition.
+    pub(crate) fn connected_since(&self, at: Time) -> Time {
+        let begun = self.cuts.iter().filter(|cut| cut.from <= at);
+        begun.map(|cut| cut.to.min(at)).max().unwrap_or(Time::ZERO)
+    }
+
+    /// True if the node did not restart between the two times, and so kept its memory.
+    pub(crate) fn is_same_incarnation(&self, node: u16, from: Time, to: Time) -> bool {
+        let starts = self.starts.get(&node).map_or(&[][..], Vec::as_slice);
+        !starts.iter().any(|start| from <= *start && *start <= to)
+    }
+
+    /// For each operation, the last read of its node that ended before it began, in the same incarnation of the node.
+    pub(crate) fn last_reads(&self, history: &[Operation]) -> Vec<Option<usize>> {
+        let mut last: BTreeMap<u16, usize> = BTreeMap::new();
+        let mut before = vec![None; history.len()];
+        for HistoryEvent {
+            operation,
+            is_completion,
+            ..
+        } in events(history)
+        {
+            let op = &history[operation];
+            if is_completion && op.is_ok() && op.action == Action::Read {
+                last.insert(op.node, operation);
+            } else if !is_completion {
+                let remembered = |read: &usize| {
+                    let read = &history[*read];
+                    read.completed < op.invoked
+                        && self.is_same_incarnation(op.node, read.invoked, op.completed)
+                };
+                before[operation] = last.get(&op.node).copied().filter(remembered);
+            }
+        }
+        before
+    }
+
+    /// The time by which every message in transit at `sent` has arrived. Messages to a paused node wait for it.
+    fn arrived(&self, sent: Time) -> Time {
+        let mut arrived = sent + self.max_transit;
+        loop {
+            let delaying = self
+                .pauses
+                .iter()
+                .filter(|(_, pause)| pause.from <= arrived && sent < pause.to);
+            let Some(later) = delaying.map(|(_, pause)| pause.to + self.max_transit).max() else {
+                break;
+            };
+            if later <= arrived {
+                break;
+            }
+            arrived = later;
+        }
+        arrived
+    }
+
+    fn kill(&mut self, node: u16, at: Time) {
+        self.resume(node, at);
+        let outages = self.outages.entry(node).or_default();
+        if outages.last().is_none_or(|last| last.to < NEVER) {
+            outages.push(Span {
+                from: at,
+                to: NEVER,
+            });
+            self.starts.entry(node).or_default().push(at);
+        }
+    }
+
+    fn restart(&mut self, node: u16, at: Time) {
+        if let Some(outage) = self
+            .outages
+            .get_mut(&node)
+            .and_then(|outages| outages.last_mut())
+        {
+            outage.to = outage.to.min(at);
+        }
+        self.starts.entry(node).or_default().push(at);
+    }
+
+    fn resume(&mut self, node: u16, at: Time) {
+        for (_, pause) in self.pauses.iter_mut().filter(|(paused, _)| *paused == node) {
+            pause.to = pause.to.min(at);
+        }
+    }
+}
+
+/// The spans of the partitions among `faults`, without those that cut no link.
+fn cuts(faults: &[(Time, Fault)]) -> Vec<Span> {
+    let windows = fault_window::effective_windows(faults, NEVER).into_iter();
+    let partitions = windows.filter(|window| window.kind.ends_with("partition"));
+    partitions
+        .map(|window| Span {
+            from: Time::from_nanos(window.from),
+            to: Time::from_nanos(window.to),
+        })
+        .collect()
+}
+
+/// True if an answer came, although not a successful one. Without any answer, a client waits for its whole timeout.
+fn was_answered(op: &Operation) -> bool {
+    let waited = op.completed.since(op.invoked);
+    !waited.is_zero() && waited < CLIENT_TIMEOUT
+}
+
+/// Time that processes, pipes and the harness itself may add to the network's latency on a busy machine.
+const PROCESSING: Duration = Duration::from_secs(1);
+
+/// The longest time that a message is in transit with these options. An exponential latency has no bound, but 40 times
+/// its mean was never reached.
+fn max_transit(options: &Options, faults: &[(Time, Fault)]) -> Duration {
+    let mean = Duration::from_millis(options.latency);
+    let longest = match options.latency_dist {
+        LatencyDistribution::Constant => mean,
+        LatencyDistribution::Uniform => mean.saturating_mul(2),
+        LatencyDistribution::Exponential => mean.saturating_mul(40),
+    };
+
+    let is_slow = faults.iter().any(|(_, fault)| *fault == Fault::Slow);
+    let hops = Duration::from_secs_f64(options.hop / 1000.0).saturating_mul(4);
+    longest
+        .saturating_mul(if is_slow { 10 } else { 1 })
+        .saturating_add(hops + PROCESSING)
+}
+
+/// The time spans in which operations may have begun to take effect, sorted for [`EffectSpans::about`].
+#[derive(Default)]
+pub(crate) struct EffectSpans(Vec<Span>);
+
+impl FromIterator<(Time, Time)> for EffectSpans {
+    /// Takes for each operation its invocation, and the last time at which it may have begun to take effect.
+    fn from_iter<I: IntoIterator<Item = (Time, Time)>>(spans: I) -> Self {
+        let mut spans: Vec<Span> = spans
+            .into_iter()
+            .map(|(from, to)| Span { from, to })
+            .collect();
+        spans.sort_by_key(|span| Reverse(span.to));
+        let mut earliest = NEVER;
+        for span in &mut spans {
+            earliest = earliest.min(span.from);
+            span.from = earliest;
+        }
+        Self(spans)
+    }
+}
+
+impl EffectSpans {
+    /// The earliest invocation among the operations that may have taken effect at `made` or later, and so may have
+    /// affected what was made then. Takes logarithmic time.
+    pub(crate) fn about(&self, made: Time) -> Option<Time> {
+        let later = self.0.partition_point(|span| span.to >= made);
+        later.checked_sub(1).map(|last| self.0[last].from)
+    }
+}

@@ -1,0 +1,297 @@
+//! Finds the history that a path means: a file, a directory, stdin, or a file in an archive.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::TASK;
+use super::error::SourceError;
+use crate::packed::{Archive, Content, unpack};
+use crate::text_file::{self, FileError};
+
+/// The names of history files in the directory of a run, the best first.
+pub(super) const FILES: [&str; 3] = ["history.jsonl", "history.edn", "history.txt"];
+
+/// Packed histories keep their names.
+const PACKED: &str = ".gz";
+
+/// The directory of Jepsen's histories of single keys, below the directory of a run.
+const BY_KEY: &str = "independent";
+
+/// The directory with the results of a later analysis, below the directory of a run.
+const ANALYSIS: &str = "analysis";
+
+/// The maximum number of files that are searched for a history.
+const MAX_SEARCHED_FILES: usize = 10_000;
+
+/// A history, and the files beside it.
+#[derive(Debug)]
+pub(super) struct Source {
+    /// The file on disk. Error messages name it, and results are written beside it.
+    pub(super) file: PathBuf,
+    /// Its text.
+    pub(super) text: String,
+    /// True if the end of a packed file is missing.
+    pub(super) is_cut_off: bool,
+    /// The path of the history, which may lead into an archive.
+    path: PathBuf,
+    /// The archive that contains it, and its path.
+    archive: Option<(Archive, PathBuf)>,
+}
+
+impl Source {
+    /// Finds and reads the history.
+    pub(super) fn find(path: &Path) -> Result<Self, FileError> {
+        let fail = |error| FileError::new(TASK, path, error);
+        if path.is_dir() {
+            let file = find_in_directory(path).map_err(fail)?;
+            return Self::read(&file, None).map_err(|error| FileError::new(TASK, &file, error));
+        }
+
+        // `runs.zip/a/history.edn` names a file in an archive.
+        let archive = if path.exists() {
+            None
+        } else {
+            path.ancestors().skip(1).find(|path| path.is_file())
+        };
+        let inner = archive.and_then(|archive| path.strip_prefix(archive).ok());
+        Self::read(archive.unwrap_or(path), inner).map_err(fail)
+    }
+
+    /// Reads `file`. If it is an archive, `inner` is the path of a history or a directory within it.
+    fn read(file: &Path, inner: Option<&Path>) -> Result<Self, SourceError> {
+        let bytes = text_file::read_bytes(file)?;
+        let content = unpack(bytes)?;
+        let (read, inner, archive) = match content {
+            Content::File(_) if inner.is_some() => return Err(SourceError::NotAnArchive),
+            Content::File(read) => (read, None, None),
+            Content::Archive(mut archive) => {
+                let wanted = inner
+                    .unwrap_or(Path::new(""))
+                    .to_string_lossy()
+                    .replace('\\', "/");
+                let names = archive
+                    .names()
+                    .iter()
+                    .filter(|name| Path::new(name).starts_with(&wanted));
+                let names: Vec<_> = names.cloned().collect();
+                if names.is_empty() && inner.is_some() {
+                    return Err(SourceError::NotInArchive);
+                }
+                let name = choose_history(&names, file)?;
+                let read = archive.read(&name).ok_or(SourceError::NotInArchive)?;
+                (read?, Some(name), Some(archive))
+            }
+        };
+
+        // Results are written beside the history, and those of a pipe into the current directory.
+        let is_pipe = !file.is_file()
+            || ["/dev/fd", "/dev/stdin", "/proc"]
+                .iter()
+                .any(|prefix| file.starts_with(prefix));
+        let file = if is_pipe {
+            PathBuf::from("stdin")
+        } else {
+            file.to_path_buf()
+        };
+
+        let container = file.canonicalize().unwrap_or_else(|_| file.clone());
+        let path = inner.map_or_else(|| container.clone(), |inner| container.join(inner));
+        let is_cut_off = read.is_cut_off;
+        let archive = archive.map(|archive| (archive, container));
+        Ok(Self {
+            file,
+            text: text_of(read.bytes)?,
+            is_cut_off,
+            path,
+            archive,
+        })
+    }
+
+    /// The text of a file in the directory of the run.
+    pub(super) fn beside(&mut self, name: &str) -> Option<Vec<u8>> {
+        let own = self.path.parent()?.to_path_buf();
+        let directories = [own.clone(), self.run().to_path_buf()];
+        directories.iter().find_map(|directory| {
+            let path = directory.join(name);
+            match &mut self.archive {
+                Some((archive, container)) => {
+                    let name = path
+                        .strip_prefix(container)
+                        .ok()?
+                        .to_str()?
+                        .replace('\\', "/");
+                    Some(archive.read(&name)?.ok()?.bytes)
+                }
+                None => fs::read(path).ok(),
+            }
+        })
+    }
+
+    /// The directory of the run.
+    pub(super) fn run(&self) -> &Path {
+        let own = self.path.parent().unwrap_or(Path::new(""));
+        if self.key().is_some() {
+            own.ancestors().nth(2).unwrap_or(own)
+        } else {
+            own
+        }
+    }
+
+    /// The key, if this is Jepsen's history of a single key: `independent/KEY/history.edn`.
+    pub(super) fn key(&self) -> Option<&str> {
+        let directory = self.path.parent()?;
+        if directory.parent()?.file_name()? != BY_KEY {
+            return None;
+        }
+        directory.file_name()?.to_str()
+    }
+}
+
+/// The text of a history. A character that was cut off at its end is left out, like the event that contains it.
+fn text_of(mut bytes: Vec<u8>) -> Result<String, SourceError> {
+    if bytes.starts_with(b"JEPSEN") {
+        return Err(SourceError::JepsenBinary);
+    }
+
+    text_file::remove_cut_character(&mut bytes);
+    let text = text_file::decode(bytes)?;
+    Ok(text_file::without_fence(text))
+}
+
+/// The history in a directory, or that of its latest run.
+fn find_in_directory(directory: &Path) -> Result<PathBuf, SourceError> {
+    let history = |directory: &Path| {
+        let names = FILES
+            .iter()
+            .flat_map(|name| [(*name).to_owned(), format!("{name}{PACKED}")]);
+        names
+            .map(|name| directory.join(name))
+            .find(|file| file.is_file())
+    };
+    if let Some(file) = history(directory).or_else(|| history(&directory.join("latest"))) {
+        return Ok(file);
+    }
+
+    let mut names = Vec::new();
+    let mut directories = vec![directory.to_path_buf()];
+    while let Some(next) = directories.pop()
+        && names.len() < MAX_SEARCHED_FILES
+    {
+        let entries = fs::read_dir(&next).into_iter().flatten().flatten();
+        for entry in entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_symlink()))
+        {
+            let path = entry.path();
+            if path.is_dir() {
+                directories.push(path);
+            } else if let Some(name) = path.strip_prefix(directory).ok().and_then(Path::to_str) {
+                names.push(name.to_owned());
+            }
+        }
+    }
+
+    let names: Vec<_> = names
+        .into_iter()
+        .filter(|name| rank(name).is_some())
+        .collect();
+    if names.is_empty() {
+        return Err(SourceError::NotInDirectory);
+    }
+    choose_history(&names, directory).map(|name| directory.join(name))
+}
+
+/// The position of a file's name in [`FILES`].
+fn rank(path: &str) -> Option<usize> {
+    let name = path.rsplit('/').next()?;
+    let name = name.strip_suffix(PACKED).unwrap_or(name);
+    FILES.iter().position(|known| *known == name)
+}
+
+/// Picks the only history among the files of the directory or archive `container`.
+fn choose_history(names: &[String], container: &Path) -> Result<String, SourceError> {
+    if let [name] = names {
+        return Ok(name.clone());
+    }
+
+    let directory = |name: &str| {
+        name.rsplit_once('/')
+            .map_or("", |(directory, _)| directory)
+            .to_owned()
+    };
+    let mut best: BTreeMap<String, &String> = BTreeMap::new();
+    for name in names.iter().filter(|name| rank(name).is_some()) {
+        let known = best.entry(directory(name)).or_insert(name);
+        if rank(name) < rank(known) {
+            *known = name;
+        }
+    }
+
+    // The history of a run contains those of its keys, and an analysis has it once more.
+    let runs: Vec<String> = best.keys().cloned().collect();
+    let is_within = |directory: &String, inner: &str| {
+        let run = directory
+            .split_once(inner)
+            .map(|(run, _)| run.trim_end_matches('/'));
+        run.is_some_and(|run| runs.iter().any(|known| known == run))
+    };
+    let mut best: Vec<_> = best.into_iter().collect();
+    best.retain(|(directory, _)| {
+        ![BY_KEY, ANALYSIS]
+            .iter()
+            .any(|inner| is_within(directory, inner))
+    });
+
+    // An archive of a store may contain runs a second time, under the names of links.
+    let is_link = |directory: &String| {
+        directory
+            .split('/')
+            .any(|name| ["latest", "current"].contains(&name))
+    };
+    if !best.iter().all(|(directory, _)| is_link(directory)) {
+        best.retain(|(directory, _)| !is_link(directory));
+    }
+
+    let mut found: Vec<&String> = best.into_iter().map(|(_, name)| name).collect();
+    if found.is_empty() {
+        // Histories may have any names.
+        let is_history = |name: &&String| {
+            let extension = name.rsplit('.').next();
+            extension.is_some_and(|extension| {
+                ["jsonl", "json", "edn", "txt", "log"].contains(&extension)
+            })
+        };
+        found = names.iter().filter(is_history).collect();
+    }
+
+    match &*found {
+        [] => Err(SourceError::NoHistory),
+        [name] => Ok((*name).clone()),
+        [first, ..] => Err(SourceError::Ambiguous {
+            example: container.join(first),
+            names: found.into_iter().cloned().collect(),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_that_was_analyzed_has_one_history() {
+        let names = [
+            "echo/1/history.jsonl",
+            "echo/1/analysis/history.jsonl",
+            "echo/1/independent/3/history.edn",
+        ];
+        let names = names.map(str::to_owned);
+        assert_eq!(
+            choose_history(&names, Path::new("store.zip")).unwrap(),
+            "echo/1/history.jsonl"
+        );
+        assert_eq!(
+            choose_history(&names[1..2], Path::new("store.zip")).unwrap(),
+            names[1]
+        );
+    }
+}

@@ -1,0 +1,96 @@
+//! Requests to a counter that are carried out and answered together.
+//!
+//! Some counters do one thing at a time and collect new requests in a batch meanwhile. The adds of a batch become one
+//! change of the store, and its reads share one read.
+
+use crate::nodes::failure::Failure;
+use crate::nodes::settings::Settings;
+use crate::{Cx, Reply, ReplyTo, Request, Time};
+
+/// Requests that are carried out together.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    pub(super) adds: Vec<Add>,
+    pub(super) reads: Vec<ReplyTo>,
+}
+
+/// One add of a batch.
+#[derive(Debug)]
+pub(super) struct Add {
+    from: ReplyTo,
+    delta: i64,
+    /// The reason why this add was dropped from the batch, if it was.
+    dropped: Option<Failure>,
+}
+
+impl Batch {
+    /// Adds a request, or answers it at once if counters do not serve it.
+    pub(super) fn push(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
+        match request {
+            Request::Add(delta) => self.adds.push(Add {
+                from,
+                delta: *delta,
+                dropped: None,
+            }),
+            Request::Read => self.reads.push(from),
+            other => cx.reply(from, Reply::not_served_by_counter(other)),
+        }
+    }
+
+    /// The time at which the first request must be given up.
+    pub(super) fn give_up_at(&self, settings: &Settings) -> Option<Time> {
+        let adds = self.adds.iter().map(|add| add.from.deadline);
+        let reads = self.reads.iter().map(|from| from.deadline);
+        let first = adds.chain(reads).min()?;
+        Some(settings.give_up_at(first))
+    }
+
+    /// Returns `base` plus all deltas. An add that would overflow is dropped for good, because a retry must contain the
+    /// same adds or fewer. `unsettled` means that an earlier attempt with all adds of the batch may have succeeded.
+    pub(super) fn apply(&mut self, base: i64, unsettled: bool) -> i64 {
+        let mut sum = base;
+        for add in self.adds.iter_mut().filter(|add| add.dropped.is_none()) {
+            match sum.checked_add(add.delta) {
+                Some(next) => sum = next,
+                None if unsettled => {
+                    let text = "an earlier attempt may have succeeded; now the sum would overflow";
+                    add.dropped = Some(Failure::Unknown(text.into()));
+                }
+                None => add.dropped = Some(Failure::Overflow),
+            }
+        }
+        sum
+    }
+
+    /// Answers the adds with `result`, except those that were dropped.
+    pub(super) fn answer_adds<T>(&mut self, cx: &mut Cx<'_>, result: &Result<T, Failure>) {
+        for add in self.adds.drain(..) {
+            let reply = match (add.dropped, result) {
+                (Some(failure), _) => failure.into(),
+                (None, Ok(_)) => Reply::AddOk,
+                (None, Err(failure)) => failure.clone().into(),
+            };
+            cx.reply(add.from, reply);
+        }
+    }
+
+    /// Answers the reads with `result`.
+    pub(super) fn answer_reads(&mut self, cx: &mut Cx<'_>, result: &Result<i128, Failure>) {
+        for from in self.reads.drain(..) {
+            let reply = match result {
+                Ok(sum) => Reply::Counter(*sum),
+                Err(failure) => failure.clone().of_read().into(),
+            };
+            cx.reply(from, reply);
+        }
+    }
+
+    /// Removes and returns the requests that must be given up at `now`.
+    pub(super) fn take_overdue(&mut self, settings: &Settings, now: Time) -> Self {
+        let overdue = |from: &ReplyTo| settings.give_up_at(from.deadline) <= now;
+        Self {
+            adds: self.adds.extract_if(.., |add| overdue(&add.from)).collect(),
+            reads: self.reads.extract_if(.., |from| overdue(from)).collect(),
+        }
+    }
+}

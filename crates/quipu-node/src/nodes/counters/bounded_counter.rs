@@ -1,0 +1,234 @@
+//! `bounded-counter`: a gossiped stock that every node sells from and that never goes below zero.
+
+use quipu_crdt::{BoundedCounter, PnCounter, ReplicaId, RightsError};
+
+use super::counts::{Count, is_slot, slot};
+use crate::message::ErrorKind;
+use crate::nodes::replica::{Records, Replica};
+use crate::nodes::settings::Settings;
+use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, Request};
+
+/// A counter that every node can decrement on its own, even in a partition, and that never goes below zero: a
+/// [`BoundedCounter`] spread by [`crate::Gossip`].
+///
+/// A decrement needs as many rights as it takes. A node with too few rights refuses with a definite error that names
+/// the nodes with more. It also asks one of them at random, which transfers half of its rights, or the amount asked for
+/// if that is more. So rights move to where they are used, and the client's next attempt is more likely to succeed.
+///
+/// *Restart.* Acknowledged changes are durable. A restarted node inherits the rights of its earlier incarnations,
+/// because it has recovered all their changes; [`BoundedCounter::inherit`] explains why all are needed. Without a disk,
+/// as over stdin and stdout, the rights of a killed node stay unused forever, because nobody knows which of them it has
+/// used.
+///
+/// It also serves many counters by key ([`super::Count`]).
+#[derive(Debug)]
+pub struct BoundedCounterNode {
+    stock: Replica<BoundedCounter>,
+}
+
+impl BoundedCounterNode {
+    /// Creates an empty stock.
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            stock: Replica::new(settings, Records::Own),
+        }
+    }
+
+    fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
+        match request {
+            Request::Add(delta) => match self.add(cx, *delta) {
+                Ok(_) => Reply::AddOk,
+                Err(error) => refuse(cx, self.stock.id(), &error),
+            },
+            Request::Read => {
+                Reply::Counter(self.stock.state().value().try_into().unwrap_or(i128::MAX))
+            }
+            other => match Count::of_request(other) {
+                Some(Ok(count)) => self.count(cx, count),
+                Some(Err(reply)) => reply,
+                None => Reply::not_served_by_counter(other),
+            },
+        }
+    }
+
+    /// Changes or reads the counter under a key. Its value is the sum of all rights to it.
+    fn count(&mut self, cx: &mut Cx<'_>, Count { key, delta }: Count) -> Reply {
+        let me = slot(cx.me(), key);
+        let amount = delta.unsigned_abs();
+        let changed = match delta {
+            0 => Ok(()),
+            1.. => self
+                .stock
+                .change(cx, |stock, _| Ok(stock.increment(me, amount)?))
+                .map(drop),
+            ..0 => self
+                .stock
+                .change(cx, |stock, _| stock.decrement(me, amount))
+                .map(drop),
+        };
+
+        if let Err(mut error) = changed {
+            if let RightsError::Insufficient(shortage) = &mut error {
+                // Only rights to the same key can help.
+                shortage
+                    .elsewhere
+                    .retain(|(holder, _)| holder.incarnation == key);
+            }
+            return refuse(cx, me, &error);
+        }
+
+        let rights = cx
+            .nodes()
+            .iter()
+            .map(|node| self.stock.state().rights(slot(node, key)));
+        Reply::Counter(rights.sum::<u128>().try_into().unwrap_or(i128::MAX))
+    }
+
+    fn add(&mut self, cx: &mut Cx<'_>, delta: i64) -> Result<BoundedCounter, RightsError> {
+        let amount = delta.unsigned_abs();
+        if delta >= 0 {
+            return self
+                .stock
+                .change(cx, |stock, me| Ok(stock.increment(me, amount)?));
+        }
+
+        if self.stock.state().rights(self.stock.id()) < amount.into() {
+            self.inherit(cx);
+        }
+        self.stock
+            .change(cx, |stock, me| stock.decrement(me, amount))
+    }
+
+    /// Inherits the rights of earlier incarnations, including those that were transferred to them since.
+    fn inherit(&mut self, cx: &mut Cx<'_>) {
+        for old in self.stock.earlier().to_vec() {
+            // This fails only if the numbers of this incarnation are exhausted. Then the rights stay where they are.
+            let _ = self.stock.change(cx, |stock, me| stock.inherit(old, me));
+        }
+    }
+
+    /// Transfers half of this node's rights to a peer, or the amount asked for if that is more, but never more than it
+    /// has.
+    fn transfer_rights(&mut self, cx: &mut Cx<'_>, from: &NodeId, to: ReplicaId, asked: u64) {
+        // Accept only a request of another node for one of its own replicas.
+        if to.node.as_str() != from.as_str() || from == cx.me() || !cx.nodes().contains(from) {
+            return;
+        }
+
+        let mine = if is_slot(to) {
+            slot(cx.me(), to.incarnation)
+        } else {
+            self.stock.id()
+        };
+        let rights = self.stock.state().rights(mine);
+        let amount = rights.min((rights / 2).max(asked.into()));
+        let amount = u64::try_from(amount).unwrap_or(u64::MAX);
+
+        // The amount is available, so this fails only if the numbers of this incarnation are exhausted.
+        let _ = self
+            .stock
+            .change(cx, |stock, _| stock.transfer(mine, to, amount));
+    }
+}
+
+/// Returns the error for a refused change of a replica, and asks another node for rights if one has them.
+fn refuse(cx: &mut Cx<'_>, replica: ReplicaId, error: &RightsError) -> Reply {
+    let kind = match error {
+        RightsError::Insufficient(shortage) => {
+            let nodes = cx.nodes().clone();
+            let peer = |(holder, _): &(ReplicaId, u128)| {
+                nodes
+                    .iter()
+                    .find(|node| node.as_str() == holder.node.as_str() && *node != cx.me())
+                    .cloned()
+            };
+            let holders: Vec<NodeId> = shortage.elsewhere.iter().filter_map(peer).collect();
+            if let Some(holder) = cx.rng().pick(&holders) {
+                let amount = u128::from(shortage.asked) - shortage.here;
+                let amount = u64::try_from(amount).unwrap_or(shortage.asked);
+                cx.send(holder, PeerMessage::RightsWanted { replica, amount });
+            }
+
+            if shortage.is_total_too_small() {
+                ErrorKind::PreconditionFailed
+            } else {
+                ErrorKind::TemporarilyUnavailable
+            }
+        }
+        _ => ErrorKind::Abort,
+    };
+    Reply::error(kind, error.to_string())
+}
+
+impl Node for BoundedCounterNode {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        match event {
+            Event::Request { from, request } => {
+                let reply = self.request(cx, &request);
+                cx.reply(from, reply);
+            }
+            Event::Peer {
+                from,
+                message: PeerMessage::RightsWanted { replica, amount },
+            } => {
+                self.transfer_rights(cx, &from, replica, amount);
+            }
+            Event::Start { recovered } => {
+                self.stock.step(cx, Event::Start { recovered });
+                self.inherit(cx);
+            }
+            other => self.stock.step(cx, other),
+        }
+        self.stock.settle(cx);
+    }
+}
+
+/// The node without [`Safeguard::Escrow`](crate::nodes::Safeguard::Escrow): it checks the sum before it sells. Two
+/// nodes that both see the last item both sell it.
+#[derive(Debug)]
+pub(in crate::nodes) struct Unguarded {
+    counter: Replica<PnCounter>,
+}
+
+impl Unguarded {
+    pub(in crate::nodes) fn new(settings: &Settings) -> Self {
+        Self {
+            counter: Replica::new(settings, Records::Own),
+        }
+    }
+
+    fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
+        match request {
+            Request::Add(delta) if self.counter.state().value() + i128::from(*delta) < 0 => {
+                let value = self.counter.state().value();
+                let text = format!(
+                    "{} asked, but only {value} known to exist",
+                    delta.unsigned_abs()
+                );
+                Reply::error(ErrorKind::PreconditionFailed, text)
+            }
+            Request::Add(delta) => match self
+                .counter
+                .change(cx, |counter, me| counter.add(me, *delta))
+            {
+                Ok(_) => Reply::AddOk,
+                Err(overflow) => Reply::error(ErrorKind::Abort, overflow.to_string()),
+            },
+            Request::Read => Reply::Counter(self.counter.state().value()),
+            other => Reply::not_served_by_counter(other),
+        }
+    }
+}
+
+impl Node for Unguarded {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        match event {
+            Event::Request { from, request } => {
+                let reply = self.request(cx, &request);
+                cx.reply(from, reply);
+            }
+            other => self.counter.step(cx, other),
+        }
+        self.counter.settle(cx);
+    }
+}

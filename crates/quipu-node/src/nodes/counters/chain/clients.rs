@@ -1,0 +1,183 @@
+//! The requests of a node's clients: numbered, and answered once they are in the chain.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::link::{Link, Proposal, Tally};
+use crate::nodes::failure::Failure;
+use crate::{Cx, REPLY_WITHIN, Reply, ReplyTo, Request, Time};
+
+/// The time before its deadline at which a request is answered with an error if it has no result.
+pub(in crate::nodes::counters) const MARGIN: Duration = Duration::from_millis(100);
+
+/// The waiting requests, and the tally of all requests of this incarnation.
+#[derive(Debug)]
+pub(in crate::nodes::counters) struct Clients {
+    me: Arc<str>,
+    proposal: Proposal,
+    /// The number of the last operation that has left the node. All operations up to it may be in the chain or get
+    /// there later.
+    sent: u64,
+    /// The number of the last operation that is known to be in the chain.
+    settled: u64,
+    /// True after the store could not be used, until the next request.
+    is_store_unavailable: bool,
+    waiting: VecDeque<Waiting>,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    /// The request's number. It is done when the node's tally in the chain counts at least this many operations.
+    number: u64,
+    from: ReplyTo,
+    /// The delta of an add; `None` for a read.
+    delta: Option<i64>,
+}
+
+impl Clients {
+    pub(in crate::nodes::counters) fn new(me: Arc<str>, boot: u64) -> Self {
+        let proposal = Proposal {
+            tally: Tally {
+                boot,
+                count: 0,
+                sum: 0,
+            },
+            replaces: None,
+        };
+
+        Self {
+            me,
+            proposal,
+            sent: 0,
+            settled: 0,
+            is_store_unavailable: false,
+            waiting: VecDeque::new(),
+        }
+    }
+
+    /// Adds a request, or answers it at once if counters do not serve it. If `is_counted` is false, a read gets no
+    /// number of its own but that of the operation before it.
+    pub(in crate::nodes::counters) fn push(
+        &mut self,
+        cx: &mut Cx<'_>,
+        from: ReplyTo,
+        request: &Request,
+        is_counted: bool,
+    ) {
+        let delta = match request {
+            Request::Add(delta) => Some(*delta),
+            Request::Read => None,
+            other => return cx.reply(from, Reply::not_served_by_counter(other)),
+        };
+
+        self.proposal.tally.count += u64::from(delta.is_some() || is_counted);
+        self.proposal.tally.sum += i128::from(delta.unwrap_or(0));
+        self.is_store_unavailable = false;
+
+        self.waiting.push_back(Waiting {
+            number: self.proposal.tally.count,
+            from,
+            delta,
+        });
+    }
+
+    /// The tally to put into the chain, if there is anything to do.
+    ///
+    /// This includes adds whose clients were given up on, if the adds have left the node. Otherwise they would take
+    /// effect at the next request, which may come much later.
+    pub(in crate::nodes::counters) fn proposal(&self) -> Option<&Proposal> {
+        let has_unsettled = self.settled < self.sent && !self.is_store_unavailable;
+        if has_unsettled || !self.waiting.is_empty() {
+            Some(&self.proposal)
+        } else {
+            None
+        }
+    }
+
+    /// Records that the tally has left the node and can no longer be withdrawn.
+    pub(in crate::nodes::counters) const fn sent(&mut self) {
+        self.sent = self.proposal.tally.count;
+    }
+
+    /// The arrival time of the first waiting request.
+    pub(in crate::nodes::counters) fn waiting_since(&self) -> Option<Time> {
+        self.waiting
+            .front()
+            .map(|first| first.from.deadline - REPLY_WITHIN)
+    }
+
+    /// The time at which the first waiting request must be answered.
+    pub(in crate::nodes::counters) fn give_up_at(&self) -> Option<Time> {
+        self.waiting
+            .front()
+            .map(|first| first.from.deadline - MARGIN)
+    }
+
+    /// Answers the adds that are in the chain, and returns the reads that are.
+    pub(in crate::nodes::counters) fn settle(
+        &mut self,
+        cx: &mut Cx<'_>,
+        link: &Link,
+    ) -> Vec<ReplyTo> {
+        let count = match link.tally(&self.me) {
+            Some(stored) if stored.boot == self.proposal.tally.boot => stored.count,
+            // The tally belongs to an earlier incarnation and must be replaced.
+            stored => {
+                self.proposal.replaces = stored.map(|stored| stored.boot);
+                0
+            }
+        };
+        self.settled = count;
+
+        let mut reads = Vec::new();
+        while let Some(request) = self.waiting.pop_front_if(|first| first.number <= count) {
+            match request.delta {
+                Some(_) => cx.reply(request.from, Reply::AddOk),
+                None => reads.push(request.from),
+            }
+        }
+        reads
+    }
+
+    /// Gives up on all requests because the store cannot be used. `reason` is a human-readable message.
+    pub(in crate::nodes::counters) fn give_up_all(&mut self, cx: &mut Cx<'_>, reason: &Arc<str>) {
+        // Every deadline is at most `REPLY_WITHIN` away, so this covers all requests.
+        self.give_up(cx, cx.now() + 2 * REPLY_WITHIN, reason);
+        self.is_store_unavailable = true;
+    }
+
+    /// Answers the requests that cannot wait beyond `until` with an error. `reason` is a human-readable message.
+    pub(in crate::nodes::counters) fn give_up(
+        &mut self,
+        cx: &mut Cx<'_>,
+        until: Time,
+        reason: &Arc<str>,
+    ) {
+        while self.give_up_at().is_some_and(|at| at <= until) {
+            let Some(request) = self.waiting.pop_front() else {
+                return;
+            };
+
+            let failure = if request.delta.is_some() && request.number <= self.sent {
+                // The add has left the node, so it may still get into the chain.
+                Failure::Unknown(Arc::clone(reason))
+            } else {
+                // No other node has seen the add, so it can be withdrawn. A read changes nothing.
+                self.proposal.tally.sum -= i128::from(request.delta.unwrap_or(0));
+                Failure::NotDone(Arc::clone(reason))
+            };
+            cx.reply(request.from, failure.into());
+        }
+    }
+
+    /// Numbers all waiting requests again, as if they had not been sent. This is the behaviour without
+    /// [`Safeguard::Settling`](crate::nodes::Safeguard::Settling).
+    pub(in crate::nodes::counters) fn count_again(&mut self) {
+        for Waiting { number, delta, .. } in &mut self.waiting {
+            self.proposal.tally.count += 1;
+            self.proposal.tally.sum += i128::from(delta.unwrap_or(0));
+            *number = self.proposal.tally.count;
+        }
+    }
+}

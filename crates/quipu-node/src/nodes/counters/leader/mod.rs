@@ -1,0 +1,360 @@
+//! `leader` and its variants: counters at one node, which the others ask.
+//!
+//! The first node of the cluster is the leader. The variants differ in the protocol between an add and the leader.
+//! The leader uses the same protocol with itself, without the network.
+
+mod messages;
+mod store;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+pub use messages::LeaderMessage;
+pub(super) use store::{Deduplicator, decode, encode};
+
+use store::LeaderStore;
+
+use super::counts::{Count, Outcome};
+use crate::nodes::settings::Settings;
+use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
+
+/// The protocol between an add and the leader.
+#[doc(alias = "Protocol")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Conversation {
+    /// Ask the leader to add. One round trip, and no contention.
+    Add,
+    /// Read, compute, compare-and-swap. After a rejection, back off and start again.
+    Swap,
+    /// Lock and read, compute, write and unlock.
+    Lock,
+    /// Read, compute, write. Loses updates.
+    Write,
+}
+
+/// The settings of [`Leader`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LeaderSettings {
+    /// The conversation of an add. Default: [`Conversation::Add`].
+    pub conversation: Conversation,
+    /// The time between reading a value and writing the new one. Default: 1 ms.
+    pub compute: Duration,
+    /// The longest time for which a lock may be held. Default: 2 s.
+    pub lease: Duration,
+    /// True if the leader refuses the write of a holder whose lease has ended. Default: true.
+    pub fencing: bool,
+    /// The span from which the pause after the first rejection is drawn. It doubles with each further one. Default: 10
+    /// ms.
+    pub backoff: Duration,
+    /// The longest such span. Default: 160 ms.
+    pub backoff_at_most: Duration,
+    /// The time after which an operation is given up. Default: 4 s.
+    pub answer_within: Duration,
+}
+
+impl Default for LeaderSettings {
+    fn default() -> Self {
+        Self::new(Conversation::Add, &Settings::default())
+    }
+}
+
+impl LeaderSettings {
+    /// Creates the settings for a protocol. The lease, fencing and deadline come from `settings`.
+    pub fn new(conversation: Conversation, settings: &Settings) -> Self {
+        Self {
+            conversation,
+            compute: Duration::from_millis(1),
+            lease: settings.lease,
+            fencing: settings.fencing,
+            backoff: Duration::from_millis(10),
+            backoff_at_most: Duration::from_millis(160),
+            answer_within: settings.answer_within,
+        }
+    }
+}
+
+/// A node of a cluster whose first node keeps the counters.
+///
+/// A node that cannot reach the leader serves nobody. If the answer to a change is lost, its outcome is unknown.
+///
+/// *Restart.* The leader's values are durable. Every start is a record too, and the numbers of operations and tokens go
+/// on after it, so that an answer to an earlier incarnation of a node has no effect. Without a disk, a killed leader
+/// loses everything.
+#[derive(Debug)]
+pub struct Leader {
+    settings: LeaderSettings,
+    store: LeaderStore,
+    ops: BTreeMap<u64, Op>,
+    /// The number of the most recent operation.
+    last_op: u64,
+    /// Messages between the leader and itself that are not processed yet.
+    loopback: VecDeque<LeaderMessage>,
+}
+
+/// A pending operation.
+#[derive(Debug)]
+struct Op {
+    from: ReplyTo,
+    count: Count,
+    /// True for an `add` without a key, whose reply carries no value.
+    is_unkeyed_add: bool,
+    /// The number of rejections so far. The back-off doubles with each.
+    rejections: u32,
+    stage: Stage,
+}
+
+/// The event that an operation waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// The value, or the lock.
+    Asked,
+    /// Its own computation on this value, under this token if locked.
+    Computing { value: i64, token: u64 },
+    /// The end of a back-off.
+    BackingOff,
+    /// The answer to a request that may change something.
+    Sent,
+}
+
+impl Leader {
+    /// Creates a node without operations.
+    pub fn new(settings: LeaderSettings) -> Self {
+        let store = LeaderStore::new(settings.lease, settings.fencing);
+        Self {
+            settings,
+            store,
+            ops: BTreeMap::new(),
+            last_op: 0,
+            loopback: VecDeque::new(),
+        }
+    }
+
+    fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
+        self.last_op = first_number(cx, recovered);
+        self.store.start(recovered, self.last_op);
+    }
+
+    fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
+        let count = match Count::of_any(request) {
+            Ok(count) => count,
+            Err(reply) => return cx.reply(from, reply),
+        };
+
+        self.last_op += 1;
+        let is_unkeyed_add = matches!(request, Request::Add(_));
+        self.ops.insert(
+            self.last_op,
+            Op {
+                from,
+                count,
+                is_unkeyed_add,
+                rejections: 0,
+                stage: Stage::Asked,
+            },
+        );
+
+        cx.set_timer(self.settings.answer_within, Timer::Deadline(self.last_op));
+        self.begin(cx, self.last_op);
+    }
+
+    /// Sends the first message of an operation, or the first message again after a rejection.
+    fn begin(&mut self, cx: &mut Cx<'_>, op: u64) {
+        let Some(operation) = self.ops.get_mut(&op) else {
+            return;
+        };
+        operation.stage = Stage::Asked;
+
+        let Count { key, delta } = operation.count;
+        let message = match self.settings.conversation {
+            _ if delta == 0 => LeaderMessage::Read { op, key },
+            Conversation::Write | Conversation::Swap => LeaderMessage::Read { op, key },
+            Conversation::Lock => LeaderMessage::Lock { op, key },
+            Conversation::Add => {
+                operation.stage = Stage::Sent;
+                LeaderMessage::Apply { op, key, delta }
+            }
+        };
+        self.send_to_leader(cx, message);
+    }
+
+    fn send_to_leader(&mut self, cx: &mut Cx<'_>, message: LeaderMessage) {
+        let leader = cx.nodes()[0].clone();
+        self.send(cx, &leader, message);
+    }
+
+    /// Sends a message. One to this node itself is queued until the end of the step.
+    fn send(&mut self, cx: &mut Cx<'_>, to: &NodeId, message: LeaderMessage) {
+        if to == cx.me() {
+            self.loopback.push_back(message);
+        } else {
+            cx.send(to, message.to_message());
+        }
+    }
+
+    /// Processes a message to the leader if this is the leader, or an answer from it.
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: LeaderMessage) {
+        match message {
+            LeaderMessage::Value { op, value } => self.on_value(cx, op, value, 0),
+            // If the operation was given up, the leader learns this from a message that crossed this one.
+            LeaderMessage::Granted { op, token, value } => self.on_value(cx, op, value, token),
+            LeaderMessage::Done { op, value } => self.end(cx, op, Outcome::Done(value)),
+            LeaderMessage::Empty { op } => self.end(cx, op, Outcome::Empty),
+            LeaderMessage::Refused { op } => self.on_rejection(cx, op),
+            to_leader if cx.nodes()[0] == *cx.me() => {
+                for (to, answer) in self.store.on_message(cx, from, to_leader) {
+                    self.send(cx, &to, answer);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles the value that an operation has read. `token` is 0 unless the value came with a lock.
+    fn on_value(&mut self, cx: &mut Cx<'_>, op: u64, value: i64, token: u64) {
+        let Some(operation) = self.ops.get_mut(&op) else {
+            return;
+        };
+        if operation.stage != Stage::Asked {
+            return;
+        }
+
+        if operation.count.delta == 0 {
+            return self.end(cx, op, Outcome::Done(value));
+        }
+
+        operation.stage = Stage::Computing { value, token };
+        cx.set_timer(self.settings.compute, Timer::Retry(op));
+    }
+
+    /// Continues after the computation or the back-off.
+    fn resume(&mut self, cx: &mut Cx<'_>, op: u64) {
+        let Some(operation) = self.ops.get_mut(&op) else {
+            return;
+        };
+        let (from, token) = match operation.stage {
+            Stage::Computing { value, token } => (value, token),
+            Stage::BackingOff => return self.begin(cx, op),
+            Stage::Asked | Stage::Sent => return,
+        };
+
+        let key = operation.count.key;
+        let Some(to) = operation.count.applied_to(from) else {
+            if self.settings.conversation == Conversation::Lock {
+                self.send_to_leader(cx, LeaderMessage::Leave { op, key });
+            }
+            return self.end(cx, op, Outcome::Empty);
+        };
+
+        operation.stage = Stage::Sent;
+        let message = match self.settings.conversation {
+            Conversation::Swap => LeaderMessage::Swap { op, key, from, to },
+            Conversation::Lock => LeaderMessage::Commit {
+                op,
+                key,
+                token,
+                value: to,
+            },
+            Conversation::Write | Conversation::Add => LeaderMessage::Write { op, key, value: to },
+        };
+        self.send_to_leader(cx, message);
+    }
+
+    /// Backs off after the leader has refused a change.
+    fn on_rejection(&mut self, cx: &mut Cx<'_>, op: u64) {
+        let Some(operation) = self.ops.get_mut(&op) else {
+            return;
+        };
+        if operation.stage != Stage::Sent {
+            return;
+        }
+
+        operation.stage = Stage::BackingOff;
+        let span = self
+            .settings
+            .backoff
+            .saturating_mul(1 << operation.rejections.min(16));
+        operation.rejections += 1;
+
+        // Drawn evenly between zero and the whole span: full jitter.
+        let pause = cx
+            .rng()
+            .uniform(span.min(self.settings.backoff_at_most) / 2);
+        cx.set_timer(pause, Timer::Retry(op));
+    }
+
+    /// Answers the client. Later messages for this operation find no operation.
+    fn end(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
+        if let Some(Op {
+            from,
+            is_unkeyed_add,
+            ..
+        }) = self.ops.remove(&op)
+        {
+            cx.reply(from, outcome.to_reply(is_unkeyed_add));
+        }
+    }
+
+    /// Gives up an operation. A change without an answer may still be carried out.
+    fn give_up(&mut self, cx: &mut Cx<'_>, op: u64) {
+        let Some(operation) = self.ops.get(&op) else {
+            return;
+        };
+        let Count { key, delta } = operation.count;
+        let stage = operation.stage;
+
+        // Release the lock, or leave its queue.
+        if self.settings.conversation == Conversation::Lock && delta != 0 && stage != Stage::Sent {
+            self.send_to_leader(cx, LeaderMessage::Leave { op, key });
+        }
+
+        let outcome = if stage == Stage::Sent {
+            Outcome::Unknown
+        } else {
+            Outcome::Failed
+        };
+        self.end(cx, op, outcome);
+    }
+}
+
+impl Node for Leader {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        match event {
+            Event::Start { recovered } => self.start(cx, &recovered),
+            Event::Request { from, request } => self.request(cx, from, &request),
+            Event::Peer { from, message } => {
+                if cx.nodes().contains(&from)
+                    && let Some(message) = LeaderMessage::of_message(&message)
+                {
+                    self.on_message(cx, &from, message);
+                }
+            }
+            Event::Timer(Timer::Retry(op)) => self.resume(cx, op),
+            Event::Timer(Timer::Deadline(op)) => self.give_up(cx, op),
+            Event::Timer(Timer::Round(token)) => {
+                for (to, answer) in self.store.lease_ended(cx, token) {
+                    self.send(cx, &to, answer);
+                }
+            }
+            Event::Timer(_) | Event::Answer { .. } | Event::Durable { .. } => {}
+        }
+
+        let me = cx.me().clone();
+        while let Some(message) = self.loopback.pop_front() {
+            self.on_message(cx, &me, message);
+        }
+    }
+}
+
+/// Records this start as an empty record, and returns the number after which the node numbers its operations. The
+/// upper 32 bits count the earlier starts, so each incarnation has its own range.
+pub(super) fn first_number(cx: &mut Cx<'_>, recovered: &[Record]) -> u64 {
+    cx.persist(Record(Vec::new()));
+
+    let earlier_starts = recovered
+        .iter()
+        .filter(|record| record.0.is_empty())
+        .count();
+    (earlier_starts as u64) << 32
+}

@@ -1,0 +1,270 @@
+//! `locked`: a counter protected by a lock in the store, with a lease.
+//!
+//! The lock is one key. It contains `"free"`, or `{holder, nonce}` with a nonce that is never reused. A node acquires
+//! the lock by a swap from free to held, and releases it by the opposite swap. Clocks are not synchronized, so a record
+//! contains no time. Instead, a node that has seen the *same* held record for the duration of a lease, by its own
+//! clock, may break the lock by a swap from that record to its own. A record with the node's own name is replaced at
+//! once: a node does one thing at a time, so the record is left over from a lost answer or an earlier incarnation.
+//! Waiting uses back-off with jitter. A node collects requests while it waits, and carries them all out under one lock.
+//!
+//! A lease cannot stop a holder that was paused, or whose message was slow, from continuing after the lock was broken.
+//! **Fencing** can. The holder draws a token from the timestamp oracle, and the data record is `{value, token}`. A
+//! write is a swap from the record that was read, and is refused if that record has a newer token. With
+//! [`Settings::fencing`] off, the data is a plain integer. The holder then overwrites it without looking at the clock,
+//! which would only make the problem rarer. So a paused holder overwrites the changes of others.
+//!
+//! On Maelstrom's store, the swap that acquires the lock also moves the holder to the newest state, so its plain read
+//! is fresh. Sequential consistency alone does not guarantee this: the read may be stale, and an unfenced sum may be
+//! wrong. With fencing, the swap on the record keeps adds exact, but a read may still be stale.
+//!
+//! Left out: fairness between nodes, and renewal of leases.
+
+mod hold;
+mod work;
+
+use std::fmt;
+use std::time::Duration;
+
+use self::hold::{Acquire, Record, release};
+use self::work::Work;
+use super::batch::Batch;
+use crate::nodes::failure::Failure;
+use crate::nodes::settings::Settings;
+use crate::{Coroutines, Cx, Event, KvClient, Line, Node, Service, Time};
+
+/// The minimum time to wait for answers to messages that must be sent even after the deadline.
+const GRACE: Duration = Duration::from_millis(100);
+
+/// The longest rest after releasing the lock.
+const MAX_REST: Duration = Duration::from_millis(500);
+
+/// The upper limit of the time that a request must have left to wait for another attempt at the lock.
+const MAX_ALLOWANCE: Duration = Duration::from_secs(2);
+
+/// The counter with a lock. See the [module documentation](self).
+#[derive(Debug)]
+pub struct Locked {
+    settings: Settings,
+    waiting: Batch,
+    /// The number of nonces used since the start.
+    nonces: u64,
+    /// The time at which the lock was last acquired.
+    acquired_at: Time,
+    /// The moving average of the time that the work under the lock takes. Requests with less than twice this time left
+    /// are not served.
+    average_work_time: Duration,
+    /// The current activity: acquiring the lock, working, releasing it, or resting. There is at most one.
+    coroutines: Coroutines<Ended>,
+}
+
+/// The result of a coroutine. Each one starts the next in this cycle.
+enum Ended {
+    Acquired(Result<Record, Failure>),
+    Worked {
+        record: Record,
+        batch: Batch,
+        result: Result<i64, Failure>,
+    },
+    Released,
+    Rested,
+}
+
+impl Locked {
+    /// A node that has not started.
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            settings: settings.clone(),
+            waiting: Batch::default(),
+            nonces: 0,
+            acquired_at: Time::ZERO,
+            average_work_time: Duration::ZERO,
+            coroutines: Coroutines::new(),
+        }
+    }
+
+    /// Starts to acquire the lock if requests are waiting and no coroutine is running.
+    fn start_acquire(&mut self, cx: &mut Cx<'_>) -> Option<Ended> {
+        if !self.coroutines.is_empty() {
+            return None;
+        }
+        let give_up_at = self.waiting.give_up_at(&self.settings)?;
+
+        self.nonces += 1;
+        let record = Record::new(
+            cx.me().to_text(),
+            &format!("{:x}-{}", cx.boot(), self.nonces),
+        );
+
+        let Settings {
+            question_timeout,
+            lease,
+            ..
+        } = self.settings;
+        self.coroutines.start(cx, |line| async move {
+            let kv = KvClient::seq_kv(line.clone(), question_timeout).until(give_up_at);
+            let acquire = Acquire {
+                kv: &kv,
+                clock: &line,
+                lease,
+                give_up_at,
+            };
+            Ended::Acquired(acquire.run(record).await)
+        })
+    }
+
+    /// Carries out all waiting requests under the lock.
+    fn start_work(&mut self, cx: &mut Cx<'_>, record: Record) -> Option<Ended> {
+        // Refuse the requests that the work would not finish in time.
+        let mut late = self
+            .waiting
+            .take_overdue(&self.settings, cx.now() + self.average_work_time * 2);
+        let no_time = Failure::NotDone("the lock was acquired too late".into());
+        late.answer_adds::<()>(cx, &Err(no_time.clone()));
+        late.answer_reads(cx, &Err(no_time));
+
+        let Some(give_up_at) = self.waiting.give_up_at(&self.settings) else {
+            return self.start_release(cx, record);
+        };
+
+        let mut batch = std::mem::take(&mut self.waiting);
+        let settings = self.settings.clone();
+        self.coroutines.start(cx, |line| async move {
+            let client = |service| client(&line, service, &settings, give_up_at);
+            let kv = client(Service::SeqKv);
+            let oracle = client(Service::LinTso);
+
+            let mut work = Work {
+                kv: &kv,
+                batch: &mut batch,
+                attempts: settings.attempts,
+            };
+            let result = if settings.fencing {
+                work.run_fenced(&oracle).await
+            } else {
+                // The process does not know that it was paused, and writes.
+                work.run_unfenced(&kv.clone().with_grace(GRACE)).await
+            };
+            Ended::Worked {
+                record,
+                batch,
+                result,
+            }
+        })
+    }
+
+    /// Releases the lock. The requests that arrive meanwhile must still be answered in time.
+    fn start_release(&mut self, cx: &mut Cx<'_>, record: Record) -> Option<Ended> {
+        let latest = cx.now() + self.settings.question_timeout * 2;
+        let give_up_at = match self.waiting.give_up_at(&self.settings) {
+            Some(first) => first.min(latest),
+            None => latest,
+        };
+
+        let settings = self.settings.clone();
+        self.coroutines.start(cx, |line| async move {
+            let kv = client(&line, Service::SeqKv, &settings, give_up_at).with_grace(GRACE);
+            release(&kv, record).await;
+            Ended::Released
+        })
+    }
+
+    /// Leaves the lock to other nodes for about as long as this node held it. Otherwise the last holder would always
+    /// win.
+    fn start_rest(&mut self, cx: &mut Cx<'_>) -> Option<Ended> {
+        let held = cx.now().since(self.acquired_at).min(MAX_REST);
+
+        // Between 0.5 and 1.5 times as long, at random.
+        let mut rest = held / 2 + held * u32::try_from(cx.rng().below(1000)).unwrap_or(500) / 1000;
+        if let Some(give_up_at) = self.waiting.give_up_at(&self.settings) {
+            // Waiting requests must still be answered in time.
+            rest = rest.min(give_up_at.since(cx.now()) / 2);
+        }
+
+        if rest.is_zero() {
+            return Some(Ended::Rested);
+        }
+        self.coroutines.start(cx, |line| async move {
+            line.pause(rest).await;
+            Ended::Rested
+        })
+    }
+
+    /// Starts the activity that follows the one that has ended. It may end at once too, hence the loop.
+    fn finish(&mut self, cx: &mut Cx<'_>, ended: Option<Ended>) {
+        let mut next = ended;
+        while let Some(ended) = next.take() {
+            next = match ended {
+                Ended::Acquired(Ok(record)) => {
+                    self.acquired_at = cx.now();
+                    self.start_work(cx, record)
+                }
+                Ended::Acquired(Err(failure)) => {
+                    let timed_out = matches!(failure, Failure::NotDone(_))
+                        && self.has_overdue_request(cx.now());
+                    let mut overdue = if timed_out {
+                        // Requests with little time left would make the next attempt too short as well.
+                        let too_late = cx.now() + (self.average_work_time * 4).min(MAX_ALLOWANCE);
+                        self.waiting.take_overdue(&self.settings, too_late)
+                    } else {
+                        std::mem::take(&mut self.waiting)
+                    };
+
+                    overdue.answer_adds::<()>(cx, &Err(failure.clone()));
+                    overdue.answer_reads(cx, &Err(failure));
+                    self.start_acquire(cx)
+                }
+                Ended::Worked {
+                    record,
+                    mut batch,
+                    result,
+                } => {
+                    let took = cx.now().since(self.acquired_at).min(MAX_REST);
+                    self.average_work_time = (self.average_work_time + took) / 2;
+
+                    batch.answer_adds(cx, &result);
+                    batch.answer_reads(cx, &result.map(i128::from));
+                    self.start_release(cx, record)
+                }
+                Ended::Released => self.start_rest(cx),
+                Ended::Rested => self.start_acquire(cx),
+            };
+        }
+    }
+
+    fn has_overdue_request(&self, now: Time) -> bool {
+        self.waiting
+            .give_up_at(&self.settings)
+            .is_some_and(|give_up_at| give_up_at <= now)
+    }
+}
+
+impl Node for Locked {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        let ended = match event {
+            Event::Request { from, request } => {
+                self.waiting.push(cx, from, &request);
+                self.start_acquire(cx)
+            }
+            Event::Answer { question, result } => self.coroutines.answer(cx, question, result),
+            Event::Timer(timer) => self.coroutines.timer(cx, timer),
+            Event::Start { .. } | Event::Peer { .. } | Event::Durable { .. } => None,
+        };
+
+        self.finish(cx, ended);
+    }
+}
+
+impl fmt::Debug for Ended {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Acquired(_) => "Acquired",
+            Self::Worked { .. } => "Worked",
+            Self::Released => "Released",
+            Self::Rested => "Rested",
+        })
+    }
+}
+
+fn client(line: &Line, service: Service, settings: &Settings, give_up_at: Time) -> KvClient {
+    KvClient::new(line.clone(), service, settings.question_timeout).until(give_up_at)
+}

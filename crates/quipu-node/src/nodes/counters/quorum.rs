@@ -1,0 +1,232 @@
+//! `quorum`: counters at a leader, which acknowledges a change once a majority of the nodes has it durably.
+//!
+//! This is the steady state of Multi-Paxos and Raft. The leader is always the first node and answers reads from its own
+//! state. This is linearizable, because there is no other leader.
+//!
+//! **Left out:** elections, so that a leader in the minority stops all service; and updating followers that were cut
+//! off, because nothing is read from followers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::counts::{Count, Outcome};
+use super::leader::{Deduplicator, LeaderMessage as Message, decode, encode, first_number};
+use crate::nodes::settings::Settings;
+use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
+
+/// A node that leads or follows.
+#[derive(Debug)]
+pub struct Quorum {
+    answer_within: Duration,
+    values: BTreeMap<u64, i64>,
+    /// At the leader: changes that a majority does not have yet, by position.
+    pending: BTreeMap<u64, Entry>,
+    /// At the leader: the position of the newest change.
+    position: u64,
+    applied: Deduplicator,
+    /// The number of records written since the start.
+    written: u64,
+    /// At the leader: the position of each change that is not durable here yet, by the number of its record.
+    unsynced: BTreeMap<u64, u64>,
+    /// At any node: the operations of its own clients. True for an `add` without a key.
+    ops: BTreeMap<u64, (ReplyTo, Count, bool)>,
+    /// The number of the most recent operation.
+    last_op: u64,
+}
+
+/// A change that waits for a majority.
+#[derive(Debug)]
+struct Entry {
+    origin: NodeId,
+    op: u64,
+    value: i64,
+    stored_by: Vec<NodeId>,
+}
+
+impl Quorum {
+    /// Creates a node without operations.
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            answer_within: settings.answer_within,
+            values: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            position: 0,
+            applied: Deduplicator::default(),
+            written: 0,
+            unsynced: BTreeMap::new(),
+            ops: BTreeMap::new(),
+            last_op: 0,
+        }
+    }
+
+    /// Recovers the changes that the leader has written, also those that it has not acknowledged.
+    fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
+        for (key, delta) in recovered.iter().filter_map(decode) {
+            let value = self.values.entry(key).or_default();
+            *value = value.saturating_add(delta);
+        }
+
+        self.last_op = first_number(cx, recovered);
+        self.position = self.last_op;
+        // `first_number` has written one record.
+        self.written = 1;
+    }
+
+    fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
+        let count = match Count::of_any(request) {
+            Ok(count) => count,
+            Err(reply) => return cx.reply(from, reply),
+        };
+
+        self.last_op += 1;
+        let op = self.last_op;
+        self.ops
+            .insert(op, (from, count, matches!(request, Request::Add(_))));
+        cx.set_timer(self.answer_within, Timer::Deadline(op));
+
+        let Count { key, delta } = count;
+        let leader = cx.nodes()[0].clone();
+        let message = if delta == 0 {
+            Message::Read { op, key }
+        } else {
+            Message::Apply { op, key, delta }
+        };
+        self.send(cx, &leader, message);
+    }
+
+    fn send(&mut self, cx: &mut Cx<'_>, to: &NodeId, message: Message) {
+        if to == cx.me() {
+            let me = to.clone();
+            self.on_message(cx, &me, message);
+        } else {
+            cx.send(to, message.to_message());
+        }
+    }
+
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: Message) {
+        let is_leader = cx.nodes()[0] == *cx.me();
+        match message {
+            Message::Read { op, key } if is_leader => {
+                let value = self.values.get(&key).copied().unwrap_or(0);
+                self.send(cx, from, Message::Value { op, value });
+            }
+            Message::Apply { op, key, delta } if is_leader && self.applied.is_new(from, op) => {
+                self.order(cx, from, op, Count { key, delta });
+            }
+            Message::Keep { op, key, delta } if !is_leader => {
+                cx.persist(encode(key, delta));
+                self.send(cx, from, Message::Kept { op });
+            }
+            Message::Kept { op } => self.on_stored(cx, op, from.clone()),
+            Message::Value { op, value } | Message::Done { op, value } => {
+                self.end(cx, op, Outcome::Done(value));
+            }
+            Message::Empty { op } => self.end(cx, op, Outcome::Empty),
+            _ => {}
+        }
+    }
+
+    /// Gives a change its position and sends it to all followers, without waiting for the local disk.
+    fn order(&mut self, cx: &mut Cx<'_>, origin: &NodeId, op: u64, count: Count) {
+        let Count { key, delta } = count;
+        let before = self.values.get(&key).copied().unwrap_or(0);
+        let Some(value) = count.applied_to(before) else {
+            return self.send(cx, origin, Message::Empty { op });
+        };
+
+        self.values.insert(key, value);
+        self.position += 1;
+        let position = self.position;
+        self.pending.insert(
+            position,
+            Entry {
+                origin: origin.clone(),
+                op,
+                value,
+                stored_by: Vec::new(),
+            },
+        );
+
+        // Send before persisting: effects after a record wait until it is durable.
+        let peers: Vec<NodeId> = cx.peers().cloned().collect();
+        for peer in &peers {
+            let keep = Message::Keep {
+                op: position,
+                key,
+                delta,
+            };
+            cx.send(peer, keep.to_message());
+        }
+
+        cx.persist(encode(key, delta));
+        self.written += 1;
+        self.unsynced.insert(self.written, position);
+    }
+
+    /// Records that a node has a change durably, and acknowledges the change once a majority has it.
+    fn on_stored(&mut self, cx: &mut Cx<'_>, position: u64, by: NodeId) {
+        let Some(entry) = self.pending.get_mut(&position) else {
+            return;
+        };
+        if !entry.stored_by.contains(&by) {
+            entry.stored_by.push(by);
+        }
+
+        let has_majority = entry.stored_by.len() > cx.nodes().len() / 2;
+        if has_majority && let Some(entry) = self.pending.remove(&position) {
+            let done = Message::Done {
+                op: entry.op,
+                value: entry.value,
+            };
+            self.send(cx, &entry.origin, done);
+        }
+    }
+
+    /// Counts the leader among the nodes that have its durable changes.
+    fn on_durable(&mut self, cx: &mut Cx<'_>, records: u64) {
+        while let Some(first) = self.unsynced.first_entry()
+            && *first.key() <= records
+        {
+            let position = first.remove();
+            let me = cx.me().clone();
+            self.on_stored(cx, position, me);
+        }
+    }
+
+    fn end(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
+        if let Some((from, _, is_unkeyed_add)) = self.ops.remove(&op) {
+            cx.reply(from, outcome.to_reply(is_unkeyed_add));
+        }
+    }
+}
+
+impl Node for Quorum {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        match event {
+            Event::Start { recovered } => self.start(cx, &recovered),
+            Event::Request { from, request } => self.request(cx, from, &request),
+            Event::Peer { from, message } => {
+                if cx.nodes().contains(&from)
+                    && let Some(message) = Message::of_message(&message)
+                {
+                    self.on_message(cx, &from, message);
+                }
+            }
+            Event::Timer(Timer::Deadline(op)) => {
+                // A read changes nothing, so its failure is definite.
+                let is_read = self
+                    .ops
+                    .get(&op)
+                    .is_some_and(|(_, count, _)| count.delta == 0);
+                let outcome = if is_read {
+                    Outcome::Failed
+                } else {
+                    Outcome::Unknown
+                };
+                self.end(cx, op, outcome);
+            }
+            Event::Durable { records } => self.on_durable(cx, records),
+            Event::Timer(_) | Event::Answer { .. } => {}
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! The errors of the operations that a host calls.
+
+use std::fmt;
+
+/// The reason why a site cannot [forget](super::Site::forget) a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ForgetError {
+    /// This site is a read replica.
+    ReadOnly,
+    /// The member is this site.
+    ThisSite,
+    /// The member has a link to this site.
+    Linked,
+}
+
+impl ForgetError {
+    /// The phrase by which clients of all releases recognize [`Self::Linked`].
+    pub const LINKED_PHRASE: &str = "is linked";
+}
+
+impl fmt::Display for ForgetError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ReadOnly => f.write_str("this site is read-only: ask another one"),
+            Self::ThisSite => f.write_str("a site cannot forget itself: ask another one"),
+            Self::Linked => write!(
+                f,
+                "the site to forget {}: stop it first, and wait five seconds for its link to end",
+                Self::LINKED_PHRASE
+            ),
+        }
+    }
+}
+
+impl std::error::Error for ForgetError {}
+
+/// A request was not [sent](super::Site::ask), because its home cannot be reached.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HomeUnreachable {
+    /// The name of the home.
+    pub home: String,
+}
+
+impl fmt::Display for HomeUnreachable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the home {} cannot be reached", self.home)
+    }
+}
+
+impl std::error::Error for HomeUnreachable {}

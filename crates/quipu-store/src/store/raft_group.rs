@@ -1,0 +1,173 @@
+//! The store's side of an elected home: starting a Raft group, and reading its applied entries.
+
+use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
+
+use super::Store;
+use crate::format::ELECTIONS;
+use crate::protocol::Result;
+use crate::types::Change;
+use crate::types::chain::{Chain, ELECTED, Position, Term, Voter};
+
+/// The number of voters with which a Raft group begins. Its leader adds further ones.
+const FIRST_VOTERS: usize = 3;
+
+/// The random bits in the id of a Raft group. The others have the epoch of the homes, which orders the Raft groups.
+const RANDOM_BITS: u32 = 40;
+
+/// Starts a Raft group at this site, unless one is active. The site must be the home of all keys, so
+/// that two sites cannot start one at the same time.
+pub(crate) fn bootstrap_raft_group(store: &mut Store) -> Result {
+    store.require(ELECTIONS, "elected homes")?;
+    if store.homes.chain().is_some() {
+        return Ok(());
+    }
+
+    let me = store.id().node;
+    if store
+        .homes
+        .home_of(b"")
+        .is_none_or(|(_, home)| home.site != me.as_str())
+    {
+        return Err(
+            "ERR the first elected prefix needs the same home as *: move it there with QUIPU.HOME"
+                .into(),
+        );
+    }
+
+    let voters: Vec<Voter> = store
+        .peers
+        .candidates()
+        .iter()
+        .copied()
+        .take(FIRST_VOTERS)
+        .collect();
+    if !has_first_voters(store) {
+        let names: Vec<&str> = voters.iter().map(|voter| voter.name.as_str()).collect();
+        let found = if names.is_empty() {
+            "none".to_owned()
+        } else {
+            names.join(", ")
+        };
+        return Err(format!(
+            "ERR an elected home needs three linked sites that vote, or two and a witness (found: {found}); \
+             a site does not count with --vote no, or before it is in sync"
+        )
+        .into());
+    }
+
+    let number = store.homes.epoch() << RANDOM_BITS | store.rng.u64(..1 << RANDOM_BITS);
+    let id = ReplicaId::new(NodeName::new(ELECTED), number);
+    store.decide(&Change::Chain(Chain {
+        id,
+        revision: 0,
+        term: Term::default(),
+        voters,
+    }));
+    Ok(())
+}
+
+/// Hands a prefix from this site to the elected home, which begins if necessary. Its mode stays. Returns false
+/// if no Raft group can begin here and now.
+pub fn elect_home(store: &mut Store, prefix: &[u8]) -> bool {
+    let has_group = bootstrap_raft_group(store).is_ok();
+    if has_group {
+        store.set_home(prefix, ELECTED, false);
+    }
+    has_group
+}
+
+/// Returns true if the format and the linked sites allow a Raft group to begin.
+pub fn has_first_voters(store: &Store) -> bool {
+    let voters = store
+        .peers
+        .candidates()
+        .get(..FIRST_VOTERS)
+        .unwrap_or_default();
+    store.format() >= ELECTIONS && voters.iter().filter(|voter| !voter.is_witness).count() >= 2
+}
+
+/// Writes a leader's term, and new voters if there are any. This makes an entry without other changes.
+pub fn continue_chain(draft: &mut Store, term: Term, voters: Option<Vec<Voter>>) {
+    let Some(group) = draft.homes.latest_raft_group().cloned() else {
+        return;
+    };
+    let voters = voters.unwrap_or(group.voters);
+    draft.decide(&Change::Chain(Chain {
+        revision: group.revision + 1,
+        term,
+        voters,
+        ..group
+    }));
+}
+
+/// The latest applied entry of an active Raft group. Later entries have seen all of this, and have later times.
+pub struct ChainReport {
+    /// The entry's position.
+    pub position: Position,
+    /// The Raft group's clock at the entry, rounded down.
+    pub time: u64,
+}
+
+impl ChainReport {
+    /// Returns the report of a store's Raft group, if one is active.
+    pub fn of(store: &Store) -> Option<Self> {
+        let group = store.homes.chain()?;
+        let incarnation = store.history.find(group.id);
+        let index = incarnation.map_or(0, |at| store.history.known(at));
+        let time = incarnation.map_or(0, |at| store.history.clock(at));
+        Some(Self {
+            position: Position {
+                term: group.term,
+                index,
+            },
+            time,
+        })
+    }
+
+    /// Returns the changes that the entry has seen, with its own, if a Raft group is active.
+    pub fn version(store: &Store) -> Option<VersionVector> {
+        let history = &store.history;
+        let mut version = VersionVector::default();
+        let Some(group) = history.find(store.homes.chain()?.id) else {
+            return Some(version);
+        };
+
+        for (at, id) in (0..).zip(history.ids()) {
+            let number = if at == group {
+                history.known(at)
+            } else {
+                history.seen_of(group, at)
+            };
+            if let Ok(number) = number.try_into() {
+                version.join(&VersionVector::up_to(Dot::new(*id, number)));
+            }
+        }
+        Some(version)
+    }
+
+    /// Returns a Raft group with the position of its latest entry, even if it has ended. `None` if a later one exists.
+    pub fn latest(store: &Store, id: ReplicaId) -> Option<(&Chain, Position)> {
+        let group = store
+            .homes
+            .latest_raft_group()
+            .filter(|group| group.id == id)?;
+        let index = store
+            .history
+            .find(id)
+            .map_or(0, |at| store.history.known(at));
+        Some((
+            group,
+            Position {
+                term: group.term,
+                index,
+            },
+        ))
+    }
+
+    /// Returns true if garbage collection waits for the next entry, as it waits for the heartbeat of a member.
+    pub fn is_awaited(store: &Store) -> bool {
+        let has_expired =
+            store.keys.first_expiry() <= store.now || !store.keys.fields().hiding().is_empty();
+        Self::version(store).is_some_and(|seen| has_expired || !seen.includes(&store.version()))
+    }
+}

@@ -1,0 +1,251 @@
+//! Small hashes, sets and sorted sets are blocks, and large ones are tables. Both must do the same.
+
+use crate::collections::{BYTES, ENTRIES};
+use crate::testing::{id, say};
+use crate::{FORMAT, Frame, OLDEST, Receipt, Reply, Store};
+
+const SITES: usize = 3;
+
+/// Sites that receive the same commands as those of another cluster.
+struct Cluster {
+    stores: Vec<Store>,
+    logs: Vec<Vec<Frame>>,
+    /// Number of frames of each site that a site has read.
+    read: [[usize; SITES]; SITES],
+    has_tables: bool,
+}
+
+fn store(site: usize, incarnation: u64, format: u8) -> Store {
+    let mut store = Store::new(id(&format!("s{site}"), incarnation), 7);
+    store.write_format(format);
+    store.set_time(1_000_000);
+    store
+}
+
+impl Cluster {
+    fn new(format: u8, has_tables: bool) -> Self {
+        let stores = (0..SITES).map(|site| store(site, 1, format)).collect();
+        Self {
+            stores,
+            logs: vec![Vec::new(); SITES],
+            read: Default::default(),
+            has_tables,
+        }
+    }
+
+    fn call(&mut self, site: usize, line: &str) -> Reply {
+        let reply = say(&mut self.stores[site], line);
+        self.settle(site);
+        sorted(reply)
+    }
+
+    fn settle(&mut self, site: usize) {
+        let store = &mut self.stores[site];
+        if self.has_tables {
+            store.keys.expand();
+        }
+        self.logs[site].extend(store.take_frames());
+    }
+
+    fn deliver(&mut self, from: usize, to: usize) -> bool {
+        let Some(frame) = self.logs[from].get(self.read[to][from]) else {
+            return false;
+        };
+        let receipt = self.stores[to].receive(&frame.bytes).unwrap();
+        self.read[to][from] += usize::from(receipt != Receipt::Early);
+        self.settle(to);
+        receipt != Receipt::Early
+    }
+
+    /// Starts a site again from the frames of all sites that it knows.
+    fn restart(&mut self, site: usize, incarnation: u64) {
+        let old = &self.stores[site];
+        let mut new = store(site, incarnation, old.format());
+        new.set_time(old.now());
+
+        let mut rest: Vec<_> = (0..SITES)
+            .flat_map(|from| {
+                let until = if from == site {
+                    self.logs[from].len()
+                } else {
+                    self.read[site][from]
+                };
+                self.logs[from][..until].to_vec()
+            })
+            .collect();
+
+        while !rest.is_empty() {
+            rest.retain(|frame| new.receive(&frame.bytes) == Ok(Receipt::Early));
+        }
+        new.fold_earlier_incarnations(&new.version());
+        self.stores[site] = new;
+        self.settle(site);
+    }
+}
+
+/// Sorts lists. A table puts new entries in place of removed ones, and a block puts them to the end.
+fn sorted(reply: Reply) -> Reply {
+    let Reply::Array(parts) = reply else {
+        return reply;
+    };
+    Reply::Array(crate::types::sorted(parts.into_iter().map(sorted)))
+}
+
+/// Returns a random command for one of a few keys.
+fn command(rng: &mut fastrand::Rng) -> String {
+    let key = rng.u8(..3);
+    let other = rng.u8(..3);
+    let part = rng.u8(..5);
+    let number = rng.i32(-9..99);
+    match rng.u8(..36) {
+        0..=2 => format!("HSET h{key} f{part} {number} g v{number}"),
+        3..=5 => format!("HINCRBY h{key} f{part} {number}"),
+        6 => format!("HINCRBYFLOAT h{key} f{part} {number}.5"),
+        7 => format!("HDEL h{key} f{part} f{other}"),
+        8 => format!("HSETNX h{key} f{part} {number}"),
+        9 | 10 => format!("SADD s{key} m{part} m{other}"),
+        11 | 12 => format!("SREM s{key} m{part} m{other}"),
+        13 => format!("SMOVE s{key} s{other} m{part}"),
+        14 => format!("DEL h{key} s{other} z{other}"),
+        15 => format!("SADD h{key} m{part}"),
+        16 => format!(
+            "PEXPIRE {}{key} {}",
+            if rng.bool() { "h" } else { "z" },
+            100 * number
+        ),
+        17 => format!("SINTER s{key} s{other}"),
+        18 => format!("SUNIONSTORE s{key} s{other} s{key}"),
+        19 => format!("HGETALL h{key}"),
+        20 => format!("HSCAN h{key} 0 MATCH f* COUNT 1000"),
+        21 => {
+            let many = usize::from(rng.u8(..)) % (ENTRIES + 20);
+            let pairs: Vec<_> = (0..=many)
+                .map(|field| format!("n{field} {number}"))
+                .collect();
+            format!(
+                "{} h{key} {}",
+                if rng.bool() { "HSET" } else { "HMGET" },
+                pairs.join(" ")
+            )
+        }
+        22 => {
+            let members: Vec<_> = (0..=rng.u8(..100))
+                .map(|member| format!("n{member}"))
+                .collect();
+            format!(
+                "{} s{key} {}",
+                if rng.bool() { "SADD" } else { "SREM" },
+                members.join(" ")
+            )
+        }
+        23 => format!(
+            "HSET h{key} f{part} {}",
+            "long".repeat(rng.usize(..BYTES / 2))
+        ),
+        24..=26 => format!("ZADD z{key} {number} m{part} {other}.5 m{other}"),
+        27 => format!(
+            "ZADD z{key} {} {number} m{part}",
+            ["NX", "XX", "GT", "LT"][rng.usize(..4)]
+        ),
+        28..=30 => format!("ZINCRBY z{key} {number} m{part}"),
+        31 => format!(
+            "ZINCRBY z{key} {} m{part}",
+            ["0.1", "1e300", "inf"][rng.usize(..3)]
+        ),
+        32 => format!("ZREM z{key} m{part} m{other}"),
+        33 => format!("ZRANGE z{key} {} {number} WITHSCORES", number / 3),
+        34 => format!("ZUNIONSTORE z{key} 2 z{other} s{other}"),
+        _ => {
+            let pairs: Vec<_> = (0..=rng.u8(..100))
+                .map(|member| format!("{number} n{member}"))
+                .collect();
+            format!("ZADD z{key} {}", pairs.join(" "))
+        }
+    }
+}
+
+#[test]
+fn blocks_do_what_tables_do() {
+    let mut blocks = [0; 3];
+    for seed in 0..150 {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let format = if seed.is_multiple_of(4) {
+            OLDEST
+        } else {
+            FORMAT
+        };
+        let mut both = [false, true].map(|has_tables| Cluster::new(format, has_tables));
+        let mut trace = Vec::new();
+        for step in 0..rng.u64(10..80) {
+            let site = rng.usize(..SITES);
+            let from = (site + rng.usize(1..SITES)) % SITES;
+            let results = match rng.u8(..12) {
+                0..=3 => {
+                    trace.push(format!("s{site} reads s{from}"));
+                    both.each_mut()
+                        .map(|cluster| Reply::Integer(cluster.deliver(from, site).into()))
+                }
+                4 if rng.u8(..4) == 0 => {
+                    trace.push(format!("s{site} starts again"));
+                    both.each_mut().map(|cluster| {
+                        cluster.restart(site, step + 2);
+                        Reply::Null
+                    })
+                }
+                5 => {
+                    let time = both[0].stores[site].now() + rng.u64(..3000);
+                    trace.push(format!("s{site}: it is {time}"));
+                    both.each_mut().map(|cluster| {
+                        cluster.stores[site].set_time(time);
+                        cluster.settle(site);
+                        Reply::Null
+                    })
+                }
+                _ => {
+                    let line = command(&mut rng);
+                    trace.push(format!("s{site}: {line}"));
+                    both.each_mut().map(|cluster| cluster.call(site, &line))
+                }
+            };
+
+            let trace = || format!("seed {seed}\n{}", trace.join("\n"));
+            assert_eq!(results[0], results[1], "{}", trace());
+            let [with_blocks, with_tables] = &both;
+            assert_eq!(
+                with_blocks.stores[site].dump(),
+                with_tables.stores[site].dump(),
+                "{}",
+                trace()
+            );
+            let sizes = [with_blocks, with_tables].map(|cluster| {
+                cluster.logs[site]
+                    .last()
+                    .map(|frame| (frame.last, frame.bytes.len()))
+            });
+            assert_eq!(sizes[0], sizes[1], "{}", trace());
+        }
+
+        for store in &both[0].stores {
+            for (all, blocks) in blocks.iter_mut().zip(store.keys.blocks()) {
+                *all += blocks;
+            }
+        }
+        assert!(
+            both[1]
+                .stores
+                .iter()
+                .all(|store| store.keys.blocks() == [0; 3])
+        );
+
+        for cluster in &both {
+            let (snapshot, _) = super::restored(&cluster.stores[0], rng.usize(1..3000));
+            assert_eq!(
+                snapshot.dump(),
+                cluster.stores[0].dump(),
+                "seed {seed}\n{}",
+                trace.join("\n")
+            );
+        }
+    }
+    assert!(blocks.iter().all(|blocks| *blocks > 100), "{blocks:?}");
+}

@@ -1,0 +1,279 @@
+//! Builds a project, and checks it against its task or challenge.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use std::{env, fs};
+
+use quipu_harness::check::Validity;
+use quipu_harness::history::Challenge;
+use quipu_harness::world::lockstep::{Program, Runtime};
+use quipu_lessons::grade::{self, Rules, Subject, Verdict};
+use quipu_lessons::task::{Exercise, Task};
+use serde_json::{Value as Json, json};
+
+use super::progress::Progress;
+use super::project::{Project, failed};
+use super::{child, page, toolchain};
+use crate::exit::Exit;
+use crate::interrupt;
+use crate::terminal::{Paint, ProgressLine, print_line};
+
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The settings of a check.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Settings {
+    /// The number of seeds, if not the usual one.
+    pub(crate) seeds: Option<u64>,
+    /// True if the failure of a task is shrunk.
+    pub(crate) shrinks: bool,
+    /// True if a challenge reports in JSON, and prints nothing.
+    pub(crate) as_json: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Status {
+    Solved,
+    /// The program passes, but with too few seeds.
+    Unconfirmed,
+    Failed,
+    DoesNotBuild,
+    Interrupted,
+}
+
+/// The result of a check.
+pub(crate) struct Outcome {
+    status: Status,
+    lines: Vec<String>,
+    /// The report of `quipu challenge --json`.
+    challenge: Json,
+}
+
+/// Checks a project, and records it if it is solved. `stop` is polled between runs, and can end the check.
+pub(crate) fn check(
+    project: &Project,
+    settings: Settings,
+    stop: &dyn Fn() -> bool,
+) -> Result<Outcome, Exit> {
+    toolchain::find(project.language).map_err(Exit::usage)?;
+
+    let outcome = match (toolchain::build(project), project.exercise) {
+        _ if interrupt::is_requested() => Outcome::of(Status::Interrupted, Vec::new()),
+        (Err(error), _) => Outcome::of(
+            Status::DoesNotBuild,
+            error.to_string().lines().map(str::to_owned).collect(),
+        ),
+        (Ok((_, runtime)), Exercise::Task(task)) => {
+            check_task(project, task, runtime, settings, stop)?
+        }
+        (Ok((program, _)), Exercise::Challenge(challenge)) => {
+            check_challenge(challenge, &program, settings, stop)?
+        }
+    };
+
+    if outcome.is_solved() {
+        Progress::of_user(true).record_solved(project.exercise);
+    }
+    Ok(outcome)
+}
+
+fn check_task(
+    project: &Project,
+    task: &Task,
+    runtime: Runtime,
+    settings: Settings,
+    stop: &dyn Fn() -> bool,
+) -> Result<Outcome, Exit> {
+    let rules = Rules::parse(task.json).map_err(Exit::crash)?;
+    let subject = Subject::program(Program::new(runtime, STEP_TIMEOUT));
+    let seeds = settings.seeds.unwrap_or(grade::PROGRAM_RUNS);
+
+    let mut line = ProgressLine::new();
+    let grade = grade::grade(&subject, &rules, seeds, &mut |progress| {
+        let grade::Progress { stage, done, total } = progress;
+        line.update(|| match (done, total) {
+            (0, 0) => stage.to_owned(),
+            (_, 0) => format!("{stage}: run {done}"),
+            _ => format!("{stage}: {done} of {total}"),
+        });
+        let skips = !settings.shrinks && progress.stage == grade::SHRINKING;
+        if skips || stop() {
+            ControlFlow::Break(())
+        } else {
+            interrupt::flow()
+        }
+    });
+    line.finish();
+
+    if interrupt::is_requested() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
+        return Ok(Outcome::of(Status::Interrupted, Vec::new()));
+    }
+    if grade.is_solved() && seeds < grade::PROGRAM_RUNS {
+        return Ok(Outcome::of(Status::Unconfirmed, Vec::new()));
+    }
+
+    let mut lines = grade.lines();
+    if let Verdict::Wrong(failure) = &grade.verdict {
+        let path = project.private_file("failure.html")?;
+        fs::write(&path, &failure.page).map_err(|error| failed("write", &path, &error))?;
+        lines.extend([
+            String::new(),
+            format!("The diagram of this run is in {}.", path.display()),
+        ]);
+    }
+    Ok(Outcome::of(
+        if grade.is_solved() {
+            Status::Solved
+        } else {
+            Status::Failed
+        },
+        lines,
+    ))
+}
+
+/// Runs `quipu challenge`, which prints its own verdict unless JSON is wanted.
+fn check_challenge(
+    challenge: Challenge,
+    program: &Path,
+    settings: Settings,
+    stop: &dyn Fn() -> bool,
+) -> Result<Outcome, Exit> {
+    let spawn_error = |error| Exit::crash(format!("cannot start `quipu challenge`: {error}"));
+    let mut command = Command::new(env::current_exe().map_err(spawn_error)?);
+    command
+        .args(["challenge", &challenge.to_string(), "--virtual", "--bin"])
+        .arg(program);
+    command.args(settings.seeds.map(|seeds| format!("--seeds={seeds}")));
+    if settings.as_json {
+        command.arg("--json").stdout(Stdio::piped());
+    }
+
+    let output =
+        child::run(&mut command, &|| stop() || interrupt::is_requested()).map_err(spawn_error)?;
+    let output = match output {
+        Some(output) if !interrupt::is_requested() => output,
+        _ => return Ok(Outcome::of(Status::Interrupted, Vec::new())),
+    };
+    Ok(Outcome {
+        status: if output.status.success() {
+            Status::Solved
+        } else {
+            Status::Failed
+        },
+        lines: Vec::new(),
+        challenge: serde_json::from_slice(&output.stdout).unwrap_or_default(),
+    })
+}
+
+impl Outcome {
+    const fn of(status: Status, lines: Vec<String>) -> Self {
+        Self {
+            status,
+            lines,
+            challenge: Json::Null,
+        }
+    }
+
+    pub(crate) fn is_solved(&self) -> bool {
+        self.status == Status::Solved
+    }
+
+    /// True if the check has ended before its verdict.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.status == Status::Interrupted
+    }
+
+    /// Returns the label and the flag of the command that the learner should run next.
+    pub(crate) const fn next_step(&self) -> Option<(&'static str, &'static str)> {
+        match self.status {
+            Status::Solved => Some(("Next", "--next")),
+            Status::Failed => Some(("Hint", "--hint")),
+            Status::Unconfirmed | Status::DoesNotBuild | Status::Interrupted => None,
+        }
+    }
+
+    /// The exit code: 2 stands for an unknown result, as in `quipu test`.
+    pub(crate) const fn code(&self) -> u8 {
+        match self.status {
+            Status::Solved => 0,
+            Status::Unconfirmed => 2,
+            Status::Failed | Status::DoesNotBuild | Status::Interrupted => 1,
+        }
+    }
+
+    pub(crate) fn to_json(&self, project: &Project) -> Json {
+        let result = match self.status {
+            Status::Solved => "solved",
+            Status::Unconfirmed => "unconfirmed",
+            Status::Failed => "failed",
+            Status::DoesNotBuild => "does-not-build",
+            Status::Interrupted => "interrupted",
+        };
+        json!({
+            "exercise": project.exercise.id(),
+            "language": project.language.name(),
+            "result": result,
+            "lines": self.lines,
+            "challenge": self.challenge,
+        })
+    }
+
+    /// Prints the verdict. A solved exercise also gets its explanation and the learner's progress.
+    pub(crate) fn print(&self, project: &Project) {
+        let paint = Paint::of_stdout();
+        let label = project.exercise.label();
+        let reason = match self.status {
+            Status::Interrupted => return,
+            Status::Unconfirmed => {
+                let seeds = grade::PROGRAM_RUNS;
+                return print_line(format!(
+                    "No failure was found. Solving {label} takes at least {seeds} seeds."
+                ));
+            }
+            Status::DoesNotBuild => ": the program does not build",
+            Status::Solved | Status::Failed => "",
+        };
+
+        self.lines.iter().for_each(print_line);
+        print_line("");
+        if !self.is_solved() {
+            return print_line(paint.coloured(
+                Validity::Invalid,
+                &format!("You have not solved {label} yet{reason}."),
+            ));
+        }
+
+        for (heading, name) in [
+            ("Why the reference solution works", "Solution"),
+            ("Limits", "Limits"),
+        ] {
+            page::print(&page::section(
+                heading,
+                project.exercise.text().section(name).as_deref(),
+            ));
+        }
+        print_line(paint.coloured(Validity::Valid, &format!("You have solved {label}.")));
+        print_line(Progress::of_user(true).summary());
+    }
+}
+
+/// Writes the project of the next unsolved exercise, unless it exists, and prints its text.
+pub(crate) fn start_next(project: &Project) -> Result<Option<Project>, Exit> {
+    let Some(exercise) = Progress::of_user(true).next(Some(project.exercise)) else {
+        print_line("You have solved all other tasks and challenges.");
+        return Ok(None);
+    };
+
+    let mut next = project.sibling(exercise);
+    if next.exists() {
+        next = Project::find(&next.directory)?;
+    } else if exercise.continues(project.exercise) {
+        next.create_from(project)?;
+    } else {
+        next.create()?;
+    }
+    page::print_exercise(&next)?;
+    Ok(Some(next))
+}

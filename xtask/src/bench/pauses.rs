@@ -1,0 +1,270 @@
+//! `cargo xtask bench pauses`: measures how long one client waits while a server does something long for another, beside
+//! Redis in the same run.
+//!
+//! The server runs on the first core. A probe client on the second one increments a key in a loop, and records its
+//! maximum latency.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{JoinHandle, sleep, spawn};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result, anyhow};
+
+use crate::bench::server::{Client, Server, start_quipu, start_redis};
+use crate::bench::{Row, Target, machine, table};
+use crate::dirs;
+use crate::tools::ensure_programs;
+
+/// Rounds, each with both servers.
+const ROUNDS: usize = 3;
+
+/// Number of keys, or of members of one key.
+const SIZE: usize = 1_000_000;
+
+/// The time for which the probe continues after the reply to the long command, because servers free memory later.
+const COOLDOWN: Duration = Duration::from_secs(2);
+
+/// The time after which the keys expire. Filling takes less.
+const TIME_TO_EXPIRY: Duration = Duration::from_secs(20);
+
+/// The long command or event.
+#[derive(Clone, Copy)]
+enum Operation {
+    /// A command on a set or hash with [`SIZE`] members, or on as many keys.
+    Command(&'static [&'static str]),
+    /// All keys expire within a second.
+    Expire,
+    /// A copy of the content is saved while another client writes.
+    Save,
+    /// Another server joins and receives the content.
+    Join,
+}
+
+const OPERATIONS: [(&str, Operation); 9] = [
+    (
+        "FLUSHALL of 1,000,000 keys",
+        Operation::Command(&["FLUSHALL"]),
+    ),
+    (
+        "DEL of a set with 1,000,000 members",
+        Operation::Command(&["DEL", "set"]),
+    ),
+    ("UNLINK of the same", Operation::Command(&["UNLINK", "set"])),
+    (
+        "DEL of a hash with 1,000,000 fields",
+        Operation::Command(&["DEL", "hash"]),
+    ),
+    (
+        "UNLINK of the same hash",
+        Operation::Command(&["UNLINK", "hash"]),
+    ),
+    (
+        "DEL of a hash with 1,000,000 counters",
+        Operation::Command(&["DEL", "counters"]),
+    ),
+    ("1,000,000 keys expire in one second", Operation::Expire),
+    ("the content is saved while it is written", Operation::Save),
+    (
+        "the content is sent to a server that joins",
+        Operation::Join,
+    ),
+];
+
+/// Measures everything and prints the table. `only` selects rows by a part of their name.
+pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
+    ensure_programs(&[("redis-server", "redis-server"), ("taskset", "util-linux")])?;
+    println!("{}\n", machine());
+
+    let program = root.join("target/release/quipu");
+    let mut rows = Vec::new();
+    for (name, work) in OPERATIONS
+        .into_iter()
+        .filter(|(name, _)| only.is_none_or(|part| name.contains(part)))
+    {
+        let mut waits = [const { Vec::new() }; 3];
+        let mut ratios = Vec::new();
+        for _ in 0..ROUNDS {
+            let directory = dirs::scratch(root, "bench-pauses")?;
+            let redis = start_redis(&directory, "redis", "no")?;
+
+            // The latency of an idle server is the noise floor: on a busy machine, any process can be descheduled.
+            let idle = Probe::start(redis.port)?;
+            sleep(COOLDOWN);
+            let idle = idle.stop()?;
+
+            let redis = longest_wait(work, &redis, || start_redis(&directory, "replica", "no"))?;
+            let quipu = start_quipu(&program, &directory, "one", "0", &[])?;
+            let peer = format!("127.0.0.1:{}", quipu.port);
+            let quipu = longest_wait(work, &quipu, || {
+                start_quipu(&program, &directory, "other", "1", &["--peer", &peer])
+            })?;
+
+            for (waits, wait) in waits.iter_mut().zip([idle, redis, quipu]) {
+                waits.push(wait);
+            }
+            ratios.push(quipu.max(idle) / redis.max(idle));
+            println!(
+                "{name}: {redis:.1} ms with Redis, {quipu:.1} ms with quipu serve, {idle:.1} ms without it"
+            );
+        }
+
+        let [idle, redis, quipu] = &waits;
+        rows.push(Row::new(
+            format!("{name}: Redis"),
+            redis,
+            "ms",
+            Target::None,
+        ));
+        rows.push(Row::new(
+            "the same: quipu serve".into(),
+            quipu,
+            "ms",
+            Target::None,
+        ));
+        rows.push(Row::new(
+            "before it: Redis".into(),
+            idle,
+            "ms",
+            Target::None,
+        ));
+        rows.push(Row::new(
+            "ratio, but no wait counts as less than before".into(),
+            &ratios,
+            "× Redis",
+            Target::AtMost(1.0),
+        ));
+    }
+
+    print!("{}", table(&rows));
+    let missed = rows.iter().filter(|row| !row.is_met()).count();
+    if missed == 0 {
+        Ok("no client waits longer than with Redis".into())
+    } else {
+        Err(anyhow!("{missed} targets missed"))
+    }
+}
+
+/// Fills a server, and returns the longest wait of another client during the work, in milliseconds. `join` starts a second
+/// server.
+fn longest_wait(
+    work: Operation,
+    server: &Server,
+    join: impl FnOnce() -> Result<Server>,
+) -> Result<f64> {
+    let mut client = Client::new(server.port)?;
+    let number = |number: usize| format!("number:{number}");
+    let value = "v".repeat(100);
+
+    match work {
+        Operation::Command(args) => {
+            match args.get(1) {
+                Some(&"set") => {
+                    client.send((0..SIZE).map(|at| vec!["SADD".into(), "set".into(), number(at)]))
+                }
+                Some(&"counters") => {
+                    client.send((0..SIZE).map(|at| {
+                        vec!["HINCRBY".into(), "counters".into(), number(at), "1".into()]
+                    }))
+                }
+                Some(_) => client.send(
+                    (0..SIZE).map(|at| vec!["HSET".into(), "hash".into(), number(at), "v".into()]),
+                ),
+                None => client.send((0..SIZE).map(|at| vec!["SET".into(), number(at), "v".into()])),
+            }?;
+
+            let probe = Probe::start(server.port)?;
+            client.send([args.iter().map(|arg| (*arg).to_owned()).collect()])?;
+            sleep(COOLDOWN);
+            probe.stop()
+        }
+        Operation::Expire => {
+            let due = SystemTime::now() + TIME_TO_EXPIRY;
+            let millis = due
+                .duration_since(UNIX_EPOCH)
+                .context("the clock is wrong")?
+                .as_millis();
+            let at = |key: usize| (millis + (key % 1000) as u128).to_string();
+            client.send((0..SIZE).map(|key| {
+                vec![
+                    "SET".into(),
+                    number(key),
+                    "v".into(),
+                    "PXAT".into(),
+                    at(key),
+                ]
+            }))?;
+
+            let left = due
+                .duration_since(SystemTime::now())
+                .context("filling took too long")?;
+            sleep(left);
+            let probe = Probe::start(server.port)?;
+            sleep(3 * COOLDOWN);
+            probe.stop()
+        }
+        Operation::Save => {
+            let half = |first: usize| {
+                (first..first + SIZE / 2).map(|at| vec!["SET".into(), number(at), value.clone()])
+            };
+            client.send(half(0))?;
+
+            let probe = Probe::start(server.port)?;
+            // `quipu serve` does this by itself, because its log has grown.
+            server.query(&["BGSAVE"])?;
+            client.send(half(SIZE / 2))?;
+            sleep(COOLDOWN);
+            probe.stop()
+        }
+        Operation::Join => {
+            client.send((0..SIZE).map(|at| vec!["SET".into(), number(at), value.clone()]))?;
+            sleep(COOLDOWN);
+
+            let probe = Probe::start(server.port)?;
+            let other = join()?;
+            other.query(&["REPLICAOF", "127.0.0.1", &server.port.to_string()])?;
+            other.wait_until("receives the content", || {
+                Ok(other
+                    .number(&["DBSIZE"])
+                    .is_ok_and(|keys| keys >= SIZE as f64))
+            })?;
+            probe.stop()
+        }
+    }
+}
+
+/// A client that increments a key in a loop, and records its maximum latency.
+struct Probe {
+    thread: JoinHandle<Result<Duration>>,
+    stop: Arc<AtomicBool>,
+}
+
+impl Probe {
+    fn start(port: u16) -> Result<Self> {
+        let mut client = Client::new(port)?;
+        let stop = Arc::new(AtomicBool::new(false));
+        let is_stopped = Arc::clone(&stop);
+
+        let thread = spawn(move || {
+            let mut longest = Duration::ZERO;
+            while !is_stopped.load(Ordering::Relaxed) {
+                let sent = Instant::now();
+                client.send([vec!["INCR".into(), "waiting".into()]])?;
+                longest = longest.max(sent.elapsed());
+            }
+            Ok(longest)
+        });
+        Ok(Self { thread, stop })
+    }
+
+    /// Stops the client. Returns the longest time between a command and its reply, in milliseconds.
+    fn stop(self) -> Result<f64> {
+        self.stop.store(true, Ordering::Relaxed);
+        let longest = self
+            .thread
+            .join()
+            .map_err(|_| anyhow!("the client panicked"))??;
+        Ok(longest.as_secs_f64() * 1000.0)
+    }
+}

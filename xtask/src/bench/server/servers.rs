@@ -1,0 +1,384 @@
+//! The processes under test, and `redis-benchmark`.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, bail};
+
+use super::Options;
+use super::client::Client;
+use crate::bench::cpu_times;
+use crate::command::{is_installed, run_quietly};
+use crate::dirs;
+
+/// A server that is killed when this value is dropped.
+pub(crate) struct Server {
+    command: Command,
+    process: Child,
+    pub(crate) port: u16,
+}
+
+/// The settings of one run of `redis-benchmark`.
+#[derive(Clone, Copy)]
+pub(super) struct Load {
+    pub(super) cores: &'static str,
+    pub(super) connections: u32,
+    pub(super) pipeline: u32,
+    pub(super) requests: u32,
+    /// The number of different values of `__rand_int__`.
+    pub(super) keyspace: u32,
+}
+
+impl Load {
+    pub(super) const fn new(pipeline: u32, requests: u32) -> Self {
+        Self {
+            cores: "1",
+            connections: 50,
+            pipeline,
+            requests,
+            keyspace: 100_000,
+        }
+    }
+}
+
+impl Server {
+    /// Starts a program on some cores, and waits until it answers.
+    pub(super) fn start(cores: &str, args: &[&str]) -> Result<Self> {
+        let port = free_port()?;
+        let mut command = Command::new("taskset");
+        command
+            .args(["--cpu-list", cores])
+            .args(args)
+            .args(["--port", &port.to_string()]);
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+
+        let process = command
+            .spawn()
+            .with_context(|| format!("cannot start {}", args[0]))?;
+        let server = Self {
+            command,
+            process,
+            port,
+        };
+        server.wait_until("answers", || Ok(server.number(&["DBSIZE"]).is_ok()))?;
+        Ok(server)
+    }
+
+    /// Kills the server, starts it again, and waits until it has loaded its data.
+    pub(super) fn restart(&mut self) -> Result<()> {
+        self.kill();
+        self.process = self.command.spawn().context("cannot restart a server")?;
+        self.wait_until("answers again", || Ok(self.number(&["DBSIZE"]).is_ok()))
+    }
+
+    /// Shuts the server down, and waits until it has ended.
+    pub(super) fn shut_down(&mut self) -> Result<()> {
+        self.query(&["SHUTDOWN", "NOSAVE", "NOW"])?;
+
+        for _ in 0..900 {
+            if matches!(self.process.try_wait(), Ok(Some(_))) {
+                return Ok(());
+            }
+            thread::sleep(Duration::from_millis(100));
+        }
+        Err(anyhow!(
+            "the server on port {} does not shut down",
+            self.port
+        ))
+    }
+
+    fn kill(&mut self) {
+        // It may have ended by itself.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+
+    /// Returns the reply to a command, which may be an error, as `redis-cli` prints it.
+    pub(crate) fn query(&self, args: &[&str]) -> Result<String> {
+        let mut command = Command::new("redis-cli");
+        run_quietly(
+            command.args(["-p", &self.port.to_string()]).args(args),
+            &[0],
+        )
+        .map(|finished| finished.printed)
+    }
+
+    /// Sends a command, and parses its reply as a number.
+    pub(crate) fn number(&self, args: &[&str]) -> Result<f64> {
+        let reply = self.query(args)?;
+        number(&reply).with_context(|| format!("`{}` was answered with {reply}", args.join(" ")))
+    }
+
+    /// Returns the value of a line of `INFO`.
+    pub(super) fn info(&self, name: &str) -> Result<f64> {
+        let all = self.query(&["INFO"])?;
+        let value = all
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+            .and_then(number);
+        value.with_context(|| format!("INFO has no number {name}"))
+    }
+
+    /// Returns the server's user and system CPU time so far, in seconds.
+    pub(super) fn cpu_times(&self) -> Result<[f64; 2]> {
+        cpu_times(self.process.id()).context("the server has ended")
+    }
+
+    pub(super) fn cpu_seconds(&self) -> Result<f64> {
+        self.cpu_times().map(|[user, system]| user + system)
+    }
+
+    /// Returns the peak resident size since the start or the previous call, in bytes.
+    pub(super) fn take_peak(&self) -> Result<f64> {
+        let directory = PathBuf::from(format!("/proc/{}", self.process.id()));
+        let status = fs::read_to_string(directory.join("status")).unwrap_or_default();
+        let peak = status
+            .lines()
+            .find_map(|line| number(line.strip_prefix("VmHWM:")?.strip_suffix("kB")?));
+
+        fs::write(directory.join("clear_refs"), "5").context("cannot reset the peak")?;
+        peak.map(|kilobytes| kilobytes * 1024.0)
+            .context("the server has ended")
+    }
+
+    /// Repeats a command, and returns the requests per second. Fails unless the server has run all without an error.
+    pub(super) fn benchmark(&self, load: Load, args: &[&str]) -> Result<f64> {
+        let commands_before = self.info("total_commands_processed")?;
+        let errors_before = self.info("total_error_replies")?;
+
+        let mut command = Command::new("taskset");
+        command.args(["--cpu-list", load.cores, "redis-benchmark", "--csv"]);
+        let Load {
+            connections,
+            pipeline,
+            requests,
+            keyspace,
+            ..
+        } = load;
+        let port = self.port.into();
+        for (flag, value) in [
+            ("-p", port),
+            ("-c", connections),
+            ("-P", pipeline),
+            ("-n", requests),
+            ("-r", keyspace),
+        ] {
+            command.args([flag, &value.to_string()]);
+        }
+        let printed = run_quietly(command.args(args), &[0])?.printed;
+
+        let commands = self.info("total_commands_processed")? - commands_before;
+        let errors = self.info("total_error_replies")? - errors_before;
+        if commands < requests.into() || errors > 0.0 {
+            bail!(
+                "{requests} times {}: {commands} commands ran, with {errors} errors",
+                args[0]
+            );
+        }
+
+        // The rate is followed by six latencies. The command before it can contain anything.
+        let rate = printed
+            .lines()
+            .filter_map(|row| number(row.rsplit("\",\"").nth(6)?))
+            .next_back();
+        let rate = rate.filter(|rate| rate.is_finite());
+        rate.with_context(|| format!("redis-benchmark printed no result: {printed}"))
+    }
+
+    /// Waits until a replica has all writes so far.
+    pub(super) fn wait_for_replica(&self) -> Result<()> {
+        // `WAIT` covers only what precedes the last write of its own connection.
+        let mut client = Client::new(self.port)?;
+        client.call(&["SET", "replicated", "1"])?;
+        self.wait_until("reaches its replica", || {
+            Ok(client.call(&["WAIT", "1", "10000"])? == [b"1"])
+        })
+    }
+
+    /// Polls `holds` for up to 90 seconds. `what` completes the error "the server never ...".
+    pub(crate) fn wait_until(
+        &self,
+        what: &str,
+        mut holds: impl FnMut() -> Result<bool>,
+    ) -> Result<()> {
+        let started = Instant::now();
+        while !holds()? {
+            if started.elapsed() > Duration::from_secs(90) {
+                bail!("the server on port {} never {what}", self.port);
+            }
+            thread::sleep(Duration::from_millis(20));
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+/// Starts two sites that replicate to each other. The second one shares its core with the benchmark.
+pub(super) fn quipu_pair(options: &Options, directory: &Path, fsync: &str) -> Result<[Server; 2]> {
+    let program = options.program();
+    let one = start_quipu(&program, directory, "one", "0", &["--fsync", fsync])?;
+    let peer = format!("127.0.0.1:{}", one.port);
+    let other = start_quipu(
+        &program,
+        directory,
+        "other",
+        "1",
+        &["--fsync", fsync, "--peer", &peer],
+    )?;
+    Ok([one, other])
+}
+
+/// Starts a site on some cores.
+pub(crate) fn start_quipu(
+    program: &Path,
+    directory: &Path,
+    site: &str,
+    cores: &str,
+    extra_args: &[&str],
+) -> Result<Server> {
+    let data = directory.join(site);
+    let args = [
+        &*program.to_string_lossy(),
+        "serve",
+        "--site",
+        site,
+        "--data",
+        &*data.to_string_lossy(),
+    ];
+    Server::start(cores, &[&args[..], extra_args].concat())
+}
+
+/// Starts Redis without snapshots. `append` is `no`, or `yes` for a log that is synced before each reply.
+pub(crate) fn start_redis(directory: &Path, name: &str, append: &str) -> Result<Server> {
+    let data = create_data_dir(directory, name)?;
+    Server::start(
+        "0",
+        &[
+            "redis-server",
+            "--dir",
+            &data,
+            "--save",
+            "",
+            "--appendonly",
+            append,
+            "--appendfsync",
+            "always",
+        ],
+    )
+}
+
+/// Starts Valkey on some cores, with a log that is synced every second.
+pub(super) fn start_valkey(
+    options: &Options,
+    directory: &Path,
+    name: &str,
+    cores: &str,
+    extra_args: &[&str],
+) -> Result<Server> {
+    let program = valkey_program(&options.root, options.valkey.clone())?;
+    let data = create_data_dir(directory, name)?;
+    let args = [
+        &*program.to_string_lossy(),
+        "--save",
+        "",
+        "--appendonly",
+        "yes",
+        "--appendfsync",
+        "everysec",
+        "--dir",
+        &data,
+    ];
+    Server::start(cores, &[&args[..], extra_args].concat())
+}
+
+/// Starts Valkey and a replica, which shares its core with the benchmark. Both sync their log every second.
+pub(super) fn valkey_pair(
+    options: &Options,
+    directory: &Path,
+    extra_args: &[&str],
+) -> Result<[Server; 2]> {
+    let start = |name, cores, role: &[&str]| {
+        start_valkey(
+            options,
+            directory,
+            name,
+            cores,
+            &[extra_args, role].concat(),
+        )
+    };
+    let valkey = start("valkey", "0", &["--repl-diskless-sync-delay", "0"])?;
+    let replica = start(
+        "valkey-replica",
+        "1",
+        &["--replicaof", &format!("127.0.0.1 {}", valkey.port)],
+    )?;
+
+    replica.wait_until("follows Valkey", || {
+        Ok(replica
+            .query(&["INFO", "replication"])?
+            .contains("master_link_status:up"))
+    })?;
+    Ok([valkey, replica])
+}
+
+/// Returns the path of `valkey-server`. If it is neither `given` nor installed, installs it from conda-forge into the directory
+/// `target`.
+pub(crate) fn valkey_program(root: &Path, given: Option<PathBuf>) -> Result<PathBuf> {
+    const NAME: &str = "valkey-server";
+    if let Some(program) = given {
+        return Ok(program);
+    }
+    if is_installed(NAME, &[]) {
+        return Ok(NAME.into());
+    }
+
+    let directory = root.join("target/xtask/valkey");
+    let program = directory.join("bin").join(NAME);
+    if !program.exists() {
+        let installers = ["micromamba", "mamba", "conda"];
+        let installer = installers
+            .into_iter()
+            .find(|installer| is_installed(installer, &[]));
+        let installer =
+            installer.context("install valkey-server 9, or micromamba, and try again")?;
+
+        eprintln!("{NAME}: missing; installing it from conda-forge with {installer}");
+        let mut command = Command::new(installer);
+        command
+            .args(["create", "--yes", "--channel", "conda-forge", "--prefix"])
+            .arg(&directory)
+            .arg(NAME);
+        run_quietly(&mut command, &[0])?;
+    }
+    Ok(program)
+}
+
+/// Creates a server's data directory, and returns its path as an argument.
+fn create_data_dir(directory: &Path, name: &str) -> Result<String> {
+    let data = directory.join(name);
+    dirs::create(&data)?;
+    Ok(data.to_string_lossy().into_owned())
+}
+
+fn number(text: &str) -> Option<f64> {
+    text.trim().trim_start_matches("(integer) ").parse().ok()
+}
+
+fn free_port() -> Result<u16> {
+    let listener = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
+    listener
+        .map(|address| address.port())
+        .context("no free port")
+}

@@ -1,0 +1,272 @@
+//! Finds, installs and starts the scripts in `crates/quipu/tests/packages`.
+//!
+//! The script of a package begins with the comment `PACKAGE: USE`. A comment `Needs: ...` can follow; see [`Need`]. The scripts
+//! of `cargo xtask jobs` are called `jobs_QUEUE`, and those of `cargo xtask sentinel` are called `sentinel_PACKAGE`.
+//! All other files are their modules.
+
+use std::fs::{self, OpenOptions};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use anyhow::{Context, Result};
+
+use crate::command::run;
+use crate::tools::{self, NODE, NPM, PYTHON, Tool};
+use crate::{dirs, tree};
+
+/// The directory of the scripts, from the root of the repository.
+pub(crate) const SOURCES: &str = "crates/quipu/tests/packages";
+
+/// The directory of their copies, packages and logs.
+pub(crate) const TARGET: &str = "target/clients";
+
+const RUBY_PACKAGES: &str =
+    "ruby ruby-activesupport ruby-rack-attack ruby-redis ruby-sidekiq ruby-sidekiq-cron";
+const PHP_PACKAGES: &str = "php-cli php-redis php-laravel-framework php-symfony-cache php-symfony-lock \
+                            php-symfony-messenger php-symfony-rate-limiter php-symfony-redis-messenger";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Language {
+    Python,
+    JavaScript,
+    Ruby,
+    Php,
+}
+
+impl Language {
+    const ALL: [Self; 4] = [Self::Python, Self::JavaScript, Self::Ruby, Self::Php];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Python => "Python",
+            Self::JavaScript => "JavaScript",
+            Self::Ruby => "Ruby",
+            Self::Php => "PHP",
+        }
+    }
+
+    fn directory(self) -> String {
+        self.name().to_lowercase()
+    }
+
+    /// Returns the command that runs a script of this language for at most `seconds`.
+    pub(crate) fn command(self, root: &Path, path: &str, seconds: u32) -> Command {
+        let mut command = Command::new("timeout");
+        command.args(["--kill-after=5", &seconds.to_string()]);
+        match self {
+            Self::Python => command
+                .arg(uv(root))
+                .args(["run", "--quiet"])
+                .env_remove("VIRTUAL_ENV"),
+            Self::JavaScript => command.arg("node"),
+            Self::Ruby => command.arg("ruby"),
+            Self::Php => command.arg("php"),
+        };
+        command
+            .arg(root.join(TARGET).join(path))
+            .current_dir(root.join(TARGET).join(self.directory()));
+        command
+    }
+}
+
+/// The part of the server's configuration without which a script loses its race.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Need {
+    /// The script also passes if every site decides alone.
+    Nothing,
+    /// `Needs: the home`, which is the default mode.
+    Home,
+    /// `Needs: the default entry PREFIX`, which every new cluster has.
+    DefaultEntry(String),
+    /// `Needs: quipu home ARGUMENTS`.
+    Setting(String),
+}
+
+impl Need {
+    fn parse(text: &str) -> Option<Self> {
+        if let Some(prefix) = text.strip_prefix("the default entry ") {
+            Some(Self::DefaultEntry(prefix.to_owned()))
+        } else if let Some(args) = text.strip_prefix("quipu home ") {
+            Some(Self::Setting(args.to_owned()))
+        } else if text == "the home" {
+            Some(Self::Home)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the entry in the manual's column of settings.
+    pub(crate) fn setting(&self) -> String {
+        match self {
+            Self::Nothing | Self::Home => "none".to_owned(),
+            Self::DefaultEntry(prefix) => format!("default entry `{prefix}`"),
+            Self::Setting(args) => format!("`quipu home {args}`"),
+        }
+    }
+}
+
+/// A script that exercises one package.
+pub(crate) struct Script {
+    pub(crate) language: Language,
+    /// The path below the directory of all scripts.
+    pub(crate) path: String,
+    pub(crate) package: String,
+    pub(crate) purpose: String,
+    pub(crate) need: Need,
+}
+
+impl Script {
+    /// Creates an empty directory for the data and the logs of one run.
+    pub(crate) fn new_directory(&self, root: &Path, run: &str) -> Result<PathBuf> {
+        let directory = root.join(TARGET).join("runs").join(&self.path).join(run);
+        // It exists only after an earlier run.
+        let _ = fs::remove_dir_all(&directory);
+        dirs::create(&directory)?;
+        Ok(directory)
+    }
+
+    /// Starts the script with the ports of two sites, and appends its output to `log`. Its processes share files in the
+    /// directory of the log.
+    pub(crate) fn start(
+        &self,
+        root: &Path,
+        args: &[&str],
+        ports: [u16; 2],
+        log: &Path,
+        seconds: u32,
+    ) -> Result<Child> {
+        let output = OpenOptions::new().create(true).append(true).open(log);
+        let output = output.and_then(|file| Ok((file.try_clone()?, file)));
+        let (out, err) = output.with_context(|| format!("cannot write {}", log.display()))?;
+
+        let [first, second] = ports.map(|port| format!("redis://127.0.0.1:{port}"));
+        let mut command = self.language.command(root, &self.path, seconds);
+        command
+            .env("REDIS_URL", first)
+            .env("REDIS_URL2", second)
+            .env("DONE", log.with_file_name("done"));
+        command
+            .args(args)
+            .stdin(Stdio::null())
+            .stdout(out)
+            .stderr(err);
+        command
+            .spawn()
+            .with_context(|| format!("cannot start {}", self.path))
+    }
+}
+
+/// Returns the scripts of `cargo xtask clients`, by language and package.
+pub(crate) fn packages(root: &Path) -> Result<Vec<Script>> {
+    let mut scripts = Vec::new();
+    for (language, path) in files(root)? {
+        let text = fs::read_to_string(root.join(SOURCES).join(&path));
+        let text = text.with_context(|| format!("cannot read {path}"))?;
+
+        let comments = text
+            .lines()
+            .take_while(|line| line.starts_with(['#', '/', '"', '<']));
+        let mut fields =
+            comments.filter_map(|line| line.trim_matches(['#', '/', '"', ' ']).split_once(": "));
+        let Some((package, purpose)) = fields.next() else {
+            continue;
+        };
+        let need = match fields.find(|(name, _)| *name == "Needs") {
+            Some((_, need)) => {
+                Need::parse(need).with_context(|| format!("{path}: unknown need `{need}`"))?
+            }
+            None => Need::Nothing,
+        };
+
+        scripts.push(Script {
+            language,
+            path,
+            package: package.to_owned(),
+            purpose: purpose.to_owned(),
+            need,
+        });
+    }
+
+    scripts.sort_by_key(|script| (script.language as u8, script.package.to_lowercase()));
+    Ok(scripts)
+}
+
+/// Returns the scripts of `cargo xtask jobs` or `cargo xtask sentinel`, by package. `task` begins their names.
+pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>> {
+    let scripts = files(root)?.into_iter().filter_map(|(language, path)| {
+        let (_, file) = path.split_once(&format!("/{task}_"))?;
+        let (package, _) = file.split_once('.')?;
+        let package = package.to_owned();
+        Some(Script {
+            language,
+            path,
+            package,
+            purpose: "jobs".to_owned(),
+            need: Need::Home,
+        })
+    });
+
+    let mut scripts: Vec<_> = scripts.collect();
+    scripts.sort_by(|one, other| one.package.cmp(&other.package));
+    Ok(scripts)
+}
+
+/// Returns the paths of all files, below the directory of all scripts.
+fn files(root: &Path) -> Result<Vec<(Language, String)>> {
+    let mut files = Vec::new();
+    for language in Language::ALL {
+        let directory = language.directory();
+        for path in tree::entries(&root.join(SOURCES).join(&directory))? {
+            // Linters leave cache directories here.
+            if path.is_file() {
+                let name = path.file_name().unwrap_or_default().display();
+                files.push((language, format!("{directory}/{name}")));
+            }
+        }
+    }
+    Ok(files)
+}
+
+/// Copies the scripts, because Node looks for packages beside them, and installs what these languages need.
+pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<()> {
+    let target = root.join(TARGET);
+    for (language, path) in files(root)? {
+        fs::create_dir_all(target.join(language.directory()))
+            .and_then(|()| fs::copy(root.join(SOURCES).join(&path), target.join(&path)))
+            .with_context(|| format!("cannot copy {path}"))?;
+    }
+
+    let needed = languages.iter().flat_map(|language| match language {
+        Language::Python => vec![PYTHON, Tool::DebianLibrary("python3-venv")],
+        Language::JavaScript => vec![NODE, NPM],
+        Language::Ruby => RUBY_PACKAGES.split(' ').map(Tool::DebianLibrary).collect(),
+        Language::Php => PHP_PACKAGES.split(' ').map(Tool::DebianLibrary).collect(),
+    });
+    tools::ensure(root, &needed.collect::<Vec<_>>())?;
+
+    if languages.contains(&Language::JavaScript) {
+        let npm = [
+            "install",
+            "--no-audit",
+            "--no-fund",
+            "--no-package-lock",
+            "--loglevel=error",
+        ];
+        run(Command::new("npm")
+            .current_dir(target.join("javascript"))
+            .args(npm))?;
+    }
+
+    if languages.contains(&Language::Python) && !uv(root).exists() {
+        run(Command::new("python3")
+            .current_dir(&target)
+            .args(["-m", "venv", "tools"]))?;
+        run(Command::new(target.join("tools/bin/pip")).args(["install", "--quiet", "uv"]))?;
+    }
+    Ok(())
+}
+
+/// The program that runs a Python script with the packages that its first lines name.
+fn uv(root: &Path) -> PathBuf {
+    root.join(TARGET).join("tools/bin/uv")
+}

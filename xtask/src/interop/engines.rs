@@ -1,0 +1,61 @@
+//! Checks and measures real engines, as packaged by Debian.
+
+use std::path::Path;
+
+use anyhow::Result;
+
+use crate::command::{cargo, run};
+
+/// Runs the conformance suite of `quipu-engines` on each engine. Installs missing engines.
+pub(crate) fn check(root: &Path) -> Result<()> {
+    let example = [
+        "--package",
+        "quipu-engines",
+        "--all-features",
+        "--example",
+        "conformance",
+    ];
+    run(cargo(root).arg("run").args(example))
+}
+
+/// Step `engines`: the tests that need the clients of the engines, and then the real engines.
+pub(crate) fn check_all(root: &Path) -> Result<()> {
+    run(cargo(root).args(["test", "--package", "quipu-engines", "--all-features"]))?;
+    // The program with this feature must not replace the one that other steps run.
+    let command_line = [
+        "--package=quipu",
+        "--features=engines",
+        "--target-dir=target/engines",
+    ];
+    run(cargo(root)
+        .arg("test")
+        .args(command_line)
+        .args(["--test=cli", "engines::"]))?;
+    check(root)
+}
+
+/// Measures all engines and writes the page into `docs/compare`. Its results depend on the machine and its load, so no
+/// check compares them with the committed page.
+pub(crate) fn report(root: &Path) -> Result<()> {
+    let quipu = [
+        "--release",
+        "--package",
+        "quipu",
+        "--bin",
+        "quipu",
+        "--features",
+        "engines",
+    ];
+    let compare = [
+        "compare",
+        "--engine",
+        "all",
+        "--rounds",
+        "3",
+        "--seconds",
+        "1",
+        "--out",
+        "docs/compare",
+    ];
+    run(cargo(root).arg("run").args(quipu).arg("--").args(compare))
+}

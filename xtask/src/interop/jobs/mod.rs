@@ -1,0 +1,95 @@
+//! `cargo xtask jobs`: runs queues of popular packages at two distant sites, and checks that each job runs once although the
+//! link is cut and each site is killed. With `--failover`, three sites elect their home, which is killed for good.
+//!
+//! Each queue has a script `jobs_NAME` in `crates/quipu/tests/packages`. `jobs_NAME work NUMBER` runs a worker, and `jobs_NAME add
+//! FIRST COUNT` adds jobs. A job writes its number into the file `DONE`.
+
+mod trial;
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+
+use crate::interop::clients::options::Options;
+use crate::interop::clients::scripts::{self, Script};
+use trial::{Count, Trial};
+
+/// The number of sites that are killed and restarted.
+const KILLS: usize = 2;
+
+/// The maximum number of jobs that may run twice. The partition and each kill can keep both workers from acknowledging their current job.
+const MAX_REPEATED: usize = 2 * (1 + KILLS);
+
+/// Queues that remove a job with `BRPOP`. They lose it if the reply never arrives, which can happen once for each killed site.
+const POPPING: [&str; 2] = ["celery", "sidekiq"];
+
+/// Queues that run the job of a lost worker again. Only these have a worker at a home that never returns.
+const RECOVERING: [&str; 4] = ["bull", "bullmq", "laravel", "rq"];
+
+/// Runs the selected queues, and returns a table.
+pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
+    let options = Options::parse_with_failover(root, args)?;
+    let scripts = options.select(scripts::with_prefix(root, "jobs")?)?;
+    options.prepare(root, &scripts)?;
+
+    let counts = options.run_each(&scripts, |script| {
+        let trial = Trial::new(root, &options, script)?;
+        if options.has_failover {
+            trial.run_with_failover(RECOVERING.contains(&&*script.package))
+        } else {
+            trial.run_with_restarts()
+        }
+    });
+
+    let header = if options.has_failover {
+        "| queue | jobs | lost | run twice | outage |\n|---|---|---|---|---|\n"
+    } else {
+        "| queue | jobs | lost | run twice |\n|---|---|---|---|\n"
+    };
+    let mut table = header.to_owned();
+    let mut notes = String::new();
+    let mut has_passed = true;
+    for (Script { package, .. }, count) in scripts.iter().zip(counts) {
+        match count {
+            Ok(Count {
+                all,
+                missing,
+                repeated,
+                outage,
+            }) => {
+                let (may_lose, may_repeat) = tolerance(package, options.has_failover);
+                has_passed &= missing.len() <= may_lose && repeated.len() <= may_repeat;
+
+                let lost = missing.len();
+                let twice = repeated.len();
+                let outage = outage.map_or_else(String::new, |outage| {
+                    format!(" {:.1} s |", outage.as_secs_f64())
+                });
+                let _ = writeln!(table, "| {package} | {all} | {lost} | {twice} |{outage}");
+                if lost + twice > 0 {
+                    let _ = writeln!(notes, "{package}: lost {missing:?}, run twice {repeated:?}");
+                }
+            }
+            Err(error) => {
+                has_passed = false;
+                let _ = writeln!(notes, "{package}: {error:#}");
+            }
+        }
+    }
+
+    table += &notes;
+    ensure!(has_passed, table);
+    Ok(table)
+}
+
+/// Returns the numbers of jobs that a queue may lose and repeat.
+fn tolerance(package: &str, has_failover: bool) -> (usize, usize) {
+    if has_failover {
+        // The worker at the killed home cannot acknowledge its job.
+        (0, usize::from(RECOVERING.contains(&package)))
+    } else {
+        let may_lose = if POPPING.contains(&package) { KILLS } else { 0 };
+        (may_lose, MAX_REPEATED)
+    }
+}

@@ -1,0 +1,240 @@
+//! Steps `packages` and `install`: install `quipu` as its users do, and try what the README shows.
+//!
+//! Both install outside the checkout. A file that is missing from a package, or that a crate reads from a directory beside
+//! it, is found there.
+
+use std::collections::hash_map::DefaultHasher;
+use std::fmt::Write as _;
+use std::fs;
+use std::hash::{Hash, Hasher};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use cargo_metadata::MetadataCommand;
+
+use crate::ci::readme;
+use crate::command::{cargo, run_quietly};
+use crate::dirs;
+
+/// All packages have the version of the workspace.
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// An empty directory outside the checkout, which is deleted when this value is dropped.
+///
+/// Each checkout has its own, always with the same path. Otherwise, build artifacts would pile up.
+struct ScratchDir(PathBuf);
+
+impl ScratchDir {
+    fn new(root: &Path, name: &str) -> Result<Self> {
+        let mut hasher = DefaultHasher::new();
+        root.hash(&mut hasher);
+        let directory =
+            Self(std::env::temp_dir().join(format!("quipu-{name}-{:x}", hasher.finish())));
+        directory.delete();
+        dirs::create(&directory.0)?;
+        Ok(directory)
+    }
+
+    fn delete(&self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+impl Drop for ScratchDir {
+    fn drop(&mut self) {
+        self.delete();
+    }
+}
+
+/// Installs `quipu` from its packages, unoptimized. The dependencies that the tests have compiled are used again.
+pub(crate) fn check(root: &Path) -> Result<()> {
+    readme::check_with_cargo(root)?;
+
+    let temporary = ScratchDir::new(root, "packages")?;
+    let directory = temporary.0.as_path();
+    make_packages(root, directory)?;
+    let written = fs::write(directory.join("Cargo.toml"), manifest(&unpack(directory)?))
+        .and_then(|()| fs::copy(root.join("Cargo.lock"), directory.join("Cargo.lock")));
+    written.with_context(|| format!("{}", directory.display()))?;
+    // The lock file keeps its versions, and loses the members that are not published.
+    run_quietly(
+        cargo(directory).args(["update", "--workspace", "--offline"]),
+        &[0],
+    )?;
+
+    let source = format!("quipu-{VERSION}");
+    install(
+        root,
+        directory,
+        &["--path", &source, "--bin", "quipu", "--debug", "--offline"],
+    )?;
+    smoke_test(root, directory)
+}
+
+/// Installs `quipu` from a git repository, optimized.
+pub(crate) fn check_git(root: &Path) -> Result<()> {
+    let temporary = ScratchDir::new(root, "install")?;
+    let directory = temporary.0.as_path();
+    let clone = directory.join("clone");
+    run_quietly(
+        Command::new("git")
+            .args(["clone", "--quiet"])
+            .arg(root)
+            .arg(&clone),
+        &[0],
+    )?;
+    install(
+        root,
+        directory,
+        &["--git", &format!("file://{}", clone.display()), "quipu"],
+    )?;
+
+    let program = directory.join("bin/quipu");
+    let size = fs::metadata(&program)
+        .with_context(|| format!("{}", program.display()))?
+        .len();
+    println!("the installed program has {:.1} MB", size as f64 / 1e6);
+    smoke_test(root, directory)
+}
+
+fn make_packages(root: &Path, directory: &Path) -> Result<()> {
+    let mut package = cargo(root);
+    package.args([
+        "package",
+        "--workspace",
+        "--no-verify",
+        "--allow-dirty",
+        "--offline",
+        "--quiet",
+    ]);
+
+    let metadata = MetadataCommand::new().current_dir(root).no_deps().exec()?;
+    for member in metadata
+        .packages
+        .iter()
+        .filter(|member| member.publish.is_some())
+    {
+        package.args(["--exclude", &member.name]);
+    }
+
+    run_quietly(
+        package.arg("--target-dir").arg(directory.join("made")),
+        &[0],
+    )
+    .map(drop)
+}
+
+/// Unpacks all packages into `directory`. Returns their names.
+fn unpack(directory: &Path) -> Result<Vec<String>> {
+    let made = directory.join("made/package");
+    let entries = fs::read_dir(&made).with_context(|| format!("{}", made.display()))?;
+
+    let mut names = Vec::new();
+    for file in entries
+        .flatten()
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+    {
+        let Some(name) = file.strip_suffix(&format!("-{VERSION}.crate")) else {
+            continue;
+        };
+        // `-m` gives the files the current time. Packages date them to 2006, so cargo would not compile them again.
+        run_quietly(
+            Command::new("tar")
+                .current_dir(directory)
+                .arg("-xmf")
+                .arg(made.join(&file)),
+            &[0],
+        )?;
+        names.push(name.to_owned());
+    }
+
+    names.sort();
+    Ok(names)
+}
+
+/// A workspace of the unpacked packages, in which they find each other instead of published ones.
+fn manifest(names: &[String]) -> String {
+    let mut text =
+        "[workspace]\nresolver = \"3\"\nmembers = [\"quipu*\"]\n\n[patch.crates-io]\n".to_owned();
+    for name in names {
+        let _ = writeln!(text, "{name} = {{ path = \"{name}-{VERSION}\" }}");
+    }
+    text
+}
+
+/// Runs `cargo install`. The program is then in `directory/bin`.
+fn install(root: &Path, directory: &Path, source: &[&str]) -> Result<()> {
+    let mut install = cargo(directory);
+    install
+        .args(["install", "--locked", "--quiet", "--root"])
+        .arg(directory)
+        .args(source);
+    // Intermediate results go to the directory of the other steps, the programs to another one.
+    install
+        .env("CARGO_BUILD_BUILD_DIR", root.join("target"))
+        .env("CARGO_TARGET_DIR", directory.join("target"));
+    // As for the dependencies of the other steps, which are then used again.
+    install.env("CARGO_PROFILE_DEV_DEBUG", "none");
+    run_quietly(&mut install, &[0]).map(drop)
+}
+
+/// Runs the README's first commands with the installed program.
+fn smoke_test(root: &Path, directory: &Path) -> Result<()> {
+    readme::check_first_test(root, &directory.join("bin/quipu"), directory)?;
+
+    let quipu = || {
+        let mut quipu = Command::new(directory.join("bin/quipu"));
+        quipu.current_dir(directory);
+        quipu
+    };
+    run_quietly(
+        quipu().args(["learn", "fixed-point", "--seeds", "20", "--no-progress"]),
+        &[0],
+    )?;
+    run_quietly(quipu().args(["learn", "--html", "course"]), &[0])?;
+    ping(quipu().arg("serve"))
+}
+
+/// Starts a server, and sends `PING` to the port that it names.
+fn ping(serve: &mut Command) -> Result<()> {
+    let started = serve.stdin(Stdio::null()).stderr(Stdio::piped()).spawn();
+    let mut server = started.context("cannot start `quipu serve`")?;
+
+    let port = server.stderr.take().and_then(|log| {
+        let mut lines = BufReader::new(log).lines().map_while(Result::ok);
+        let port = lines.find_map(|line| listening_port(&line))?;
+        // The pipe must stay open while the server runs.
+        Some((port, lines))
+    });
+    let reply = port.map(|(port, _log)| send_ping(port));
+    let _ = server.kill();
+    let _ = server.wait();
+
+    let reply = reply.context("`quipu serve` has not logged its port")?;
+    let reply = reply.context("`quipu serve` does not answer PING")?;
+    ensure!(
+        reply == "+PONG\r\n",
+        "`quipu serve` answers PING with {reply:?}"
+    );
+    Ok(())
+}
+
+/// Returns the port in a log line such as `paris listens on 127.0.0.1:6379`.
+fn listening_port(line: &str) -> Option<u16> {
+    let (_, address) = line.split_once(" listens on ")?;
+    address.rsplit(':').next()?.parse().ok()
+}
+
+fn send_ping(port: u16) -> std::io::Result<String> {
+    let mut client = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    client.set_read_timeout(Some(Duration::from_secs(10)))?;
+    client.write_all(b"PING\r\n")?;
+
+    let mut reply = [0; 7];
+    client.read_exact(&mut reply)?;
+    Ok(String::from_utf8_lossy(&reply).into_owned())
+}

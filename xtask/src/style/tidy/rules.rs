@@ -1,0 +1,193 @@
+//! The rules, as functions from a text to its violations.
+
+const MAX_FILE_LINES: usize = 1500;
+
+/// Words that mark unfinished work. They are written in two halves, so that this file does not violate its own rule.
+const UNFINISHED: [&str; 3] = [
+    concat!("FIX", "ME"),
+    concat!("TO", "DO"),
+    concat!("XX", "X"),
+];
+
+/// Paths that exist on one machine only.
+const MACHINE_PATHS: [&str; 3] = [
+    concat!("/ro", "ot/"),
+    concat!("/ho", "me/"),
+    concat!("/wo", "rk/"),
+];
+
+/// Hosts of package registries. The registry is a setting of the machine, not of the project.
+const REGISTRY_HOSTS: [&str; 6] = [
+    concat!("crates", ".io"),
+    concat!("npmjs", ".org"),
+    concat!("npmjs", ".com"),
+    concat!("pypi", ".org"),
+    concat!("golang", ".org"),
+    concat!("deb.debian", ".org"),
+];
+
+/// The only permitted source of a locked dependency.
+const PUBLIC_INDEX: &str = concat!(
+    "\"registry+https://github.com/rust-lang/crates",
+    ".io-index\""
+);
+
+/// A violation of a rule.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Violation {
+    line: usize,
+    text: String,
+}
+
+impl Violation {
+    pub(crate) fn new(line: usize, text: String) -> Self {
+        Self { line, text }
+    }
+
+    /// Formats the violation with its location: `src/lib.rs:12: ...`.
+    pub(crate) fn at(&self, file: &str) -> String {
+        format!("{file}:{}: {}", self.line, self.text)
+    }
+}
+
+/// Rules for every text file.
+pub(crate) fn of_text(text: &str) -> Vec<Violation> {
+    let mut violations = Vec::new();
+    for (index, line) in text.lines().enumerate() {
+        let mut report = |text: String| {
+            violations.push(Violation {
+                line: index + 1,
+                text,
+            });
+        };
+
+        for word in UNFINISHED.into_iter().filter(|word| has_word(line, word)) {
+            report(format!(
+                "`{word}`: finish the work, or describe what is missing and why"
+            ));
+        }
+        for path in MACHINE_PATHS
+            .into_iter()
+            .filter(|path| has_path(line, path))
+        {
+            report(format!("`{path}` exists on one machine only"));
+        }
+        for host in REGISTRY_HOSTS
+            .into_iter()
+            .filter(|host| line.contains(host))
+        {
+            report(format!(
+                "`{host}`: the source of packages is a setting of the machine"
+            ));
+        }
+    }
+    violations
+}
+
+/// Rules for Rust sources.
+pub(crate) fn of_rust(text: &str) -> Option<Violation> {
+    let lines = text.lines().count();
+    if lines <= MAX_FILE_LINES {
+        return None;
+    }
+    Some(Violation::new(
+        lines,
+        format!("{lines} lines, at most {MAX_FILE_LINES}"),
+    ))
+}
+
+/// True if a file begins with module documentation that contains an example.
+pub(crate) fn is_front_page(text: &str) -> bool {
+    let mut page = text.lines().take_while(|line| line.starts_with("//!"));
+    page.any(|line| line.starts_with("//! ```"))
+}
+
+/// Rules for lock files.
+pub(crate) fn of_lock_file(text: &str) -> Vec<Violation> {
+    let mut violations = Vec::new();
+    for (index, line) in text.lines().enumerate() {
+        if line
+            .strip_prefix("source = ")
+            .is_some_and(|source| source != PUBLIC_INDEX)
+        {
+            violations.push(Violation {
+                line: index + 1,
+                text: format!("`{line}`: not the public index"),
+            });
+        }
+    }
+    violations
+}
+
+/// True if `word` occurs in `line` as a whole word.
+fn has_word(line: &str, word: &str) -> bool {
+    let part_of_word = |ch: char| ch.is_alphanumeric() || ch == '_';
+    line.match_indices(word).any(|(at, _)| {
+        !line[..at].ends_with(part_of_word) && !line[at + word.len()..].starts_with(part_of_word)
+    })
+}
+
+/// True if `path` occurs in `line` as an absolute path, not in the middle of a longer one.
+fn has_path(line: &str, path: &str) -> bool {
+    let part_of_path = |ch: char| ch.is_alphanumeric() || "_-.".contains(ch);
+    line.match_indices(path)
+        .any(|(at, _)| !line[..at].ends_with(part_of_path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_of_1501_lines_is_too_long_and_one_of_1500_is_not() {
+        assert_eq!(of_rust(&"\n".repeat(1500)), None);
+        assert_eq!(
+            of_rust(&"\n".repeat(1501)).unwrap().at("a.rs"),
+            "a.rs:1501: 1501 lines, at most 1500"
+        );
+    }
+
+    #[test]
+    fn unfinished_words_are_found_in_comments_as_whole_words() {
+        assert_eq!(of_text(&format!("// {}: later", UNFINISHED[0]))[0].line, 1);
+        assert_eq!(of_text(&format!("{}S_OF_THE_DAY", UNFINISHED[1])), []);
+    }
+
+    #[test]
+    fn paths_of_one_machine_are_found_where_they_begin() {
+        assert_eq!(
+            of_text(&format!("see {}main/README", MACHINE_PATHS[2])).len(),
+            1
+        );
+        assert_eq!(of_text(&format!("see crates{}main", MACHINE_PATHS[2])), []);
+    }
+
+    #[test]
+    fn registry_hosts_are_found() {
+        assert_eq!(
+            of_text(&format!("url = \"https://static.{}\"", REGISTRY_HOSTS[0])).len(),
+            1
+        );
+    }
+
+    #[test]
+    fn a_front_page_needs_an_example_before_the_code_begins() {
+        assert!(is_front_page(
+            "//! What it is.\n//!\n//! ```\n//! let x = 1;\n//! ```\nmod a;\n"
+        ));
+        assert!(!is_front_page("//! What it is.\nmod a;\n//! ```\n"));
+        assert!(!is_front_page(""));
+    }
+
+    #[test]
+    fn a_locked_dependency_from_elsewhere_is_found() {
+        assert_eq!(
+            of_lock_file(&format!("name = \"a\"\nsource = {PUBLIC_INDEX}\n")),
+            []
+        );
+        assert_eq!(
+            of_lock_file("source = \"registry+https://mirror.example/index\"\n")[0].line,
+            1
+        );
+    }
+}

@@ -1,0 +1,143 @@
+//! `cargo xtask fuzz`: searches for inputs that break a decoder, and keeps the corpus small.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, anyhow, bail};
+
+use crate::command::{cargo, is_installed, run, run_quietly};
+
+/// The fuzz targets, as `fuzz/Cargo.toml` names them.
+const TARGETS: [&str; 7] = ["binary", "json", "resp", "log", "link", "rdb", "lua"];
+
+/// The compiler options with which libFuzzer measures coverage.
+const COVERAGE: [&str; 4] = [
+    "-Cpasses=sancov-module",
+    "-Cllvm-args=-sanitizer-coverage-level=3",
+    "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters",
+    "-Cllvm-args=-sanitizer-coverage-pc-table",
+];
+
+/// The edges that a corpus must reach beyond an empty input. A target that checks nothing would pass otherwise.
+const MIN_NEW_EDGES: u64 = 1000;
+
+/// Runs every target for `seconds`, then reduces its corpus to inputs that add coverage.
+pub(crate) fn search(root: &Path, seconds: &str) -> Result<String> {
+    let seconds: u32 = seconds
+        .parse()
+        .map_err(|_| anyhow!("`{seconds}` is not a number of seconds"))?;
+
+    install(root)?;
+    unpack(root)?;
+
+    for target in TARGETS {
+        println!("==> {target}: {seconds} s");
+        let limit = format!("-max_total_time={seconds}");
+        run(cargo_fuzz(root, "run", target).args([
+            "--",
+            &limit,
+            "-print_final_stats=1",
+            "-verbosity=0",
+        ]))?;
+    }
+
+    pack(root)?;
+    Ok(format!(
+        "NOTHING FOUND: {} targets for {seconds} s each; fuzz/corpus contains the inputs that reached new code",
+        TARGETS.len()
+    ))
+}
+
+/// Step `fuzz`: builds the targets without cargo-fuzz, and runs each on its corpus.
+pub(crate) fn replay(root: &Path) -> Result<()> {
+    // With an explicit target, build scripts are compiled without the instrumentation.
+    let host = run_quietly(Command::new("rustc").args(["--print", "host-tuple"]), &[0])?.printed;
+    let host = host.trim();
+    let mut build = cargo(&root.join("fuzz"));
+    build
+        .args(["build", "--quiet", "--locked", "--target", host])
+        .env("RUSTFLAGS", COVERAGE.join(" "));
+    run(&mut build)?;
+    unpack(root)?;
+
+    for target in TARGETS {
+        let program = root.join(format!("fuzz/target/{host}/debug/{target}"));
+        let idle = coverage(root, &program, &[])?;
+        let replayed = coverage(root, &program, &[&format!("corpus/{target}")])?;
+        println!("{target}: the corpus reaches {replayed} edges, an empty input {idle}");
+        if replayed < idle + MIN_NEW_EDGES {
+            bail!(
+                "the corpus of `{target}` reaches too little code; does the target use its input?"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Runs a target once on each input of the corpus, and returns the number of covered edges.
+fn coverage(root: &Path, program: &Path, corpus: &[&str]) -> Result<u64> {
+    let mut fuzzer = Command::new(program);
+    fuzzer.current_dir(root.join("fuzz")).args([
+        "-runs=0",
+        "-timeout=60",
+        "-artifact_prefix=target/",
+    ]);
+    let printed = run_quietly(fuzzer.args(corpus), &[0])?.printed;
+
+    let edges = printed
+        .rsplit_once(" cov: ")
+        .and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
+    edges.with_context(|| format!("{printed}{} reports no coverage", program.display()))
+}
+
+/// Extracts the archive of each target into a directory.
+pub(crate) fn unpack(root: &Path) -> Result<String> {
+    run(archives(root).arg("unpack").args(TARGETS))?;
+    Ok(
+        "fuzz/corpus has a directory for each target; `cargo xtask fuzz --pack` packs them again"
+            .to_owned(),
+    )
+}
+
+/// Adds the directory of each target to its archive, reduced to inputs that add coverage.
+pub(crate) fn pack(root: &Path) -> Result<String> {
+    install(root)?;
+    // A directory may have only what `cargo fuzz` has just found.
+    unpack(root)?;
+    for target in TARGETS {
+        // Compare only which edges were taken, not how often. This leaves a tenth of the files.
+        run(cargo_fuzz(root, "cmin", target).args(["--", "-use_counters=0"]))?;
+    }
+    run(archives(root).arg("pack").args(TARGETS))?;
+    Ok("fuzz/corpus has a new archive for each target".to_owned())
+}
+
+fn install(root: &Path) -> Result<()> {
+    if is_installed(cargo(root).get_program(), &["fuzz"]) {
+        return Ok(());
+    }
+    println!("cargo fuzz: missing, installing it from source");
+    run(cargo(root).args(["install", "cargo-fuzz"]))
+}
+
+/// Runs cargo-fuzz without a sanitizer. There is no `unsafe` code to check, and stable Rust supports only this.
+fn cargo_fuzz(root: &Path, subcommand: &str, target: &str) -> Command {
+    let mut command = cargo(root);
+    command
+        .env("RUSTC_BOOTSTRAP", "1")
+        .args(["fuzz", subcommand, "--sanitizer", "none", target]);
+    command
+}
+
+/// The program that packs and unpacks. It is not part of this crate, which must compile quickly.
+fn archives(root: &Path) -> Command {
+    let mut command = cargo(root);
+    command.args([
+        "run",
+        "--quiet",
+        "--manifest-path",
+        "fuzz/pack/Cargo.toml",
+        "--",
+    ]);
+    command
+}

@@ -1,0 +1,168 @@
+//! Programs that use a released commit keep working: no part of its API may be removed or changed.
+//!
+//! `released` has a directory for each released commit, with one file for each crate, for the programs and for the npm
+//! package. The files are made by this test in a checkout of the commit, and never edited:
+//!
+//! ```sh
+//! cargo xtask record
+//! ```
+//!
+//! `accepted.txt` lists differences that break no program, with reasons.
+//!
+//! # Code map
+//! - `compare.rs`: the rules. `rust.rs`, `bounds.rs`: public items of crates. `npm.rs`: entries and classes of the npm package. The
+//!   example `offers` of the crate `quipu` lists commands, flags and settings.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod bounds;
+mod compare;
+mod npm;
+mod rust;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use compare::{Api, accepted, breaks};
+
+/// The program that lists commands, flags and settings.
+const PROGRAMS: &str = "target/debug/examples/offers";
+
+/// Builds it, and the server that it asks. `--workspace` selects the features of `cargo test`, so that nothing is compiled twice.
+const BUILD: [&str; 7] = [
+    "build",
+    "--quiet",
+    "--workspace",
+    "--bin",
+    "quipu",
+    "--example",
+    "offers",
+];
+
+/// The directory with the lists of released commits.
+const RELEASED: &str = "xtask/tests/compatibility/released";
+
+/// Differences that break no program.
+const ACCEPTED: &str = "xtask/tests/compatibility/accepted.txt";
+
+const ADVICE: &str = "\
+Programs that worked with the release can break. Keep the old form beside the new one, and mark it as deprecated.
+If no program can notice a difference (a type got a parameter with a default, a help text says a default in other words),
+copy its lines to xtask/tests/compatibility/accepted.txt, with the reason above them.";
+
+#[test]
+#[ignore = "run by the step promises"]
+fn the_crates_still_have_their_public_items() {
+    check(&rust::of_crates(root()).unwrap_or_else(|error| panic!("{error:#}")));
+}
+
+#[test]
+#[ignore = "run by the step promises"]
+fn the_npm_package_still_has_its_classes() {
+    let api = npm::api(&root().join("npm")).unwrap_or_else(|error| panic!("{error:#}"));
+    check(&BTreeMap::from([("npm.txt".to_owned(), api)]));
+}
+
+#[test]
+#[ignore = "run by the step promises"]
+fn the_programs_still_have_their_commands_flags_and_settings() {
+    let name = "programs.txt";
+    let releases = releases(&root().join(RELEASED));
+
+    let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    build.current_dir(root()).args(BUILD);
+    // These describe this package. The build script of ring watches them, and would run again.
+    let own = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in
+        own.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
+    {
+        build.env_remove(name);
+    }
+    assert!(build.status().unwrap().success());
+
+    let lists = releases.keys().filter(|file| file.ends_with(name));
+    let output = Command::new(root().join(PROGRAMS))
+        .args(lists)
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{PROGRAMS}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+
+    check(&BTreeMap::from([(
+        name.to_owned(),
+        lines(&String::from_utf8_lossy(&output.stdout)),
+    )]));
+}
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+/// Compares the current APIs with the files of the same names of each release, or writes those of a new one.
+fn check(current: &BTreeMap<String, Api>) {
+    if let Some(commit) = std::env::var_os("QUIPU_RELEASE") {
+        return record(&root().join(RELEASED).join(commit), current);
+    }
+
+    let text = fs::read_to_string(root().join(ACCEPTED)).unwrap();
+    let accepted = accepted(&text).unwrap_or_else(|error| panic!("{ACCEPTED}: {error}"));
+    let mut report = String::new();
+    let releases = releases(&root().join(RELEASED));
+    let is_released = |name: &String| releases.keys().any(|file| file.ends_with(name));
+    assert!(current.keys().all(is_released), "{RELEASED} lacks a list");
+
+    for (file, released) in releases {
+        let Some(current) = current.get(&*file.file_name().unwrap().to_string_lossy()) else {
+            continue;
+        };
+        let broken = breaks(&released, current)
+            .into_iter()
+            .filter(|broken| !accepted.contains(broken));
+        let broken: String = broken.map(|broken| broken.to_string() + "\n").collect();
+        if !broken.is_empty() {
+            let _ = writeln!(
+                report,
+                "Gone or changed since {}:\n{broken}",
+                file.strip_prefix(root()).unwrap().display()
+            );
+        }
+    }
+
+    assert!(report.is_empty(), "\n{report}{ADVICE}");
+}
+
+/// The lists of all released commits, by their files.
+fn releases(directory: &Path) -> BTreeMap<PathBuf, Api> {
+    let entries = |directory: &Path| -> BTreeSet<PathBuf> {
+        fs::read_dir(directory)
+            .into_iter()
+            .flatten()
+            .map(|entry| entry.unwrap().path())
+            .collect()
+    };
+    let files = entries(directory)
+        .into_iter()
+        .flat_map(|commit| entries(&commit));
+    files
+        .map(|file| (file.clone(), lines(&fs::read_to_string(&file).unwrap())))
+        .collect()
+}
+
+fn lines(text: &str) -> Api {
+    text.lines().map(str::to_owned).collect()
+}
+
+/// Writes the lists of a release.
+fn record(directory: &Path, current: &BTreeMap<String, Api>) {
+    fs::create_dir_all(directory).unwrap();
+    for (name, api) in current {
+        let text: String = api.iter().flat_map(|line| [line, "\n"]).collect();
+        fs::write(directory.join(name), text).unwrap();
+    }
+}

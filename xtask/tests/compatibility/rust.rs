@@ -1,0 +1,430 @@
+//! The public items of a crate, read from what rustdoc writes as JSON.
+//!
+//! `public-api` prints each item with its types and bounds. Three things are missing there, because they follow from
+//! several items: whether a literal can name all fields of a struct, which variants a `match` must cover, and which items
+//! an implementation of a trait must have.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, anyhow};
+use rustdoc_types::{Attribute, Crate, Id, ItemEnum, StructKind};
+use serde_json::Value;
+
+use crate::bounds::{normalize, split};
+use crate::compare::{Api, requirement};
+
+/// Traits that are not stable, and appear or go with the toolchain.
+const UNSTABLE: [&str; 3] = ["Freeze", "StructuralPartialEq", "UnsafeUnpin"];
+
+/// The crates with a public API.
+const CRATES: [&str; 5] = [
+    "quipu-crdt",
+    "quipu-histories",
+    "quipu-laws",
+    "quipu-maelstrom",
+    "quipu-node",
+];
+
+/// Lists the public items and features of all these crates, by the names of the files.
+pub(crate) fn of_crates(root: &Path) -> Result<BTreeMap<String, Api>> {
+    let packages = CRATES.map(|name| format!("--package={name}"));
+    let args: Vec<_> = packages
+        .iter()
+        .map(String::as_str)
+        .chain(["--all-features"])
+        .collect();
+    // This also finds broken links in the documentation.
+    let directory = document(root, "target/compatibility", "--deny=warnings", &args)?;
+
+    let mut listed = features(root)?;
+    for name in CRATES {
+        let items = api(&directory.join(format!("{}.json", name.replace('-', "_"))))?;
+        listed
+            .entry(format!("{name}.txt"))
+            .or_default()
+            .extend(items);
+    }
+
+    // An item that moves behind a feature is removed for programs that do not enable it.
+    let directory = document(
+        root,
+        "target/compatibility/default",
+        "--cap-lints=allow",
+        &["--package=quipu-crdt"],
+    )?;
+    listed.insert(
+        "quipu-crdt-default.txt".to_owned(),
+        api(&directory.join("quipu_crdt.json"))?,
+    );
+    Ok(listed)
+}
+
+/// Writes the documentation of packages as JSON, and returns its directory.
+///
+/// The target directory is their own, because cargo would otherwise build the documentation as HTML anew each time.
+fn document(root: &Path, target: &str, lints: &str, packages: &[&str]) -> Result<PathBuf> {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo
+        .current_dir(root)
+        .args([
+            "doc",
+            "--quiet",
+            "--lib",
+            "--no-deps",
+            "--target-dir",
+            target,
+        ])
+        .args(packages);
+    cargo
+        .env("RUSTDOC", root.join(RUSTDOC))
+        .env("RUSTDOCFLAGS", format!("{} {lints}", JSON.join(" ")));
+    cargo.env_remove("RUSTC_WORKSPACE_WRAPPER");
+
+    let output = cargo.output().context("cargo doc")?;
+    if output.status.success() {
+        Ok(root.join(target).join("doc"))
+    } else {
+        Err(anyhow!(
+            "cargo doc: {}",
+            String::from_utf8_lossy(&output.stderr)
+        ))
+    }
+}
+
+/// Runs rustdoc with options that are not stable. Cargo itself must not see them allowed, or it would compile all
+/// dependencies anew.
+const RUSTDOC: &str = "xtask/tests/compatibility/rustdoc.sh";
+
+const JSON: [&str; 3] = ["-Zunstable-options", "--output-format", "json"];
+
+/// Lists the features of the crates, by the names of the files.
+fn features(root: &Path) -> Result<BTreeMap<String, Api>> {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo
+        .current_dir(root)
+        .args(["metadata", "--no-deps", "--format-version", "1"]);
+    let output = cargo.output().context("cargo metadata")?;
+    let metadata: Value = serde_json::from_slice(&output.stdout).context("cargo metadata")?;
+
+    let mut listed = BTreeMap::<_, Api>::new();
+    for package in metadata["packages"].as_array().into_iter().flatten() {
+        let file = format!("{}.txt", package["name"].as_str().unwrap_or_default());
+        for (feature, enabled) in package["features"].as_object().into_iter().flatten() {
+            let enabled = enabled
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_str);
+            let enabled = enabled.filter(|other| !other.starts_with("dep:"));
+            let lines = enabled.map(|other| format!("feature {feature} enables {other}"));
+            listed
+                .entry(file.clone())
+                .or_default()
+                .extend(lines.chain([format!("feature {feature}")]));
+        }
+    }
+
+    listed.retain(|file, _| {
+        CRATES
+            .iter()
+            .any(|name| file.strip_suffix(".txt") == Some(name))
+    });
+    Ok(listed)
+}
+
+/// Lists the public items of a crate.
+pub(crate) fn api(json: &Path) -> Result<Api> {
+    let text = fs::read_to_string(json).with_context(|| format!("{}", json.display()))?;
+    let krate: Crate =
+        serde_json::from_str(&text).map_err(|error| anyhow!(unreadable(&text, &error)))?;
+    let public = public_api::Builder::from_rustdoc_json(json)
+        .omit_blanket_impls(true)
+        .build();
+    let public = public.map_err(|error| anyhow!(unreadable(&text, &error)))?;
+
+    let mut api = Api::new();
+    let mut names = Vec::new();
+    let implementations = public
+        .items()
+        .map(|item| (item.id(), split(&item.to_string()).1));
+    let implementations: BTreeMap<u32, _> =
+        implementations.map(|(id, bounds)| (id.0, bounds)).collect();
+    let none = BTreeSet::new();
+
+    for item in public.items() {
+        let line = item.to_string();
+        let parent = item
+            .parent_id()
+            .filter(|parent| implemented(&krate, *parent).is_some());
+        let is_of_trait = parent.and_then(|parent| implemented(&krate, parent)) == Some(true);
+        // Methods of an implementation follow from the trait. They would also hide that an inherent method is gone,
+        // which programs call without the trait.
+        let is_implied = is_of_trait && is_function(&krate, item.id());
+        let is_block = implemented(&krate, item.id()) == Some(false);
+        let is_unstable = UNSTABLE
+            .iter()
+            .any(|name| line.starts_with("impl") && line.contains(&format!("::{name} for ")));
+
+        if !is_implied && !is_block && !is_unstable {
+            names.push((item.id(), path(&line).to_owned()));
+            // The bounds of a block hold for each item in it.
+            let bounds = parent
+                .and_then(|parent| implementations.get(&parent.0))
+                .unwrap_or(&none);
+            api.insert(as_used(&normalize(&line, bounds)));
+        }
+    }
+
+    for (id, name) in names {
+        api.extend(derived_lines(&krate, id, &name));
+    }
+    Ok(api)
+}
+
+/// Returns the lines that follow from the variants, fields or members of an item.
+fn derived_lines(krate: &Crate, id: Id, name: &str) -> Vec<String> {
+    let Some(item) = krate.index.get(&id) else {
+        return Vec::new();
+    };
+    let is_closed = !item.attrs.contains(&Attribute::NonExhaustive);
+    let named = |ids: &[Id]| -> Vec<&str> {
+        ids.iter()
+            .filter_map(|id| krate.index.get(id)?.name.as_deref())
+            .collect()
+    };
+
+    match &item.inner {
+        ItemEnum::Enum(inner) if is_closed => {
+            vec![requirement(
+                &format!("match {name}"),
+                &named(&inner.variants),
+            )]
+        }
+        ItemEnum::Struct(inner) if is_closed => match &inner.kind {
+            StructKind::Plain {
+                fields,
+                has_stripped_fields: false,
+            } => {
+                vec![
+                    format!("{name} {{ .. }} can be written"),
+                    requirement(&format!("write {name}"), &named(fields)),
+                ]
+            }
+            _ => Vec::new(),
+        },
+        ItemEnum::Trait(inner) => {
+            let required: Vec<Id> = inner
+                .items
+                .iter()
+                .filter(|id| is_required(krate, **id))
+                .copied()
+                .collect();
+            let mut lines = vec![requirement(&format!("implement {name}"), &named(&required))];
+            if inner.is_dyn_compatible {
+                lines.push(format!("dyn {name}"));
+            }
+            lines
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// True if an implementation of a trait must have this item.
+fn is_required(krate: &Crate, item: Id) -> bool {
+    match krate.index.get(&item).map(|item| &item.inner) {
+        Some(ItemEnum::Function(function)) => !function.has_body,
+        Some(ItemEnum::AssocConst { value, .. }) => value.is_none(),
+        Some(ItemEnum::AssocType { type_, .. }) => type_.is_none(),
+        _ => false,
+    }
+}
+
+fn is_function(krate: &Crate, id: Id) -> bool {
+    matches!(
+        krate.index.get(&id).map(|item| &item.inner),
+        Some(ItemEnum::Function(_))
+    )
+}
+
+/// For an `impl` block: whether it implements a trait.
+fn implemented(krate: &Crate, id: Id) -> Option<bool> {
+    match &krate.index.get(&id)?.inner {
+        ItemEnum::Impl(block) => Some(block.trait_.is_some()),
+        _ => None,
+    }
+}
+
+/// The path in the line of an item such as `pub struct a::T<S>`.
+fn path(line: &str) -> &str {
+    let word = line
+        .split(' ')
+        .find(|word| word.contains("::"))
+        .unwrap_or(line);
+    word.split(['<', '('])
+        .next()
+        .unwrap_or(word)
+        .trim_end_matches(':')
+}
+
+/// The line as programs see it: without private fields, and with the names of crates that they use. Items move between
+/// `std` and `serde` and the crates behind them.
+fn as_used(line: &str) -> String {
+    let (item, bounds) = line.split_once(" where ").unwrap_or((line, ""));
+    let (head, fields) = item.rsplit_once('(').unwrap_or((item, ""));
+    let is_private = item.contains("pub struct ") && fields.chars().all(|ch| "_, )".contains(ch));
+    let item = if is_private { head } else { item };
+    let line = if bounds.is_empty() {
+        item.to_owned()
+    } else {
+        format!("{item} where {bounds}")
+    };
+    line.replace("serde_core::", "serde::")
+        .replace("core::", "std::")
+        .replace("alloc::", "std::")
+}
+
+fn unreadable(json: &str, error: &dyn std::fmt::Display) -> String {
+    let version = json
+        .rsplit_once("\"format_version\":")
+        .map_or("unknown", |(_, rest)| rest.trim_end_matches('}'));
+    format!(
+        "rustdoc of this toolchain writes format {version}, which the crates `public-api` and `rustdoc-types` do not read \
+         ({error}): update them in xtask/Cargo.toml, or run `rustup run {} cargo xtask test promises`",
+        env!("CARGO_PKG_RUST_VERSION"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compare::breaks;
+
+    const SOURCE: &str = "
+        pub fn sell(count: u8) -> Option<u8> { Some(count) }
+        #[derive(Clone)] pub struct Shop { pub name: String }
+        impl Shop { pub fn open(&self) {} }
+        pub struct Till<T>(T); pub struct Desk<T>(T); impl<T: Eq> Desk<T> { pub fn count(&self) {} }
+        pub enum Coin { Cent }
+        pub trait Pay { type Coin; fn pay(&self); fn tip(&self) {} }
+    ";
+
+    /// The public items of a crate with this source.
+    fn listed(source: &str) -> Api {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("shop.rs");
+        fs::write(&file, source).unwrap();
+        let mut rustdoc = Command::new(Path::new("..").join(RUSTDOC));
+        rustdoc
+            .arg(&file)
+            .args(["--crate-type=lib", "--edition=2024", "--cap-lints=allow"])
+            .args(JSON)
+            .arg("-o")
+            .arg(directory.path());
+
+        let output = rustdoc.output().unwrap();
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        api(&directory.path().join("shop.json")).unwrap()
+    }
+
+    #[test]
+    fn each_way_to_break_a_program_is_named() {
+        let released = listed(SOURCE);
+        for (from, to, line) in [
+            (
+                "pub fn sell",
+                "fn sell",
+                "- pub fn shop::sell(u8) -> std::option::Option<u8>",
+            ),
+            (
+                "count: u8",
+                "count: u16",
+                "+ pub fn shop::sell(u16) -> std::option::Option<u8>",
+            ),
+            ("pub fn open", "fn open", "- pub fn shop::Shop::open(&self)"),
+            (
+                "impl Shop { pub fn",
+                "pub trait Open { fn open(&self); } impl Open for Shop { fn",
+                "- pub fn shop::Shop::open(&self)",
+            ),
+            (
+                "#[derive(Clone)]",
+                "",
+                "- impl std::clone::Clone for shop::Shop",
+            ),
+            (
+                "(T)",
+                "(T, std::rc::Rc<u8>)",
+                "- impl<T> std::marker::Send for shop::Till<T> where T: std::marker::Send",
+            ),
+            (
+                "Till<T>",
+                "Till<T: Copy>",
+                "+ pub struct shop::Till<T> where T: std::marker::Copy",
+            ),
+            (
+                "T: Eq",
+                "T: Eq + Copy",
+                "+ pub fn shop::Desk<T>::count(&self) where T: std::cmp::Eq, T: std::marker::Copy",
+            ),
+            (
+                "pub name: String",
+                "pub name: String, pub size: u8",
+                "+ must write shop::Shop: name size",
+            ),
+            (
+                "pub name: String",
+                "pub name: String, size: u8",
+                "- shop::Shop { .. } can be written",
+            ),
+            ("Cent", "Cent, Euro", "+ must match shop::Coin: Cent Euro"),
+            (
+                "pub enum",
+                "#[non_exhaustive] pub enum",
+                "+ #[non_exhaustive] pub enum shop::Coin",
+            ),
+            (
+                "tip(&self) {}",
+                "tip(&self);",
+                "+ must implement shop::Pay: Coin pay tip",
+            ),
+            (
+                "type Coin;",
+                "type Coin; fn any<T>(_: T) {}",
+                "- dyn shop::Pay",
+            ),
+        ] {
+            let broken = breaks(&released, &listed(&SOURCE.replace(from, to)));
+            let broken = broken
+                .iter()
+                .map(|each| each.to_string() + "\n")
+                .collect::<String>();
+            assert!(
+                broken.lines().any(|each| each == line),
+                "{from}, {to}: {line}\n{broken}"
+            );
+        }
+    }
+
+    #[test]
+    fn additions_break_nothing() {
+        let more = SOURCE.replace("fn tip", "fn thank(&self) {} fn tip")
+            + "pub enum Note { Ten } pub struct Chair;";
+        assert_eq!(breaks(&listed(SOURCE), &listed(&more)), []);
+    }
+
+    #[test]
+    fn an_unknown_format_is_reported_with_a_fix() {
+        let error = unreadable(r#"{"format_version":99}"#, &"unknown field");
+        assert!(
+            error.contains("format 99") && error.contains("rustup run"),
+            "{error}"
+        );
+    }
+}
