@@ -110,7 +110,7 @@ Tasks:
   example NAME    Build and start the example `shop` or `notes`: two pages at two sites, which also work offline
   web             Build the course in the browser, which `quipu learn --open` shows
   lint            Run ESLint, tsc, ruff and mypy
-  tidy            Check file sizes, links between pages, and forbidden args
+  tidy            Check file sizes, links between pages, and forbidden words
   help            Print this text
 
 ";

@@ -160,12 +160,12 @@ impl Postgres {
             let row = transaction
                 .query_opt(&session.read, &[&key])
                 .await
-                .map_err(conflict_or_refusal)?;
+                .map_err(conflict_or_rejection)?;
             let increased = codec::encode(&codec::sum(stored_int(row.as_ref())?, delta)?.into())?;
             transaction
                 .execute(&session.write, &[&key, &increased])
                 .await
-                .map_err(conflict_or_refusal)?;
+                .map_err(conflict_or_rejection)?;
             Ok(transaction)
         });
 
@@ -379,7 +379,7 @@ fn conflict_or_failure(error: tokio_postgres::Error) -> KvError {
     }
 }
 
-fn conflict_or_refusal(error: tokio_postgres::Error) -> KvError {
+fn conflict_or_rejection(error: tokio_postgres::Error) -> KvError {
     if is_conflict(&error) {
         KvError::PreconditionFailed
     } else {

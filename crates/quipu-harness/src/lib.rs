@@ -39,25 +39,25 @@
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
 //! | [`report`] | summary, page, results, and the directory with all of them |
 //!
-//! The files beside the layers are helpers that know no layer: [`packed`] unpacks and [`text_file`] decodes what users
-//! name, [`statistics`] has quantiles, [`zipf`] popular keys, and [`words`] plurals.
+//! The files beside the layers are helpers that know no layer: [`archive`] unpacks and [`text_file`] decodes what users
+//! name, [`statistics`] has quantiles, [`zipf`] popular keys, and [`text`] plurals.
 //!
 //! `tests/golden` has scripts of small runs with their expected stories, `tests/integration/verdicts` small nodes with a known verdict,
 //! and `tests/integration/exploring` the built-in nodes over many seeds.
 
+#[cfg(not(target_family = "wasm"))]
+pub mod archive;
 pub mod cause;
 pub mod check;
 pub mod history;
-#[cfg(not(target_family = "wasm"))]
-pub mod packed;
 #[cfg(not(target_family = "wasm"))]
 pub mod recorded;
 pub mod report;
 pub mod run;
 pub mod statistics;
+pub mod text;
 #[cfg(not(target_family = "wasm"))]
 pub mod text_file;
-pub mod words;
 pub mod workload;
 pub mod world;
 pub mod zipf;

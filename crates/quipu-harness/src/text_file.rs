@@ -7,7 +7,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use crate::packed::{Content, UnpackError, unpack};
+use crate::archive::{Content, UnpackError, unpack};
 
 /// A file that cannot be used for a task.
 #[derive(Debug, thiserror::Error)]

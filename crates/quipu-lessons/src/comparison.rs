@@ -5,7 +5,7 @@ use quipu_harness::check::Validity;
 use quipu_harness::history::{Concurrency, Options, SeqKv};
 use quipu_harness::run::explore::Exploration;
 use quipu_harness::run::shrink::Failing;
-use quipu_harness::words::counted;
+use quipu_harness::text::counted;
 
 use crate::lab::{Lab, LessonError, replay};
 use crate::report::{Block, Claim, Story};

@@ -12,7 +12,7 @@ use quipu_harness::cause::story;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Plan, Run, SetupError};
 use quipu_harness::report::page::{PageData, RunLabels, diagram_svg};
-use quipu_harness::run::explore::{Exploration, Judged, explore};
+use quipu_harness::run::explore::{Exploration, SeedResult, explore};
 use quipu_harness::run::shrink::{Failing, shrink};
 use quipu_harness::run::{simulate, world_seed};
 
@@ -125,7 +125,7 @@ impl<'a> Lab<'a> {
             };
             let (run, checked) =
                 simulate(&options, &Plan::Random, world_seed(seed), &node.make, false)?;
-            Ok::<_, SetupError>(Judged::of(&run, checked))
+            Ok::<_, SetupError>(SeedResult::of(&run, checked))
         };
         let watch = |so_far: &Exploration| (self.watch)(&node.label, so_far.seeds, seeds);
 
@@ -238,7 +238,7 @@ pub(crate) fn story_of(
     title: &str,
     wrong: Option<(usize, String)>,
 ) -> Story {
-    let sentences = story::tell(run, checked);
+    let sentences = story::narrate(run, checked);
     let labels = RunLabels {
         node: label,
         command: "",

@@ -61,7 +61,7 @@ impl Part {
 
 impl Lesson {
     /// Runs the experiments and returns the report.
-    pub fn give(&self, lab: &Lab<'_>) -> Result<Report, LessonError> {
+    pub fn run(&self, lab: &Lab<'_>) -> Result<Report, LessonError> {
         (self.run)(lab)
     }
 

@@ -10,7 +10,7 @@
 //! use quipu_lessons::{Lab, find};
 //!
 //! let lesson = find("fixed-point").expect("there is such a lesson");
-//! let report = lesson.give(&Lab::quiet(Some(20)))?;
+//! let report = lesson.run(&Lab::quiet(Some(20)))?;
 //!
 //! assert!(report.claims.iter().all(|claim| claim.holds));
 //! assert!(!report.failure.is_empty() && !report.fix.is_empty());

@@ -394,7 +394,7 @@ mod tests {
     fn every_link_of_a_site_leads_to_a_file() {
         let lab = crate::Lab::quiet(Some(4));
         let lesson = crate::find("fixed-point").expect("there is such a lesson");
-        let site = Site::new(&[(lesson, lesson.give(&lab).expect("it makes its runs"))]);
+        let site = Site::new(&[(lesson, lesson.run(&lab).expect("it makes its runs"))]);
         let exists = |path: &str| site.files().iter().any(|(name, _)| name == path);
         let mut links = 0;
         for (_, text) in site

@@ -13,10 +13,10 @@ fn text(lesson: &Lesson, report: &Report) -> String {
 fn a_lesson_says_the_same_on_every_run_and_on_any_number_of_threads() {
     let lesson = quipu_lessons::find("maximum").unwrap();
     let once = lesson
-        .give(&Lab::new(Some(6), 1, &|_, _, _| ControlFlow::Continue(())))
+        .run(&Lab::new(Some(6), 1, &|_, _, _| ControlFlow::Continue(())))
         .unwrap();
     let again = lesson
-        .give(&Lab::new(Some(6), 3, &|_, _, _| ControlFlow::Continue(())))
+        .run(&Lab::new(Some(6), 3, &|_, _, _| ControlFlow::Continue(())))
         .unwrap();
     assert_eq!(text(lesson, &once), text(lesson, &again));
 }
@@ -26,7 +26,7 @@ fn stories_have_pictures_that_stand_alone() {
     for name in ["maximum", "laws", "amnesia"] {
         let report = quipu_lessons::find(name)
             .unwrap()
-            .give(&Lab::quiet(Some(6)))
+            .run(&Lab::quiet(Some(6)))
             .unwrap();
         let stories: Vec<_> = report
             .failure

@@ -10,12 +10,12 @@
 //!
 //! impl Host for Doubler {
 //!     fn call(&mut self, _: u8, call: &mut Call<'_>) -> Result<(), Error> {
-//!         call.give(2.0 * call.number(0)?);
+//!         call.push_result(2.0 * call.number(0)?);
 //!         Ok(())
 //!     }
 //! }
 //!
-//! static DOUBLE: Native = Native::of_host("double", 0);
+//! static DOUBLE: Native = Native::host("double", 0);
 //!
 //! let mut machine = Machine::new(7);
 //! machine.globals().set(&machine.name("double"), quipu_lua::Value::Native(&DOUBLE));
@@ -39,7 +39,7 @@
 //! # Differences from Lua 5.1
 //!
 //! There are no files, no processes, no `debug` and no environments of functions. Metatables have no `__gc` and `__mode`.
-//! Tables can be [fixed](Table::fix), so that programs cannot change them.
+//! Tables can be [read-only](Table::set_readonly), so that programs cannot change them.
 //!
 //! # Code map
 //! - `lexer.rs`, `parser.rs`, `ast.rs`: source to syntax tree. `syntax_error.rs`: their errors.
@@ -83,8 +83,8 @@ mod thread;
 mod value;
 
 pub use machine::{Error, Host, Machine, Program, Progress};
-pub use native::{Call, Maker, Native, Run};
-pub use number::{general, to_integer, write_number};
+pub use native::{Call, Factory, Native, Run};
+pub use number::{format_general, to_integer, write_number};
 pub use syntax_error::CompileError;
 pub use table::Table;
 pub use text::Text;

@@ -54,7 +54,7 @@ pub(crate) fn install(machine: &mut Machine) {
 
     let set = |table: &Table, name: &str, value: Value| table.set(&machine.name(name), value);
     set(&globals, "_G", Value::Table(globals.clone()));
-    set(&globals, "_VERSION", machine.maker().text(b"Lua 5.1"));
+    set(&globals, "_VERSION", machine.factory().text(b"Lua 5.1"));
 
     for (name, functions) in [
         ("string", strings::FUNCTIONS),
@@ -66,7 +66,7 @@ pub(crate) fn install(machine: &mut Machine) {
         ("struct", pack::FUNCTIONS),
         ("bit", bits::FUNCTIONS),
     ] {
-        let library = machine.maker().table(0, functions.len());
+        let library = machine.factory().table(0, functions.len());
         register(machine, &library, functions);
         set(&globals, name, Value::Table(library));
     }
@@ -81,11 +81,11 @@ pub(crate) fn install(machine: &mut Machine) {
     set(&library("math"), "pi", Value::from(std::f64::consts::PI));
     set(&library("math"), "huge", Value::from(f64::INFINITY));
     set(&library("cjson"), "null", Value::Null);
-    set(&library("cjson"), "_NAME", machine.maker().text(b"cjson"));
+    set(&library("cjson"), "_NAME", machine.factory().text(b"cjson"));
     set(
         &library("cjson"),
         "_VERSION",
-        machine.maker().text(b"2.1.0"),
+        machine.factory().text(b"2.1.0"),
     );
     set(
         &library("string"),

@@ -16,7 +16,7 @@ use crate::code::{FIRST_CONSTANT, Op, Proto};
 use crate::compiler::compile;
 use crate::library;
 use crate::memory::Meter;
-use crate::native::{Call, Maker};
+use crate::native::{Call, Factory};
 use crate::syntax_error::CompileError;
 use crate::table::Table;
 use crate::thread::{Continuation, Paused, Thread};
@@ -103,7 +103,7 @@ pub enum Progress {
 
 /// Functions that the embedding application offers to programs.
 pub trait Host {
-    /// Runs the function with this [number](crate::Native::of_host).
+    /// Runs the function with this [number](crate::Native::host).
     fn call(&mut self, function: u8, call: &mut Call<'_>) -> Result<(), Error>;
 
     /// Returns true if the program must pause although it has steps left. Asked after [`Call::interrupt`].
@@ -158,9 +158,9 @@ impl Machine {
         &self.shared.strings
     }
 
-    /// Returns a maker of strings and tables.
-    pub fn maker(&self) -> Maker {
-        Maker(Rc::clone(&self.shared.meter))
+    /// Returns a factory of strings and tables.
+    pub fn factory(&self) -> Factory {
+        Factory(Rc::clone(&self.shared.meter))
     }
 
     /// Interns a string permanently, for use as a key of a library. Programs that are compiled later use the
@@ -279,7 +279,7 @@ impl Machine {
     }
 
     /// Returns the name of the program and the line that runs, as errors show them.
-    pub fn place(&self) -> String {
+    pub fn location_suffix(&self) -> String {
         self.thread
             .location(0)
             .map(|(source, line)| format!(", on @{source}:{line}."))

@@ -53,7 +53,7 @@ impl Native {
     }
 
     /// Creates a function that the [host](crate::Host) implements under a number.
-    pub const fn of_host(name: &'static str, number: u8) -> Self {
+    pub const fn host(name: &'static str, number: u8) -> Self {
         Self {
             name,
             kind: Kind::Host(number),
@@ -88,9 +88,9 @@ pub struct Call<'a> {
 
 /// Makes strings and tables.
 #[derive(Clone)]
-pub struct Maker(pub(crate) Rc<Meter>);
+pub struct Factory(pub(crate) Rc<Meter>);
 
-impl Maker {
+impl Factory {
     /// Creates a string.
     pub fn text(&self, bytes: &[u8]) -> Value {
         Value::Text(Text::new(bytes, &self.0))
@@ -196,7 +196,7 @@ impl Call<'_> {
 
     /// Adds a result.
     #[inline]
-    pub fn give(&mut self, value: impl Into<Value>) {
+    pub fn push_result(&mut self, value: impl Into<Value>) {
         self.push(value.into());
     }
 
@@ -209,17 +209,17 @@ impl Call<'_> {
     }
 
     /// Adds a string as a result, unless it needs too much memory.
-    pub fn give_text(&mut self, bytes: Vec<u8>) -> Result<(), Error> {
+    pub fn push_text(&mut self, bytes: Vec<u8>) -> Result<(), Error> {
         self.reserve(bytes.len())?;
         let text = Text::from_vec(bytes, &self.machine.shared.meter);
-        self.give(Value::Text(text));
+        self.push_result(Value::Text(text));
         Ok(())
     }
 
     /// Adds a copy of some bytes as a result, unless it needs too much memory.
-    pub(crate) fn give_bytes(&mut self, bytes: &[u8]) -> Result<(), Error> {
+    pub(crate) fn push_bytes(&mut self, bytes: &[u8]) -> Result<(), Error> {
         self.reserve(bytes.len())?;
-        self.give(match bytes {
+        self.push_result(match bytes {
             [byte] => self.machine.shared.names.single_byte(*byte),
             _ => Text::new(bytes, &self.machine.shared.meter).into(),
         });
@@ -230,7 +230,7 @@ impl Call<'_> {
     #[inline]
     pub(crate) fn check_time(&self) -> Result<(), Error> {
         if self.machine.shared.meter.exceeds_call_limit() {
-            Err(Error::end("a library call takes too long"))
+            Err(Error::fatal("a library call takes too long"))
         } else {
             Ok(())
         }
@@ -255,9 +255,9 @@ impl Call<'_> {
         self.machine.shared.meter.spend(bytes);
     }
 
-    /// Returns a maker of strings and tables.
-    pub fn maker(&self) -> Maker {
-        Maker(Rc::clone(&self.machine.shared.meter))
+    /// Returns a factory of strings and tables.
+    pub fn factory(&self) -> Factory {
+        Factory(Rc::clone(&self.machine.shared.meter))
     }
 
     /// Returns an error with the position of the call.
@@ -267,7 +267,7 @@ impl Call<'_> {
 
     /// Returns an error without a position.
     pub(crate) fn bare_error(&self, text: &str) -> Error {
-        Error::new(self.maker().text(text.as_bytes()))
+        Error::new(self.factory().text(text.as_bytes()))
     }
 
     /// Returns the error about an argument.

@@ -163,7 +163,7 @@ pub(crate) fn to_unsigned(number: f64) -> u64 {
 
 /// Writes a number with up to 14 digits, as Lua shows it.
 pub(crate) fn show(number: f64) -> String {
-    general(number, DIGITS, false)
+    format_general(number, DIGITS, false)
 }
 
 /// Appends a number as `%g` writes it with this many digits. Integers need no allocation.
@@ -174,7 +174,7 @@ pub fn write_number(number: f64, digits: usize, out: &mut Vec<u8>) {
         }
         write_digits((number as i64).unsigned_abs(), out);
     } else {
-        out.extend_from_slice(general(number, digits, false).as_bytes());
+        out.extend_from_slice(format_general(number, digits, false).as_bytes());
     }
 }
 
@@ -191,7 +191,7 @@ pub(crate) fn write_digits(mut integer: u64, out: &mut Vec<u8>) {
 }
 
 /// Writes a number as `%g` does, with this many digits.
-pub fn general(number: f64, digits: usize, keeps_zeros: bool) -> String {
+pub fn format_general(number: f64, digits: usize, keeps_zeros: bool) -> String {
     if let Some(name) = not_finite(number) {
         return name.to_owned();
     }
@@ -295,9 +295,9 @@ mod tests {
         for (number, text) in cases {
             assert_eq!(show(number), text);
         }
-        assert_eq!(general(0.1 + 0.2, 17, false), "0.30000000000000004");
-        assert_eq!(general(1e20, 17, false), "1e+20");
-        assert_eq!(general(100.0, 3, true), "100");
+        assert_eq!(format_general(0.1 + 0.2, 17, false), "0.30000000000000004");
+        assert_eq!(format_general(1e20, 17, false), "1e+20");
+        assert_eq!(format_general(100.0, 3, true), "100");
     }
 
     #[test]

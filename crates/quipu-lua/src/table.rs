@@ -25,7 +25,7 @@ pub struct Table(pub(crate) Rc<TableBody>);
 pub(crate) struct TableBody {
     parts: RefCell<Parts>,
     /// True if programs cannot change the table.
-    is_fixed: Cell<bool>,
+    is_readonly: Cell<bool>,
     /// The latest collection that has reached the table.
     pub(crate) round: Cell<u32>,
     meter: Rc<Meter>,
@@ -67,7 +67,7 @@ impl Table {
         // This allocates first, so the body is written in place. `Rc::new` would copy it.
         let table = Rc::new_cyclic(|_| TableBody {
             parts: RefCell::new(Parts::new(list, entries, sizes, meter)),
-            is_fixed: Cell::new(false),
+            is_readonly: Cell::new(false),
             round: Cell::new(0),
             meter: Rc::clone(meter),
         });
@@ -340,13 +340,13 @@ impl Table {
 
     /// Returns true if programs cannot change the table.
     #[inline]
-    pub fn is_fixed(&self) -> bool {
-        self.0.is_fixed.get()
+    pub fn is_readonly(&self) -> bool {
+        self.0.is_readonly.get()
     }
 
     /// Prevents changes by programs.
-    pub fn fix(&self) {
-        self.0.is_fixed.set(true);
+    pub fn set_readonly(&self) {
+        self.0.is_readonly.set(true);
     }
 }
 

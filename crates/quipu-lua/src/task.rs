@@ -1,8 +1,8 @@
 //! Library calls that can be paused.
 //!
-//! A call whose work is not bounded by one pass over its arguments is a future. It counts its steps with [`Maker::work`],
+//! A call whose work is not bounded by one pass over its arguments is a future. It counts its steps with [`Factory::work`],
 //! which suspends it when the machine must check its limits. The machine polls it again in place of the next instruction.
-//! A task can also wait for a function of the program, with [`Maker::call`].
+//! A task can also wait for a function of the program, with [`Factory::call`].
 
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 
 use crate::machine::Error;
 use crate::memory::Charge;
-use crate::native::{Call, Maker};
+use crate::native::{Call, Factory};
 use crate::text::Text;
 use crate::value::Value;
 
@@ -57,7 +57,7 @@ impl Future for Pause {
     }
 }
 
-impl Maker {
+impl Factory {
     /// Counts steps, and pauses the task if it has made many.
     #[inline]
     pub(crate) fn work(&self, steps: usize) -> Pause {
@@ -133,7 +133,9 @@ impl Call<'_> {
         match task.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Pending => return Ok(false),
             Poll::Ready(Ok(ref mut values)) => {
-                values.iter_mut().for_each(|value| self.give(value.take()));
+                values
+                    .iter_mut()
+                    .for_each(|value| self.push_result(value.take()));
             }
             Poll::Ready(Err(error)) => return Err(self.failure(error)),
         }

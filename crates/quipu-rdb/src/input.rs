@@ -128,7 +128,7 @@ impl<R: Read> Input<R> {
     }
 
     /// Returns the number of bytes that were read as items.
-    pub const fn place(&self) -> u64 {
+    pub const fn offset(&self) -> u64 {
         self.offset + self.at as u64
     }
 
@@ -224,7 +224,7 @@ impl<R: Read> Input<R> {
     }
 
     pub(crate) fn corrupt<T>(&self, corruption: Corruption) -> Result<T, Error> {
-        Err(Error::Corrupt(self.place(), corruption))
+        Err(Error::Corrupt(self.offset(), corruption))
     }
 
     fn length(&mut self) -> Result<Length, Error> {

@@ -41,7 +41,7 @@ pub use join::join;
 pub use reader::{Item, Piece, Reader};
 pub use stream::{Group, Id, Pending, Stream};
 pub use text::{put_number, put_text};
-pub use value::{Texts, VALKEY, Value, mark};
+pub use value::{Texts, VALKEY, Value, type_byte};
 pub use write::{
     REDIS_7_0, REDIS_7_4, Writer, is_from_redis, put_database, put_expiry, put_library,
 };

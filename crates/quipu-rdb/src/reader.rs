@@ -7,7 +7,7 @@ use std::io::Read;
 
 use crate::input::{Corruption, Error, Input};
 use crate::text::put_number;
-use crate::value::{VALKEY, mark};
+use crate::value::{VALKEY, type_byte};
 
 /// Size of a piece of a large collection, in bytes.
 const PIECE_SIZE: usize = 1 << 20;
@@ -135,8 +135,8 @@ impl<R: Read> Reader<R> {
     }
 
     /// Returns the number of bytes that were read.
-    pub const fn place(&self) -> u64 {
-        self.input.place()
+    pub const fn offset(&self) -> u64 {
+        self.input.offset()
     }
 
     /// Returns the next part, or `None` at the end.
@@ -198,19 +198,19 @@ impl<R: Read> Reader<R> {
     }
 
     fn read_value(&mut self, kind: u8) -> Result<Item, Error> {
-        let offset = self.input.place() - 1;
+        let offset = self.input.offset() - 1;
         self.next.key = self.input.text()?;
         self.next.continues = false;
         self.next.has_producers = false;
 
         self.input.begin();
         let (head, element): (_, &'static [Part]) = match kind {
-            mark::LIST | mark::SET | mark::LIST_OF_ZIPLISTS => (0, &[Text]),
-            mark::HASH => (0, &[Text, Text]),
-            mark::SCORES => (0, &[Text, Bytes(8)]),
-            mark::LIST_OF_LISTPACKS => (0, &[Number, Text]),
-            mark::HASH_OF_VALKEY if self.version >= VALKEY => (0, &[Text, Text, Bytes(8)]),
-            mark::HASH_WITH_EXPIRIES => (8, &[Number, Text, Text]),
+            type_byte::LIST | type_byte::SET | type_byte::LIST_OF_ZIPLISTS => (0, &[Text]),
+            type_byte::HASH => (0, &[Text, Text]),
+            type_byte::SCORES => (0, &[Text, Bytes(8)]),
+            type_byte::LIST_OF_LISTPACKS => (0, &[Number, Text]),
+            type_byte::HASH_OF_VALKEY if self.version >= VALKEY => (0, &[Text, Text, Bytes(8)]),
+            type_byte::HASH_WITH_EXPIRIES => (8, &[Number, Text, Text]),
             _ => return self.read_whole(kind, offset),
         };
 
@@ -245,21 +245,25 @@ impl<R: Read> Reader<R> {
     /// Reads a value that is not divided.
     fn read_whole(&mut self, kind: u8, offset: u64) -> Result<Item, Error> {
         match kind {
-            mark::STRING
-            | mark::SET_OF_INTEGERS..=mark::HASH_AS_ZIPLIST
-            | mark::HASH_AS_LISTPACK
-            | mark::SCORES_AS_LISTPACK
-            | mark::SET_AS_LISTPACK => self.skip(&[Text])?,
-            mark::HASH_WITH_EXPIRIES_AS_LISTPACK => self.skip(&[Bytes(8), Text])?,
-            mark::STREAM | mark::STREAM_2 | mark::STREAM_3 | mark::STREAM_4 | mark::STREAM_5 => {
+            type_byte::STRING
+            | type_byte::SET_OF_INTEGERS..=type_byte::HASH_AS_ZIPLIST
+            | type_byte::HASH_AS_LISTPACK
+            | type_byte::SCORES_AS_LISTPACK
+            | type_byte::SET_AS_LISTPACK => self.skip(&[Text])?,
+            type_byte::HASH_WITH_EXPIRIES_AS_LISTPACK => self.skip(&[Bytes(8), Text])?,
+            type_byte::STREAM
+            | type_byte::STREAM_2
+            | type_byte::STREAM_3
+            | type_byte::STREAM_4
+            | type_byte::STREAM_5 => {
                 self.skip_stream(kind)?;
             }
-            mark::MODULE => {
+            type_byte::MODULE => {
                 let name = module_name(self.input.number()?);
                 self.skip_module()?;
                 return Ok(self.foreign(format!("type of the module {name}")));
             }
-            mark::ARRAY => {
+            type_byte::ARRAY => {
                 self.skip_array()?;
                 return Ok(self.foreign("array".to_owned()));
             }
@@ -307,7 +311,7 @@ impl<R: Read> Reader<R> {
     }
 
     fn skip_stream(&mut self, kind: u8) -> Result<(), Error> {
-        let has_history = kind >= mark::STREAM_2;
+        let has_history = kind >= type_byte::STREAM_2;
         // The listpacks, then the length, the last ID and the history.
         self.skip_all(&[Text, Text])?;
         self.skip(&[Number; 8][..if has_history { 8 } else { 3 }])?;
@@ -317,16 +321,19 @@ impl<R: Read> Reader<R> {
             self.skip(&[Text, Number, Number, Number][..if has_history { 4 } else { 3 }])?;
             self.skip_all(&[Bytes(24), Number])?;
             for _ in 0..self.input.number()? {
-                self.skip(&[Text, Bytes(if kind >= mark::STREAM_3 { 16 } else { 8 })])?;
+                self.skip(&[
+                    Text,
+                    Bytes(if kind >= type_byte::STREAM_3 { 16 } else { 8 }),
+                ])?;
                 self.skip_all(&[Bytes(16)])?;
             }
-            if kind >= mark::STREAM_5 {
+            if kind >= type_byte::STREAM_5 {
                 self.skip_all(&[Bytes(16)])?;
             }
         }
 
         // The producers, with the IDs that deduplicate `XADD`.
-        if kind >= mark::STREAM_4 {
+        if kind >= type_byte::STREAM_4 {
             self.skip(&[Number, Number])?;
             for _ in 0..self.input.number()? {
                 self.next.has_producers = true;

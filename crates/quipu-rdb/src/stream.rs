@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::packs::{Element, listpack};
 use crate::text::Cursor;
-use crate::value::{Texts, mark};
+use crate::value::{Texts, type_byte};
 
 /// The id of an entry: milliseconds since 1970, and a count.
 pub type Id = (u64, u64);
@@ -75,7 +75,7 @@ impl Stream {
         rest.number()?;
         stream.last = id(rest)?;
         stream.added = stream.entries.len() as u64;
-        if kind >= mark::STREAM_2 {
+        if kind >= type_byte::STREAM_2 {
             // The first id.
             id(rest)?;
             stream.removed = id(rest)?;
@@ -85,7 +85,7 @@ impl Stream {
         for _ in 0..rest.count()? {
             stream.groups.push(Group::read(rest, kind)?);
         }
-        if kind >= mark::STREAM_4 {
+        if kind >= type_byte::STREAM_4 {
             skip_producers(rest)?;
         }
 
@@ -149,7 +149,7 @@ impl Group {
             last: id(rest)?,
             ..Self::default()
         };
-        if kind >= mark::STREAM_2 {
+        if kind >= type_byte::STREAM_2 {
             // The highest number stands for an unknown one.
             group.read = Some(rest.number()?).filter(|read| *read <= i64::MAX.cast_unsigned());
         }
@@ -173,7 +173,7 @@ impl Group {
             group
                 .consumers
                 .push((rest.text()?.into_owned(), u64::from_le_bytes(rest.array()?)));
-            if kind >= mark::STREAM_3 {
+            if kind >= type_byte::STREAM_3 {
                 // The time at which it last received an entry.
                 rest.take(8)?;
             }
@@ -181,7 +181,7 @@ impl Group {
                 pending.get_mut(&raw_id(rest)?)?.consumer = Some(at);
             }
         }
-        if kind >= mark::STREAM_5 {
+        if kind >= type_byte::STREAM_5 {
             // Entries that consumers have released.
             for _ in 0..rest.count()? {
                 raw_id(rest)?;

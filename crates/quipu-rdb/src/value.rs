@@ -7,7 +7,7 @@ use crate::stream::Stream;
 use crate::text::Cursor;
 
 /// The type bytes of values. Valkey and Redis use the number 22 for different ones.
-pub mod mark {
+pub mod type_byte {
     /// A string.
     pub const STRING: u8 = 0;
     /// A list.
@@ -130,11 +130,11 @@ impl Value {
         let (&kind, rest) = content.split_first()?;
         let mut rest = Cursor(rest);
         let value = match kind {
-            mark::STRING => Self::String(rest.text()?.into_owned()),
-            mark::LIST => Self::List(texts(&mut rest, 1)?),
-            mark::SET => Self::Set(texts(&mut rest, 1)?),
-            mark::HASH => Self::Hash(texts(&mut rest, 2)?, Vec::new()),
-            mark::SCORES => {
+            type_byte::STRING => Self::String(rest.text()?.into_owned()),
+            type_byte::LIST => Self::List(texts(&mut rest, 1)?),
+            type_byte::SET => Self::Set(texts(&mut rest, 1)?),
+            type_byte::HASH => Self::Hash(texts(&mut rest, 2)?, Vec::new()),
+            type_byte::SCORES => {
                 let mut members = Texts::default();
                 let mut scores = Vec::new();
                 for _ in 0..rest.count()? {
@@ -146,10 +146,10 @@ impl Value {
                 }
                 Self::SortedSet(members, scores)
             }
-            mark::LIST_OF_ZIPLISTS | mark::LIST_OF_LISTPACKS => {
+            type_byte::LIST_OF_ZIPLISTS | type_byte::LIST_OF_LISTPACKS => {
                 Self::List(quicklist(&mut rest, kind)?)
             }
-            mark::HASH_OF_VALKEY if version >= VALKEY => {
+            type_byte::HASH_OF_VALKEY if version >= VALKEY => {
                 unexpired_fields(&mut rest, now, |rest| {
                     let name = rest.text()?;
                     let value = rest.text()?;
@@ -158,7 +158,7 @@ impl Value {
                     Some((expiry, name, value))
                 })?
             }
-            mark::HASH_WITH_EXPIRIES => {
+            type_byte::HASH_WITH_EXPIRIES => {
                 let first = u64::from_le_bytes(rest.array()?);
                 unexpired_fields(&mut rest, now, |rest| {
                     let after = rest.number()?;
@@ -170,9 +170,11 @@ impl Value {
                     Some((expiry, rest.text()?, rest.text()?))
                 })?
             }
-            mark::STREAM | mark::STREAM_2 | mark::STREAM_3 | mark::STREAM_4 | mark::STREAM_5 => {
-                Self::Stream(Stream::read(&mut rest, kind)?)
-            }
+            type_byte::STREAM
+            | type_byte::STREAM_2
+            | type_byte::STREAM_3
+            | type_byte::STREAM_4
+            | type_byte::STREAM_5 => Self::Stream(Stream::read(&mut rest, kind)?),
             _ => packed(&mut rest, kind, now)?,
         };
         rest.0.is_empty().then_some(value)
@@ -192,13 +194,13 @@ fn quicklist(rest: &mut Cursor<'_>, kind: u8) -> Option<Texts> {
     let mut texts = Texts::default();
     for _ in 0..rest.count()? {
         // A large element is not in a pack.
-        let is_plain = kind == mark::LIST_OF_LISTPACKS && rest.number()? == 1;
+        let is_plain = kind == type_byte::LIST_OF_LISTPACKS && rest.number()? == 1;
         let node = rest.text()?;
         if is_plain {
             texts.push(&node);
             continue;
         }
-        let elements = if kind == mark::LIST_OF_LISTPACKS {
+        let elements = if kind == type_byte::LIST_OF_LISTPACKS {
             listpack(&node)?
         } else {
             ziplist(&node)?
@@ -229,19 +231,19 @@ fn unexpired_fields<'a>(
 
 /// Reads a collection that is one pack.
 fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
-    if kind == mark::HASH_WITH_EXPIRIES_AS_LISTPACK {
+    if kind == type_byte::HASH_WITH_EXPIRIES_AS_LISTPACK {
         // The first expiry.
         rest.take(8)?;
     }
     let pack = rest.text()?;
     let elements = match kind {
-        mark::SET_OF_INTEGERS => intset(&pack)?,
-        mark::SCORES_AS_ZIPLIST | mark::HASH_AS_ZIPLIST => ziplist(&pack)?,
+        type_byte::SET_OF_INTEGERS => intset(&pack)?,
+        type_byte::SCORES_AS_ZIPLIST | type_byte::HASH_AS_ZIPLIST => ziplist(&pack)?,
         _ => listpack(&pack)?,
     };
 
     let mut texts = Texts::default();
-    if kind == mark::HASH_WITH_EXPIRIES_AS_LISTPACK {
+    if kind == type_byte::HASH_WITH_EXPIRIES_AS_LISTPACK {
         let (fields, []) = elements.as_chunks() else {
             return None;
         };
@@ -257,7 +259,7 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
         return Some(Value::Hash(texts, expiries));
     }
 
-    if let mark::SCORES_AS_ZIPLIST | mark::SCORES_AS_LISTPACK = kind {
+    if let type_byte::SCORES_AS_ZIPLIST | type_byte::SCORES_AS_LISTPACK = kind {
         let (members, []) = elements.as_chunks() else {
             return None;
         };
@@ -274,8 +276,8 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
     let has_whole_pairs = elements.len().is_multiple_of(2);
     texts.push_all(&elements);
     match kind {
-        mark::SET_OF_INTEGERS | mark::SET_AS_LISTPACK => Some(Value::Set(texts)),
-        mark::HASH_AS_ZIPLIST | mark::HASH_AS_LISTPACK if has_whole_pairs => {
+        type_byte::SET_OF_INTEGERS | type_byte::SET_AS_LISTPACK => Some(Value::Set(texts)),
+        type_byte::HASH_AS_ZIPLIST | type_byte::HASH_AS_LISTPACK if has_whole_pairs => {
             Some(Value::Hash(texts, Vec::new()))
         }
         _ => None,

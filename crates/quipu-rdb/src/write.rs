@@ -97,7 +97,7 @@ const MAX_NODE_ENTRIES: usize = 100;
 const MAX_NODE_BYTES: usize = 4096;
 
 impl Stream {
-    /// Adds the stream after its mark, [`STREAM_2`](crate::mark::STREAM_2).
+    /// Adds the stream after its mark, [`STREAM_2`](crate::type_byte::STREAM_2).
     pub fn write_to(&self, bytes: &mut Vec<u8>) {
         let mut nodes: Vec<(Id, Pack)> = Vec::new();
         let mut texts = self.texts.iter();

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use quipu_rdb::{Error, Input, Item, Piece, Reader, Stream, Value, mark, open_dump, seal_dump};
+use quipu_rdb::{
+    Error, Input, Item, Piece, Reader, Stream, Value, open_dump, seal_dump, type_byte,
+};
 
 fn samples() -> BTreeMap<String, Vec<u8>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples");
-    let paths = fs::read_dir(folder)
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples");
+    let paths = fs::read_dir(directory)
         .unwrap()
         .map(|file| file.unwrap().path());
     let files = paths.filter(|path| path.extension().is_some_and(|kind| kind == "rdb"));
@@ -147,7 +149,7 @@ fn streams_are_written_as_they_were_read() {
             let Some(Value::Stream(stream)) = value else {
                 continue;
             };
-            let mut content = vec![mark::STREAM_2];
+            let mut content = vec![type_byte::STREAM_2];
             stream.write_to(&mut content);
             assert_eq!(
                 Value::read(&content, 10, 0),
@@ -170,7 +172,7 @@ fn streams_are_written_as_they_were_read() {
             .push(if ms % 7 == 0 { b"other" } else { b"name" });
         stream.texts.push(&vec![b'x'; usize::try_from(ms).unwrap()]);
     }
-    let mut content = vec![mark::STREAM_2];
+    let mut content = vec![type_byte::STREAM_2];
     stream.write_to(&mut content);
     assert_eq!(Value::read(&content, 10, 0), Some(Value::Stream(stream)));
 }
@@ -226,7 +228,7 @@ fn commands_are_read_between_notes() {
 
 #[test]
 fn a_dump_has_a_checksum() {
-    let dump = seal_dump(vec![mark::STRING, 1, b'x'], 10);
+    let dump = seal_dump(vec![type_byte::STRING, 1, b'x'], 10);
     assert_eq!(open_dump(&dump), Some((&[0, 1, b'x'][..], 10)));
     assert!((0..dump.len()).all(|at| open_dump(&dump[..at]).is_none()));
 }

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use quipu_site::{Now, SteadyTime, WallTime};
+use quipu_site::{MonotonicTime, Now, WallTime};
 
 /// Returns the host's wall clock, in milliseconds since 1970. It can be wrong, so a site uses its store's time.
 #[expect(clippy::disallowed_methods, reason = "the server is the store's clock")]
@@ -18,7 +18,7 @@ pub(crate) fn wall() -> u64 {
 pub(crate) fn now() -> Now {
     Now {
         wall: WallTime(wall()),
-        steady: SteadyTime(steady()),
+        monotonic: MonotonicTime(monotonic()),
     }
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn instant() -> Instant {
 
 /// Returns the monotonic time, in milliseconds since the first call. Unlike [`wall`], it never jumps. It keeps
 /// running while the machine is suspended, because the wall clock would otherwise seem to have jumped.
-pub(crate) fn steady() -> u64 {
+pub(crate) fn monotonic() -> u64 {
     use rustix::time::{ClockId, clock_gettime};
     static BEGIN: OnceLock<i64> = OnceLock::new();
 

@@ -5,7 +5,7 @@ use std::iter::successors;
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
 use quipu_site::data_dir::{Rest, record, records, rest};
-use quipu_site::{CausalBuffer, Hello, Message, SteadyTime};
+use quipu_site::{CausalBuffer, Hello, Message, MonotonicTime};
 use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store};
 use serde_bytes::Bytes;
 
@@ -245,7 +245,9 @@ impl FuzzSite {
                 }
             }
             Message::MissingValue(key) => self.store.write_out(key),
-            Message::EditConflict(key) => quipu_store::doubt_string(&mut self.store, key),
+            Message::EditConflict(key) => {
+                quipu_store::mark_string_conflicting(&mut self.store, key)
+            }
             Message::Published { .. }
             | Message::Problem(_)
             | Message::Absent { .. }
@@ -408,8 +410,8 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
         incarnation: id("oslo"),
         version,
         time: 1,
-        sent: SteadyTime(1),
-        arrived: SteadyTime::ZERO,
+        sent: MonotonicTime(1),
+        arrived: MonotonicTime::ZERO,
     };
     let frames = frames
         .iter()
@@ -444,7 +446,7 @@ fn example_frames() -> (Vec<Vec<u8>>, Store) {
         }
 
         let version = site.store.version();
-        site.store.fold_earlier_incarnations(&version);
+        site.store.fold_previous_incarnations(&version);
         for command in COMMANDS.split('|') {
             site.call(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>());
             frames.extend(site.store.take_frames().map(|frame| frame.bytes.into_vec()));

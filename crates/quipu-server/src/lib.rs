@@ -124,7 +124,7 @@ pub use http::{Claims, MIN_TOKEN_SECRET, serve_router};
 use logging::Logger;
 pub use logging::{Level, ParseLevelError};
 pub use net::error::{PemError, TlsError};
-pub use net::pem::certificate_problem;
+pub use net::pem::explain_certificate_error;
 pub use net::remote::{Remote, RemoteConnection};
 pub use net::remote_error::RemoteErrorKind;
 pub use net::resp::split_args;

@@ -1,4 +1,4 @@
-//! Replays the corpus of the fuzz targets, and damaged versions of valid inputs. No input may make the server panic or
+//! Replays the corpus of the fuzz targets, and corrupt versions of valid inputs. No input may make the server panic or
 //! use much memory.
 //!
 //! `fuzz/README.md` explains how to search for new inputs.

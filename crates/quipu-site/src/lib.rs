@@ -81,15 +81,15 @@ pub use election::{ElectionStatus, Presence};
 pub use home::channels::{SWITCH_MASTER, TopicHomes};
 pub use home::executor::{Guard, HIDDEN_COMMAND};
 pub use home::readiness::HomeState;
-pub use home::routing::{Place, SEVERAL, WrongHome};
+pub use home::routing::{Placement, SEVERAL, WrongHome};
 pub use home::script_reads::UndeclaredRead;
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC,
-    Input, Message, Now, Outcome, Publication, Reading, Reason, Role, SnapshotStep, SteadyTime,
+    Input, Message, MonotonicTime, Now, Outcome, Publication, Reading, Reason, Role, SnapshotStep,
     StoredMessage, Task, TopicKind, WalOffset, WallTime, begins_batch,
 };
-pub use replica::{CausalBuffer, Refusal};
+pub use replica::{CausalBuffer, Rejection};
 pub use replication::{Audience, Backlog, Peer, Syncs};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use site::{

@@ -7,7 +7,7 @@ use quipu_crdt::{ReplicaId, VersionVector, wire};
 use quipu_store::{Database, Frame, Replies, Reply, Store, execute};
 use serde_bytes::{ByteBuf, Bytes};
 
-use crate::protocol::{SteadyTime, WalOffset, WallTime};
+use crate::protocol::{MonotonicTime, WalOffset, WallTime};
 use crate::replica::Cx;
 use crate::{
     Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal,
@@ -30,7 +30,7 @@ pub(crate) struct TestWal {
     /// The end of the written part, unless everything is written at once.
     pub(crate) written: Option<WalOffset>,
     /// The position of a frame that cannot be read.
-    pub(crate) damaged: Option<u64>,
+    pub(crate) corrupt: Option<u64>,
 }
 
 impl Wal for TestWal {
@@ -50,10 +50,10 @@ impl Wal for TestWal {
         self.reads += 1;
         self.memory
             .read(position)
-            .filter(|_| self.damaged != Some(position.0))
+            .filter(|_| self.corrupt != Some(position.0))
     }
 
-    fn append(&mut self, frame: Frame, now: SteadyTime) {
+    fn append(&mut self, frame: Frame, now: MonotonicTime) {
         self.memory.append(frame, now);
     }
 }
@@ -102,7 +102,7 @@ impl Host {
     pub(crate) fn at(&mut self, millis: u64) -> &mut Self {
         self.now = Now {
             wall: WallTime(millis),
-            steady: SteadyTime(millis),
+            monotonic: MonotonicTime(millis),
         };
         self.store.set_time(millis);
         self
@@ -212,15 +212,20 @@ impl Host {
     }
 
     /// Receives a heartbeat of a site whose wall clock shows `time`.
-    pub(crate) fn hear(&mut self, incarnation: ReplicaId, version: &VersionVector, time: u64) {
+    pub(crate) fn receive_heartbeat(
+        &mut self,
+        incarnation: ReplicaId,
+        version: &VersionVector,
+        time: u64,
+    ) {
         let version = wire::encode(version);
         let version = Bytes::new(&version);
         let heartbeat = Message::Heartbeat {
             incarnation,
             version,
             time,
-            sent: self.now.steady,
-            arrived: SteadyTime(0),
+            sent: self.now.monotonic,
+            arrived: MonotonicTime(0),
         };
         self.receive(incarnation.node.as_str(), &[heartbeat.encode()]);
     }

@@ -2,7 +2,7 @@
 
 use quipu_store::Frame;
 
-use crate::protocol::{SteadyTime, WalOffset};
+use crate::protocol::{MonotonicTime, WalOffset};
 
 /// The frames that a site knows, in the order of learning them.
 pub trait Wal {
@@ -36,7 +36,7 @@ pub trait Wal {
     }
 
     /// Appends a frame at the time `now`.
-    fn append(&mut self, frame: Frame, now: SteadyTime);
+    fn append(&mut self, frame: Frame, now: MonotonicTime);
 }
 
 /// A frame in a WAL.
@@ -45,7 +45,7 @@ pub struct Entry<'a> {
     /// The frame.
     pub frame: &'a Frame,
     /// The time at which the frame was added.
-    pub since: SteadyTime,
+    pub since: MonotonicTime,
     /// The position after the entry.
     pub next: WalOffset,
 }
@@ -68,7 +68,7 @@ pub struct MemoryWal {
     /// The position of the first frame.
     pub begin: WalOffset,
     /// The frames, each with the time at which it was added.
-    pub frames: Vec<(Frame, SteadyTime)>,
+    pub frames: Vec<(Frame, MonotonicTime)>,
 }
 
 impl Wal for MemoryWal {
@@ -90,7 +90,7 @@ impl Wal for MemoryWal {
         })
     }
 
-    fn append(&mut self, frame: Frame, now: SteadyTime) {
+    fn append(&mut self, frame: Frame, now: MonotonicTime) {
         self.frames.push((frame, now));
     }
 }

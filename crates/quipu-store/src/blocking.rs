@@ -83,7 +83,7 @@ impl Wanted {
 
 /// Returns the arguments of `XREAD` with each id, including `$`, replaced by its current position
 /// in the stream. A blocked client retries with these, so that it misses no entry.
-pub fn with_places(
+pub fn with_positions(
     store: &Store,
     database: Database,
     command: &CommandSpec,

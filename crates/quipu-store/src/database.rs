@@ -37,7 +37,7 @@ impl Database {
 
     /// Returns the key with a stored name, if it is in this database.
     pub(crate) fn key_of(self, name: &[u8]) -> Option<&[u8]> {
-        (place_of(name) == self.namespace && name != RESERVED).then(|| key_at(name))
+        (namespace_of(name) == self.namespace && name != RESERVED).then(|| key_at(name))
     }
 
     pub(crate) const fn namespace(self) -> u8 {
@@ -83,7 +83,7 @@ impl Databases {
 
     /// Returns the number of the database that has a stored name.
     pub(crate) fn number_of(&self, name: &[u8]) -> usize {
-        let namespace = place_of(name);
+        let namespace = namespace_of(name);
         self.0
             .iter()
             .position(|other| *other == namespace)
@@ -93,7 +93,7 @@ impl Databases {
 
 /// Returns the namespace of a stored name.
 #[inline]
-pub(crate) fn place_of(name: &[u8]) -> u8 {
+pub(crate) fn namespace_of(name: &[u8]) -> u8 {
     match name.strip_prefix(RESERVED) {
         Some([namespace, ..]) if (1..DATABASES).contains(&usize::from(*namespace)) => *namespace,
         _ => 0,
@@ -103,7 +103,7 @@ pub(crate) fn place_of(name: &[u8]) -> u8 {
 /// Returns the key with a stored name.
 #[inline]
 pub(crate) fn key_at(name: &[u8]) -> &[u8] {
-    if place_of(name) == 0 {
+    if namespace_of(name) == 0 {
         name
     } else {
         &name[RESERVED.len() + 1..]

@@ -11,13 +11,13 @@ use crate::store::Store;
 /// Errors are replies with the text that Redis uses. A command that fails changes nothing.
 pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut dyn Output) {
     match CommandSpec::find(call) {
-        None => refuse_unknown(call, out),
+        None => reject_unknown(call, out),
         Some(command) => run(store, database, command, &call[1..], out),
     }
 }
 
 /// Writes the error for a call of an unknown command.
-pub fn refuse_unknown(call: &[&[u8]], out: &mut dyn Output) {
+pub fn reject_unknown(call: &[&[u8]], out: &mut dyn Output) {
     if let Some((name, args)) = call.split_first() {
         out.error(ErrorReply::unknown_command(name, args).as_str());
     }

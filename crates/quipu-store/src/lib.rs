@@ -95,7 +95,7 @@ mod testing;
 mod types;
 mod varint;
 
-pub use blocking::{Wanted, with_places};
+pub use blocking::{Wanted, with_positions};
 pub use buffer::{Rope, SharedBytes};
 pub use collections::LazyFree;
 pub use command::{
@@ -104,7 +104,7 @@ pub use command::{
 pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
 pub use digest::{digest, digest_of_reply, is_small};
-pub use execute::{execute, refuse_unknown, run};
+pub use execute::{execute, reject_unknown, run};
 pub use format::{EDITS, ELECTIONS, FORMAT, HOMES, MODES, OLDEST, PREVIEWS, SCRIPT_READS};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
@@ -130,17 +130,17 @@ pub use store::elections::AwaitedElection;
 pub use store::races::{
     Race, RaceKind, RaceTally, Races, UnknownRaceKind, announce_watched, can_race,
 };
-pub use store::raft_group::{ChainReport, continue_chain, elect_home, has_first_voters};
+pub use store::raft_group::{RaftGroupReport, continue_raft_group, elect_home, has_first_voters};
 pub use store::{
     Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap,
     KeyEvent, KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt,
     Recent, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, TooManyStarts, Ttl, UnknownPolicy,
-    Watches, doubt_string, fold_edits, raise_expired, rewrite_string,
+    Watches, fold_edits, mark_string_conflicting, raise_expired, rewrite_string,
 };
-pub use types::chain::{Chain, ELECTED, Position, Term, Voter};
 pub use types::change::Home;
 pub use types::counter::source::OUTBOX_PREFIX;
 pub use types::list::commands::return_elements;
+pub use types::raft_group::{ELECTED, Position, RaftGroup, Term, Voter};
 pub use types::state::writes::settle_disputes;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};
 pub use types::stock::{Directories, SaleError, Stock};

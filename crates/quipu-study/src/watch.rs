@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use quipu_node::nodes::{Count, LeaderMessage as Message};
 use quipu_node::{
-    Cx, Effect, Event, Identity, Node, NodeId, PeerMessage, Reply, ReplyTo, Rng, Seat, Time, Timer,
+    Cx, Effect, Event, Identity, Node, NodeHost, NodeId, PeerMessage, Reply, ReplyTo, Rng, Time,
+    Timer,
 };
 
 /// The counts of one run.
@@ -60,9 +61,9 @@ pub(crate) struct Extras {
 
 /// A node with a tally of its messages.
 pub(crate) struct Watched {
-    /// The node until it starts. Then `seat` has it.
+    /// The node until it starts. Then `host` has it.
     node: Option<Box<dyn Node>>,
-    seat: Option<Seat>,
+    host: Option<NodeHost>,
     shared: Shared,
     extras: Extras,
     /// The rejections of each operation of this node.
@@ -79,7 +80,7 @@ impl Watched {
     pub(crate) fn new(node: Box<dyn Node>, shared: Shared, extras: Extras) -> Self {
         Self {
             node: Some(node),
-            seat: None,
+            host: None,
             shared,
             extras,
             rejections: BTreeMap::new(),
@@ -97,12 +98,12 @@ impl Watched {
                 nodes: cx.nodes().clone(),
                 boot: cx.boot(),
             };
-            self.seat = Some(Seat::new(node, identity, Rng::new(cx.rng().next_u64())));
+            self.host = Some(NodeHost::new(node, identity, Rng::new(cx.rng().next_u64())));
         }
 
         let mut effects = Vec::new();
-        if let Some(seat) = &mut self.seat {
-            seat.step(cx.now(), event, &mut effects);
+        if let Some(host) = &mut self.host {
+            host.step(cx.now(), event, &mut effects);
         }
         effects
     }

@@ -22,7 +22,7 @@ pub struct Measured {
 /// There is no such lesson, or its runs failed.
 pub fn measure(name: &str, seeds: Option<u64>) -> Result<Measured, Error> {
     let lesson = find(name).ok_or_else(|| Error::UnknownLesson(name.to_owned()))?;
-    let report = lesson.give(&Lab::quiet(seeds)).map_err(Error::Lesson)?;
+    let report = lesson.run(&Lab::quiet(seeds)).map_err(Error::Lesson)?;
     Ok(Measured {
         title: lesson.title,
         html: site::sections(lesson, &report),

@@ -8,7 +8,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser};
 use quipu_harness::history::Workload;
 use quipu_harness::world::MakeNode;
-use quipu_maelstrom::{Serving, serve_with};
+use quipu_maelstrom::{ServeOptions, serve_with};
 use quipu_node::Overlay;
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Safeguard, Settings};
 
@@ -296,7 +296,7 @@ impl ServeFlags {
     pub(crate) fn run(&self, kind: BuiltIn, settings: &Settings) -> ExitCode {
         let records_in = settings.durable.then(|| ".".into());
         serve_with(
-            &Serving {
+            &ServeOptions {
                 seed: self.seed,
                 records_in,
             },

@@ -1,10 +1,10 @@
 //! Flags for tests of Redis-compatible servers, running ones or new ones.
 
 use clap::Args;
-use quipu_harness::cause::judge;
+use quipu_harness::cause::check_run;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{NemesisKind, Options, Run, ScriptedFault};
-use quipu_harness::report::store::RunFolder;
+use quipu_harness::report::store::RunDirectory;
 
 use crate::exit::Exit;
 use crate::server::{Address, check_workload, run_test};
@@ -149,12 +149,16 @@ impl ServerFlags {
     }
 
     /// Runs a test of servers.
-    pub(crate) fn run(&self, options: &Options, dir: &RunFolder) -> Result<(Run, Checked), Exit> {
+    pub(crate) fn run(
+        &self,
+        options: &Options,
+        dir: &RunDirectory,
+    ) -> Result<(Run, Checked), Exit> {
         let mut run = run_test(self.start.as_deref(), &self.redis, options, dir)?;
 
         // Causes are derived from messages between nodes, which this trace does not have.
         let trace = std::mem::take(&mut run.trace);
-        let checked = judge(options, &run);
+        let checked = check_run(options, &run);
         run.trace = trace;
         Ok((run, checked))
     }

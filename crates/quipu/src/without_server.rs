@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use quipu_harness::history::{Options, Run, Workload};
-use quipu_harness::report::store::RunFolder;
+use quipu_harness::report::store::RunDirectory;
 
 use crate::exit::Exit;
 
@@ -71,7 +71,7 @@ pub(crate) fn run_test(
     _: Option<&str>,
     _: &[Address],
     _: &Options,
-    _: &RunFolder,
+    _: &RunDirectory,
 ) -> Result<Run, Exit> {
     Err(missing("quipu test --redis/--start"))
 }

@@ -1,4 +1,4 @@
-//! `quipu-bindgen MODULE.wasm FOLDER` writes the module with its JavaScript glue and types into a folder.
+//! `quipu-bindgen MODULE.wasm DIRECTORY` writes the module with its JavaScript glue and types into a directory.
 //!
 //! `cargo xtask` builds and runs it, with `xtask/src/js/wasm.rs`. The glue is an ES module for the web, which Node can load
 //! too.
@@ -10,8 +10,8 @@ use wasm_bindgen_cli_support::Bindgen;
 
 fn main() -> ExitCode {
     let arguments: Vec<PathBuf> = std::env::args_os().skip(1).map(PathBuf::from).collect();
-    let [module, folder] = arguments.as_slice() else {
-        eprintln!("usage: quipu-bindgen MODULE.wasm FOLDER");
+    let [module, directory] = arguments.as_slice() else {
+        eprintln!("usage: quipu-bindgen MODULE.wasm DIRECTORY");
         return ExitCode::from(2);
     };
     let mut bindgen = Bindgen::new();
@@ -26,7 +26,7 @@ fn main() -> ExitCode {
         .remove_name_section(true);
     match bindgen
         .web(true)
-        .and_then(|bindgen| bindgen.generate(folder))
+        .and_then(|bindgen| bindgen.generate(directory))
     {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

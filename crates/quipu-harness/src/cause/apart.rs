@@ -14,7 +14,7 @@ use super::flow::{Reach, loss_reason};
 use super::timeline::Timeline;
 use super::{Cause, CauseKind};
 use crate::history::{Action, Operation};
-use crate::words::printable;
+use crate::text::printable;
 
 /// Maximum number of operations examined. The first contradictions usually have the same cause as the others.
 const MAX_OPERATIONS: usize = 16;
@@ -90,7 +90,7 @@ impl Answered {
     fn of(timeline: &Timeline<'_>, operation: usize) -> Option<Self> {
         // A read of an absent register ends with an error.
         let is_done = |op: &&Operation| {
-            op.is_ok() || matches!(op.action, Action::ReadKey(_)) && op.is_refused()
+            op.is_ok() || matches!(op.action, Action::ReadKey(_)) && op.is_rejected()
         };
         let op = timeline.run.history.get(operation).filter(is_done)?;
         let asked = timeline.operations[operation];
@@ -153,12 +153,12 @@ fn without_knowing(
         )
     } else if sent().next().is_none() {
         (
-            CauseKind::NeverTold,
+            CauseKind::NeverSent,
             format!("until then, n{from} had kept its data to itself"),
         )
     } else {
         (
-            CauseKind::NeverTold,
+            CauseKind::NeverSent,
             format!("no message that n{from} sent after that had reached n{to}"),
         )
     };
@@ -197,7 +197,7 @@ fn from_memory(
     );
     let cause = cause(
         timeline,
-        CauseKind::NeverTold,
+        CauseKind::NeverSent,
         sentence,
         lesson,
         (earlier, later),
@@ -267,7 +267,7 @@ fn cause(
         lesson,
         operation: Some(later.operation),
         message: message.or(Some(later.reply)),
-        told_by: messages(earlier)
+        evidence: messages(earlier)
             .into_iter()
             .chain(message)
             .chain(messages(later))

@@ -192,20 +192,20 @@ pub(super) fn explain(
     let asked = timeline.operations[last.operation];
     let reply = asked.reply.map(|(id, _)| id);
     let read_messages = timeline.operations[read];
-    let told_by = [
+    let evidence = [
         Some(asked.request),
         reply,
         message,
         Some(read_messages.request),
     ];
-    let told_by = told_by
+    let evidence = evidence
         .into_iter()
         .chain([read_messages.reply.map(|(id, _)| id)])
         .flatten();
     let sent = timeline
         .sent_by(source)
         .filter(|(_, it)| it.sent > last.received && it.is_between_nodes());
-    let told_by = told_by
+    let evidence = evidence
         .chain(sent.take(MAX_SENT).map(|(id, _)| id))
         .collect();
 
@@ -216,7 +216,7 @@ pub(super) fn explain(
         lesson,
         operation: Some(read),
         message,
-        told_by,
+        evidence,
         requests: Vec::new(),
     })
 }
@@ -240,7 +240,7 @@ fn kind(timeline: &Timeline<'_>, change: &Unreached) -> CauseKind {
     if timeline.passages.values().filter(sent).any(is_lost) {
         CauseKind::MessageLost
     } else {
-        CauseKind::NeverTold
+        CauseKind::NeverSent
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use quipu_node::Time;
 
 use super::story::Sentence;
-use crate::words::counted;
+use crate::text::counted;
 
 /// Stories up to this length are not folded.
 const SHORT: usize = 30;

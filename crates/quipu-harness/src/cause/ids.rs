@@ -101,7 +101,7 @@ fn without_restart(timeline: &Timeline<'_>, twice: &Duplicate<'_>, count: usize)
     let sentence = format!(
         "{both}: each node makes ids on its own, and the id does not contain the node's name{count}"
     );
-    cause(timeline, twice, CauseKind::NeverTold, sentence, !could_know)
+    cause(timeline, twice, CauseKind::NeverSent, sentence, !could_know)
 }
 
 fn cause(
@@ -124,7 +124,7 @@ fn cause(
         lesson: "amnesia",
         operation: Some(*second),
         message: timeline.operations[*second].reply.map(|(id, _)| id),
-        told_by: messages(*first).chain(messages(*second)).collect(),
+        evidence: messages(*first).chain(messages(*second)).collect(),
         requests: Vec::new(),
     }
 }

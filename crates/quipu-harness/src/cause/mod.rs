@@ -12,11 +12,11 @@
 //! what the reply was based on.
 
 mod apart;
+mod check_run;
 pub(crate) mod culprit;
 mod flow;
 mod fold;
 mod ids;
-mod judge;
 mod overwritten;
 mod peer_counter;
 mod reading;
@@ -43,8 +43,8 @@ use apart::of_separate_nodes;
 
 use crate::check::{Cause, CauseKind, Checked, Validity};
 use crate::history::{Operation, Options, Run, Workload};
+pub use check_run::check_run;
 use ids::of_duplicate_ids;
-pub use judge::judge;
 use overwritten::{of_lost_commits, of_lost_messages};
 use set::of_missing_elements;
 use stale::of_old_answers;
@@ -86,15 +86,15 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     }
 
     for cause in &mut causes {
-        cause.told_by.sort_unstable();
-        cause.told_by.dedup();
+        cause.evidence.sort_unstable();
+        cause.evidence.dedup();
         let requests = timeline
             .operations
             .iter()
             .map(|asked| asked.request)
             .enumerate();
         cause.requests = requests
-            .filter(|(_, request)| cause.told_by.contains(request))
+            .filter(|(_, request)| cause.evidence.contains(request))
             .collect();
     }
     causes
@@ -253,7 +253,7 @@ impl Cause {
         story::sentences(
             run.trace
                 .iter()
-                .filter(|event| self.told_by.contains(&event.id)),
+                .filter(|event| self.evidence.contains(&event.id)),
         )
     }
 }

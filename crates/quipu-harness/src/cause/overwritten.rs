@@ -75,7 +75,7 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
         "message {message} is lost: n{writer} had read key {key} before {who} appended the message, and then replaced the log without it"
     );
 
-    let told_by = [read, added, write]
+    let evidence = [read, added, write]
         .into_iter()
         .flat_map(Exchange::messages);
     Some(Cause {
@@ -85,7 +85,7 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
         lesson: "logs",
         operation: Some(operation),
         message: Some(write.request_id),
-        told_by: told_by
+        evidence: evidence
             .chain([asked.request])
             .chain(asked.reply.map(|(id, _)| id))
             .collect(),
@@ -140,14 +140,14 @@ fn lost_commit(
     );
 
     let asked = timeline.operations[listing];
-    let told_by = [before, write, read]
+    let evidence = [before, write, read]
         .into_iter()
         .flat_map(Exchange::messages);
     Some(Cause {
         sure: true,
         operation: Some(listing),
         message: Some(write.request_id),
-        told_by: told_by
+        evidence: evidence
             .chain([asked.request])
             .chain(asked.reply.map(|(id, _)| id))
             .collect(),

@@ -8,7 +8,7 @@ use super::flow::{Unreached, explain, last_before_crashes, loss_reason, unreache
 use super::timeline::Timeline;
 use super::{Cause, CauseKind, first_of, totals};
 use crate::check::AcceptableSums;
-use crate::words::counted;
+use crate::text::counted;
 
 /// Maximum number of wrong reads examined. The others usually have the same cause.
 const MAX_READS: usize = 5;
@@ -117,7 +117,7 @@ fn lost_decrements(
         sure: true,
         operation: Some(read),
         message: Some(*message),
-        told_by: vec![first.request, *message, asked.request, reply],
+        evidence: vec![first.request, *message, asked.request, reply],
         ..Cause::possible(CauseKind::TotalsMerged, "pn-counter", sentence)
     })
 }
@@ -167,7 +167,7 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
     Some(Cause {
         operation: Some(read),
         message: reply,
-        told_by: [timeline.operations[add].request, asked.request]
+        evidence: [timeline.operations[add].request, asked.request]
             .into_iter()
             .chain(reply)
             .collect(),
@@ -406,7 +406,7 @@ impl ReceivedNumbers {
             lesson: "g-counter",
             operation: Some(self.read),
             message: messages.last().copied(),
-            told_by: messages
+            evidence: messages
                 .iter()
                 .copied()
                 .chain([asked.request])

@@ -101,7 +101,7 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
         sure,
         operation: Some(read),
         message: reply,
-        told_by: [message, Some(asked.request), reply]
+        evidence: [message, Some(asked.request), reply]
             .into_iter()
             .flatten()
             .collect(),

@@ -11,7 +11,7 @@ use super::stale::{key_of, stale_read};
 use super::timeline::{Exchange, Passage, Timeline};
 use super::{Cause, CauseKind};
 use crate::history::Operation;
-use crate::words::counted;
+use crate::text::counted;
 use crate::workload::element_of;
 
 /// Maximum number of missing elements examined, which is enough to find the most frequent cause.
@@ -112,7 +112,7 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         lesson,
         operation: Some(read),
         message,
-        told_by: exchange
+        evidence: exchange
             .messages()
             .chain(timeline.operations[read].reply.map(|(id, _)| id))
             .collect(),
@@ -211,7 +211,7 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
             timeline.seconds(accepted, replied)
         );
         (
-            CauseKind::NeverTold,
+            CauseKind::NeverSent,
             "gossip",
             sentence,
             timeline.operations[operation].request,
@@ -219,15 +219,15 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     };
 
     let asked = timeline.operations[read];
-    let told_by = [
+    let evidence = [
         timeline.operations[operation].request,
         message,
         asked.request,
     ];
-    let told_by = told_by
+    let evidence = evidence
         .into_iter()
         .chain(carriers.into_iter().take(MAX_SENT));
-    let told_by = told_by.chain(asked.reply.map(|(id, _)| id)).collect();
+    let evidence = evidence.chain(asked.reply.map(|(id, _)| id)).collect();
     Some(Cause {
         kind,
         sentence,
@@ -235,7 +235,7 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         lesson,
         operation: Some(read),
         message: Some(message),
-        told_by,
+        evidence,
         requests: Vec::new(),
     })
 }

@@ -28,7 +28,7 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
     let incoming: Vec<_> = from_peers
         .filter(|(_, it)| it.received.first().is_some_and(|at| *at < replied))
         .collect();
-    let mut told_by = vec![asked.request, reply];
+    let mut evidence = vec![asked.request, reply];
 
     let answers = timeline.answers_during(operation);
     let source = if let Some(last) = answers
@@ -38,7 +38,7 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
     {
         let writer =
             key_of(last).and_then(|key| last_change(timeline, (last.service, key), last.served));
-        told_by.extend(
+        evidence.extend(
             answers
                 .iter()
                 .rev()
@@ -48,7 +48,7 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
         );
         from_service(timeline, last, writer)
     } else {
-        told_by.extend(incoming.iter().rev().take(MAX_SHOWN).map(|(id, _)| **id));
+        evidence.extend(incoming.iter().rev().take(MAX_SHOWN).map(|(id, _)| **id));
         let has_asked = timeline
             .sent_by(op.node)
             .any(|(_, it)| (received..replied).contains(&it.sent));
@@ -78,7 +78,7 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
     Some(Cause {
         operation: Some(operation),
         message: Some(reply),
-        told_by,
+        evidence,
         ..Cause::possible(CauseKind::Unexplained, "", sentence)
     })
 }

@@ -172,14 +172,14 @@ impl<'a> ReadBasis<'a> {
             answer.served
         };
         let newer = last_change(timeline, (answer.service, key_of(answer)?), before);
-        let mut told_by: Vec<u64> = newer
+        let mut evidence: Vec<u64> = newer
             .map(Exchange::messages)
             .into_iter()
             .flatten()
             .collect();
-        told_by.push(asked.request);
-        told_by.extend(self.answers.iter().flat_map(Exchange::messages));
-        told_by.extend(asked.reply.map(|(id, _)| id));
+        evidence.push(asked.request);
+        evidence.extend(self.answers.iter().flat_map(Exchange::messages));
+        evidence.extend(asked.reply.map(|(id, _)| id));
 
         let message = if self.from_memory {
             asked.reply.map(|(id, _)| id)
@@ -193,7 +193,7 @@ impl<'a> ReadBasis<'a> {
             lesson,
             operation: Some(operation),
             message,
-            told_by,
+            evidence,
             requests: Vec::new(),
         })
     }
@@ -217,7 +217,7 @@ impl<'a> ReadBasis<'a> {
                 change.put()?,
                 last.service
             );
-            return Some((last, CauseKind::NeverTold, sentence));
+            return Some((last, CauseKind::NeverSent, sentence));
         }
 
         let old = self

@@ -114,7 +114,7 @@ pub(super) fn of_unread_keys(
     }
 
     let (kind, lesson, since) = match incarnation {
-        0 => (CauseKind::NeverTold, "key-per-node", ""),
+        0 => (CauseKind::NeverSent, "key-per-node", ""),
         _ => (CauseKind::Forgotten, "amnesia", " since its restart"),
     };
     let sentence = format!(
@@ -126,7 +126,7 @@ pub(super) fn of_unread_keys(
         sure: true,
         operation: Some(read),
         message: Some(reply),
-        told_by: change.messages().chain([asked.request, reply]).collect(),
+        evidence: change.messages().chain([asked.request, reply]).collect(),
         ..Cause::possible(kind, lesson, sentence)
     })
 }
@@ -178,7 +178,7 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
         lesson,
         operation: Some(read),
         message: Some(write.request_id),
-        told_by: known
+        evidence: known
             .chain(victim.messages())
             .chain(write.messages())
             .collect(),
@@ -224,7 +224,7 @@ fn done_twice(
     };
 
     let asked = timeline.operations[*operation];
-    let told_by = [asked.request]
+    let evidence = [asked.request]
         .into_iter()
         .chain(first.messages())
         .chain(second.messages());
@@ -241,7 +241,7 @@ fn done_twice(
         lesson: "retries",
         operation: Some(read),
         message: first.answer,
-        told_by: told_by.collect(),
+        evidence: evidence.collect(),
         requests: Vec::new(),
     })
 }

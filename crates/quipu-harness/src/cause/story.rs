@@ -46,7 +46,7 @@ impl Sentence {
 }
 
 /// Describes a run whose trace was recorded.
-pub fn tell(run: &Run, checked: &Checked) -> Vec<Sentence> {
+pub fn narrate(run: &Run, checked: &Checked) -> Vec<Sentence> {
     let mut sentences = sentences(run.trace.iter().filter(|event| !is_init(event)));
     let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));
     sentences.extend(run.faults.iter().map(fault));

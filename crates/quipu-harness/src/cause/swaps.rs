@@ -78,7 +78,9 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
             .filter(fits)
             .min_by_key(|operation| replied(*operation))
         {
-            Some(operation) if exchange.is_refused() => attempts[operation].refused.push(*exchange),
+            Some(operation) if exchange.is_rejected() => {
+                attempts[operation].refused.push(*exchange)
+            }
             Some(operation) => attempts[operation].is_done = true,
             None => {}
         }
@@ -203,7 +205,7 @@ fn acknowledged(
     Some(Cause {
         operation: Some(operation),
         message: reply,
-        told_by: shown.chain([asked.request]).chain(reply).collect(),
+        evidence: shown.chain([asked.request]).chain(reply).collect(),
         ..Cause::possible(kind, "compare-and-swap", sentence + &first_of(count))
     })
 }
@@ -214,7 +216,7 @@ fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause
     let refused = timeline
         .exchanges
         .iter()
-        .filter(|exchange| exchange.is_refused());
+        .filter(|exchange| exchange.is_rejected());
     let refused: Vec<_> = refused
         .filter(|exchange| increase(exchange).is_some_and(|by| by != 0))
         .collect();
@@ -249,7 +251,7 @@ fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause
     Some(Cause {
         sure: true,
         message: first.answer,
-        told_by: own
+        evidence: own
             .into_iter()
             .chain([first])
             .flat_map(Exchange::messages)
@@ -269,11 +271,11 @@ pub(super) fn of_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
     };
     let pairs = || swaps().filter_map(|second| Some((in_flight(timeline, second).next()?, second)));
     let (first, second) = pairs()
-        .find(|(_, second)| second.is_refused())
+        .find(|(_, second)| second.is_rejected())
         .or_else(|| pairs().next())?;
     Some(Cause {
         message: Some(second.request_id),
-        told_by: first.messages().chain(second.messages()).collect(),
+        evidence: first.messages().chain(second.messages()).collect(),
         ..Cause::possible(
             CauseKind::OverlappingSwaps,
             "compare-and-swap",
@@ -318,7 +320,7 @@ fn overlap(first: &Exchange<'_>, second: &Exchange<'_>) -> String {
         quoted(&first.seen.request),
         quoted(&second.seen.request),
         second.service,
-        if second.is_refused() {
+        if second.is_rejected() {
             "refused"
         } else {
             "accepted"

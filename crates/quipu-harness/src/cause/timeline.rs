@@ -9,7 +9,7 @@ use quipu_node::{KvRequest, Service, Value};
 use quipu_sim::{Endpoint, LossCause, Observation, TraceEvent, TraceKind};
 
 use crate::history::{Operation, Run, first_client};
-use crate::words::printable;
+use crate::text::printable;
 
 /// Maximum length of a message or a value in a sentence, in characters.
 const QUOTED_CHARS: usize = 80;
@@ -263,7 +263,7 @@ impl<'a> Exchange<'a> {
     }
 
     /// True for a compare-and-swap that the service refused.
-    pub(super) fn is_refused(&self) -> bool {
+    pub(super) fn is_rejected(&self) -> bool {
         let KvRequest::CompareAndSwap {
             from,
             create_if_not_exists,

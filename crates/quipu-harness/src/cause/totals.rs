@@ -86,7 +86,7 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
     })?;
 
     let asked = timeline.operations[read];
-    let told_by = loss
+    let evidence = loss
         .adds
         .into_iter()
         .chain([asked.reply.map(|(id, _)| id)])
@@ -95,7 +95,7 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
         sure: true,
         operation: Some(read),
         message: Some(loss.message),
-        told_by: told_by.chain([loss.message, asked.request]).collect(),
+        evidence: evidence.chain([loss.message, asked.request]).collect(),
         ..Cause::possible(
             CauseKind::TotalsMerged,
             "maximum",
@@ -112,7 +112,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
         .history
         .iter()
         .zip(&timeline.operations)
-        .filter(|(op, _)| !op.is_refused());
+        .filter(|(op, _)| !op.is_rejected());
     let adds: BTreeMap<usize, i64> = adds
         .filter_map(|(op, asked)| asked.received.zip(op.delta()))
         .collect();

@@ -20,10 +20,10 @@ pub(super) fn of_anomaly(
     transactions: impl IntoIterator<Item = usize>,
 ) -> Option<Cause> {
     transactions.into_iter().find_map(|transaction| {
-        let (kind, sentence, message, told_by) =
+        let (kind, sentence, message, evidence) =
             refused(timeline, transaction).or_else(|| old(timeline, transaction))?;
         let asked = timeline.operations[transaction];
-        let told_by = told_by
+        let evidence = evidence
             .into_iter()
             .chain([asked.request])
             .chain(asked.reply.map(|(id, _)| id));
@@ -35,7 +35,7 @@ pub(super) fn of_anomaly(
             lesson: "transactions",
             operation: Some(transaction),
             message,
-            told_by: told_by.collect(),
+            evidence: evidence.collect(),
             requests: Vec::new(),
         })
     })
@@ -93,7 +93,7 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
         message: stored
             .map(|stored| stored.request_id)
             .or_else(|| messages(reader).last()),
-        told_by: messages(writer)
+        evidence: messages(writer)
             .chain(messages(reader))
             .chain(stored.iter().flat_map(Exchange::messages))
             .collect(),
@@ -126,7 +126,7 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
         }
     }) {
         None => (
-            CauseKind::NeverTold,
+            CauseKind::NeverSent,
             format!("n{writer} sent n{reader} no message afterwards"),
         ),
         Some(Some(loss)) => (
@@ -137,7 +137,7 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
             ),
         ),
         Some(None) => (
-            CauseKind::NeverTold,
+            CauseKind::NeverSent,
             format!(
                 "its next message to n{reader}, {label}, arrived, but lacked the write or was not applied"
             ),
@@ -156,7 +156,7 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
     Some(Cause {
         operation: Some(read),
         message,
-        told_by: replies
+        evidence: replies
             .chain([written.request, asked.request])
             .chain(message)
             .collect(),

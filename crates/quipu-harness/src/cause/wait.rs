@@ -9,7 +9,7 @@ use super::swaps::attempts;
 use super::timeline::{Exchange, Passage, Timeline, quoted};
 use super::{Cause, CauseKind};
 use crate::history::{Answer, Operation};
-use crate::words::counted;
+use crate::text::counted;
 
 /// Number of the node's first messages that a cause shows, besides the decisive ones.
 const MAX_SHOWN: usize = 8;
@@ -80,19 +80,19 @@ impl<'t, 'a> Wait<'t, 'a> {
             .iter()
             .filter(|(_, it)| self.contains(it.sent) && is_with_peer(it));
         cause
-            .told_by
+            .evidence
             .extend(with_peers.take(MAX_SHOWN / 2).map(|(id, _)| *id));
         cause
-            .told_by
+            .evidence
             .extend(asked.iter().flat_map(Exchange::messages).take(MAX_SHOWN));
-        cause.told_by.extend(
+        cause.evidence.extend(
             messages
                 .reply
                 .map(|(id, _)| id)
                 .into_iter()
                 .chain(cause.message),
         );
-        cause.told_by.push(messages.request);
+        cause.evidence.push(messages.request);
         Cause {
             operation: Some(self.operation),
             ..cause
@@ -117,7 +117,7 @@ impl<'t, 'a> Wait<'t, 'a> {
         Cause {
             sure: true,
             message: Some(messages.reply.map_or(messages.request, |(id, _)| id)),
-            told_by: asked
+            evidence: asked
                 .last()
                 .into_iter()
                 .flat_map(Exchange::messages)
@@ -136,7 +136,7 @@ impl<'t, 'a> Wait<'t, 'a> {
         Cause {
             sure: true,
             message: decisive.answer,
-            told_by: decisive.messages().collect(),
+            evidence: decisive.messages().collect(),
             ..Cause::possible(kind, lesson, sentence)
         }
     }

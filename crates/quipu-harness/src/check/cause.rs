@@ -19,7 +19,7 @@ pub struct Cause {
     pub message: Option<u64>,
     /// The ids of all messages that show the cause, in order.
     #[serde(skip)]
-    pub told_by: Vec<u64>,
+    pub evidence: Vec<u64>,
     /// The operations among these messages: the index in the history and the id of the request.
     #[serde(skip)]
     pub requests: Vec<(usize, u64)>,
@@ -35,7 +35,7 @@ impl Cause {
             lesson,
             operation: None,
             message: None,
-            told_by: Vec::new(),
+            evidence: Vec::new(),
             requests: Vec::new(),
         }
     }
@@ -56,7 +56,8 @@ pub enum CauseKind {
     /// A node lost its knowledge in a restart.
     Forgotten,
     /// No message about the change was sent to the node.
-    NeverTold,
+    #[serde(rename = "never-told")]
+    NeverSent,
     /// An operation had an effect although its node refused it.
     NotUndone,
     /// Two values that had to differ were made from the same clock.

@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 
 use super::{Finding, Validity};
 use crate::history::Operation;
-use crate::words::counted;
+use crate::text::counted;
 
 /// A violation of the specification.
 #[derive(Clone, Debug)]

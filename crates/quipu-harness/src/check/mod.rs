@@ -174,7 +174,7 @@ pub struct Checked {
     pub verdict: Validity,
     /// The kinds of failure, each in a few words; empty if the verdict is not invalid.
     pub kinds: Vec<&'static str>,
-    /// The causes of the failure, as far as the run's trace shows them. [`crate::cause::judge`] fills them in.
+    /// The causes of the failure, as far as the run's trace shows them. [`crate::cause::check_run`] fills them in.
     pub causes: Vec<Cause>,
     /// The goals of the run's challenge, if it has one.
     pub goals: Vec<Goal>,

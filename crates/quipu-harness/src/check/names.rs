@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 
 use super::finals::Anomaly;
 use crate::history::Operation;
-use crate::words::counted;
+use crate::text::counted;
 
 /// Any other anomaly may be a consequence of this one.
 const NAMED_TWICE: &str = "two changes have the same name";

@@ -1,7 +1,7 @@
 //! The smallest contradictions in a history: the few operations that cannot all have happened as they were answered.
 
 use crate::history::{Action, Operation, Outcome};
-use crate::words::counted;
+use crate::text::counted;
 use quipu_node::{MicroOperation, Reply, Value};
 
 /// Operations that contradict each other.
@@ -114,7 +114,7 @@ pub(crate) fn describe_operation(op: &Operation) -> String {
         (action, _) => action.to_string(),
     };
 
-    match (&op.outcome, op.is_refused()) {
+    match (&op.outcome, op.is_rejected()) {
         (Outcome::Ok(_), _) => done,
         (Outcome::Fail(_), _) | (_, true) => format!("{done}: refused"),
         (Outcome::Info(_), _) => format!("{done}: outcome unknown"),

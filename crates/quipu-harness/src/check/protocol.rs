@@ -13,7 +13,7 @@ impl Checked {
     /// changes the verdict, so a late reply is only reported.
     ///
     /// A node that exceeds the limit on messages fails the run too. Maelstrom's verdict on such a run is unknown.
-    pub fn heed(&mut self, mistakes: &[Mistake]) {
+    pub fn count_mistakes(&mut self, mistakes: &[Mistake]) {
         self.count_flood(mistakes);
 
         let ignored: Vec<_> = mistakes
@@ -33,7 +33,7 @@ impl Checked {
         let alike = ignored.iter().filter(|mistake| mistake.kind == first.kind);
         let mut nodes: Vec<_> = alike.map(|mistake| &*mistake.node).collect();
         nodes.dedup();
-        let what = format!("{} {}", nodes.join(", "), first.kind.words());
+        let what = format!("{} {}", nodes.join(", "), first.kind.description());
         let sentence = format!("{what}; Maelstrom ignores all later messages of such a node");
         let details = json!({ "unheard-nodes": nodes });
         self.findings.insert(
@@ -68,7 +68,7 @@ impl Checked {
         self.kinds.insert(0, "a node sends messages without end");
     }
 
-    /// The sentence about the mistakes that [`Checked::heed`] found, if any.
+    /// The sentence about the mistakes that [`Checked::count_mistakes`] found, if any.
     pub fn broken_protocol(&self) -> Option<&str> {
         self.findings
             .iter()

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::Incarnations;
 use crate::history::{Answer, Operation, Outcome};
-use crate::words::counted;
+use crate::text::counted;
 
 /// One check of all reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -181,7 +181,7 @@ fn refusing(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
             .entry((op.node, op.action.name()))
             .or_insert((index, 0, 0));
         *answered += 1;
-        *refused += u32::from(op.is_refused());
+        *refused += u32::from(op.is_rejected());
     }
 
     for ((node, name), (index, answered, refused)) in kinds {

@@ -178,7 +178,7 @@ pub(crate) fn node_availability(
     let refusable = refusable();
     let rate_of_client = options.rate / f64::from(options.workers());
     let is_counted = |index: usize, op: &Operation| {
-        incarnations.is_up(op) && !op.is_interrupted() && !(op.is_refused() && refusable[index])
+        incarnations.is_up(op) && !op.is_interrupted() && !(op.is_rejected() && refusable[index])
     };
 
     let mut kinds: BTreeMap<(u16, &str), Served> = BTreeMap::new();

@@ -52,7 +52,7 @@ pub enum MistakeKind {
 
 impl MistakeKind {
     /// A short description.
-    pub const fn words(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
             Self::Garbage => "printed a line on stdout that is not a JSON object",
             Self::MalformedMessage => "sent a malformed message",
@@ -99,8 +99,13 @@ impl fmt::Display for Mistake {
             Some(example) if self.kind.example_is_predicate() => {
                 write!(f, "{} {example}{times}", self.node)
             }
-            Some(example) => write!(f, "{} {}{times}: {example}", self.node, self.kind.words()),
-            None => write!(f, "{} {}{times}", self.node, self.kind.words()),
+            Some(example) => write!(
+                f,
+                "{} {}{times}: {example}",
+                self.node,
+                self.kind.description()
+            ),
+            None => write!(f, "{} {}{times}", self.node, self.kind.description()),
         }
     }
 }

@@ -12,7 +12,7 @@ use quipu_node::{
 use quipu_sim::Fault;
 
 use super::Action;
-use crate::words::counted;
+use crate::text::counted;
 
 /// Time that a client waits for an answer, as in Maelstrom.
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -114,7 +114,7 @@ impl Operation {
     }
 
     /// True if the node refused it, so that it did not happen.
-    pub const fn is_refused(&self) -> bool {
+    pub const fn is_rejected(&self) -> bool {
         matches!(self.answer, Answer::Rejection(_))
     }
 

@@ -7,8 +7,8 @@ use quipu_maelstrom::to_json;
 use quipu_node::Value;
 
 use super::source::FILES;
+use crate::archive::UnpackError;
 use crate::history::{OptionError, Workload};
-use crate::packed::UnpackError;
 use crate::text_file::NotText;
 
 /// The maximum number of histories that a message lists.

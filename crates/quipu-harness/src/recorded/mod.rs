@@ -31,7 +31,7 @@ use quipu_sim::{MessageCounts, NetworkStats};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-use crate::cause::judge;
+use crate::cause::check_run;
 use crate::check::{Checked, ReadCheck};
 use crate::history::{ConsistencyModels, Mistake, OptionError, Options, Run, Workload};
 use crate::text_file::FileError;
@@ -144,10 +144,10 @@ impl Recorded {
     }
 
     /// Checks the history.
-    pub fn judge(&self) -> Checked {
-        let mut checked = judge(&self.options, &self.run);
+    pub fn check(&self) -> Checked {
+        let mut checked = check_run(&self.options, &self.run);
         if self.counts_mistakes {
-            checked.heed(&self.run.mistakes);
+            checked.count_mistakes(&self.run.mistakes);
         }
 
         for check in checked

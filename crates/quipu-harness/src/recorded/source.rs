@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::TASK;
 use super::error::SourceError;
-use crate::packed::{Archive, Content, unpack};
+use crate::archive::{Archive, Content, unpack};
 use crate::text_file::{self, FileError};
 
 /// The names of history files in the directory of a run, the best first.

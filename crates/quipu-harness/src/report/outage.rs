@@ -7,7 +7,7 @@ use quipu_sim::Fault;
 use serde_json::{Value as Json, json};
 
 use crate::history::{Options, Run};
-use crate::words::counted;
+use crate::text::counted;
 use crate::workload::rules;
 
 /// The longest time without progress at any healthy node, from the first fault to the end of the load.

@@ -12,7 +12,7 @@ use crate::history::{Run, write_history};
 
 /// A directory that was found writable before the run.
 #[derive(Clone, Debug)]
-pub struct RunFolder {
+pub struct RunDirectory {
     path: PathBuf,
 }
 
@@ -45,7 +45,7 @@ impl fmt::Display for StoreError {
 
 impl std::error::Error for StoreError {}
 
-impl RunFolder {
+impl RunDirectory {
     /// Creates the directory if necessary, and checks that files can be written into it. Fails if the directory contains
     /// files, but not those of a run.
     pub fn create(path: &Path) -> Result<Self, StoreError> {
@@ -70,9 +70,9 @@ impl RunFolder {
         Ok(directory)
     }
 
-    /// Checks whether [`RunFolder::create`] would succeed, and leaves nothing behind.
+    /// Checks whether [`RunDirectory::create`] would succeed, and leaves nothing behind.
     pub fn check(path: &Path) -> Result<(), StoreError> {
-        check_folder(path, NODE_LOGS).map(drop)
+        check_directory(path, NODE_LOGS).map(drop)
     }
 
     /// The path of the directory.
@@ -159,7 +159,7 @@ const NODE_LOGS: &str = "node-logs";
 ///
 /// `mark` is an entry that every directory of this kind contains. A non-empty directory without it belongs to somebody else
 /// and is refused.
-pub fn check_folder(path: &Path, mark: &str) -> Result<bool, StoreError> {
+pub fn check_directory(path: &Path, mark: &str) -> Result<bool, StoreError> {
     let is_new = check_owner(path, mark)?;
 
     // An empty path has no metadata; the parent of a plain name is the current directory.

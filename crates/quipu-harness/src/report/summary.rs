@@ -12,7 +12,7 @@ use crate::cause::{self, culprit, story};
 use crate::check::{Checked, Finding, Goal, ReadCheck, Validity};
 use crate::history::{Action, Options, Run, StderrTail};
 use crate::statistics::quantile;
-use crate::words::{counted, printable};
+use crate::text::{counted, printable};
 
 /// The label that begins a line about a node's protocol mistake.
 pub const MISTAKE_LABEL: &str = "mistake";

@@ -56,7 +56,7 @@ pub struct ShortestFailure {
 
 /// The results of one seed's run.
 #[derive(Clone, Debug)]
-pub struct Judged {
+pub struct SeedResult {
     /// The results of the checks.
     pub checked: Checked,
     /// The number of operations.
@@ -73,7 +73,7 @@ pub struct Judged {
     pub interrupted: bool,
 }
 
-impl Judged {
+impl SeedResult {
     /// Extracts the results that an exploration needs.
     pub fn of(run: &Run, checked: Checked) -> Self {
         let finding = checked.workload();
@@ -106,7 +106,7 @@ pub fn explore<E: Send>(
     first: u64,
     seeds: u64,
     jobs: usize,
-    run_seed: &(dyn Fn(u64) -> Result<Judged, E> + Sync),
+    run_seed: &(dyn Fn(u64) -> Result<SeedResult, E> + Sync),
     watch: &(dyn Fn(&Exploration) -> ControlFlow<()> + Sync),
 ) -> Result<Exploration, E> {
     let next = AtomicU64::new(0);
@@ -155,7 +155,7 @@ pub fn explore<E: Send>(
 
 impl Exploration {
     /// Adds the results of one seed.
-    pub fn add(&mut self, seed: u64, result: &Judged) {
+    pub fn add(&mut self, seed: u64, result: &SeedResult) {
         self.seeds += 1;
         match result.checked.verdict {
             Validity::Valid => {}

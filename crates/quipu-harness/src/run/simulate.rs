@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use super::run;
-use crate::cause::judge;
+use crate::cause::check_run;
 use crate::check::Checked;
 use crate::history::{Options, Plan, Progress, Run, SetupError};
 use crate::world::{MakeNode, VirtualWorld};
@@ -32,7 +32,7 @@ pub fn simulate_watched(
 ) -> Result<(Run, Checked), SetupError> {
     let mut world = VirtualWorld::new(options, world_seed, make, trace);
     let run = run(options, plan, &mut world, watch)?;
-    let checked = judge(options, &run);
+    let checked = check_run(options, &run);
     Ok((run, checked))
 }
 

@@ -97,7 +97,7 @@ fn unsold(history: &[Operation]) -> Option<Anomaly> {
         (delta > 0 && op.is_ok()).then_some((op.completed, delta))
     });
     let went_out = Moves::of(history, |op, delta| {
-        (delta < 0 && !op.is_refused()).then_some((op.invoked, -delta))
+        (delta < 0 && !op.is_rejected()).then_some((op.invoked, -delta))
     });
 
     // The buyers who came when there was enough, and those who were served: in total, per node and per quantity.
@@ -106,7 +106,7 @@ fn unsold(history: &[Operation]) -> Option<Anomaly> {
         .iter()
         .filter_map(|op| Some((op, -i128::from(op.delta()?))))
     {
-        let own = if op.is_refused() { 0 } else { wanted };
+        let own = if op.is_rejected() { 0 } else { wanted };
         let left = came_in.until(op.invoked) - (went_out.until(op.completed) - own);
         if wanted > 0 && left >= wanted && op.answer.is_understood() {
             for group in [
@@ -121,7 +121,7 @@ fn unsold(history: &[Operation]) -> Option<Anomaly> {
         }
     }
 
-    // Under partitions, kills and loss, the built-in node serves at least 80 %, so one in ten is no coincidence.
+    // Under partitions, kills and loss, the built-in node serves at least 80 %, so one in ten is not a coincidence.
     let mut groups = groups.into_iter();
     let (group, (came, served)) =
         groups.find(|(_, (came, served))| *came >= MIN_ANSWERS && served * SERVED_SHARE < *came)?;

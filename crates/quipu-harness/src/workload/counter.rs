@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules};
 use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
-use crate::words::are;
+use crate::text::are;
 
 /// The final reads agree, so the missing adds are lost for good.
 const LOST: &str = "lost updates: all final reads agree, but adds are missing";
@@ -190,7 +190,7 @@ impl Adds {
         for (op, delta) in history.iter().filter_map(|op| Some((op, op.delta()?))) {
             match op.outcome {
                 Outcome::Ok(_) => adds.acknowledged.push(delta),
-                Outcome::Info(_) if op.is_refused() => adds.refused.push(delta),
+                Outcome::Info(_) if op.is_rejected() => adds.refused.push(delta),
                 Outcome::Info(_) => adds.open.push(delta),
                 Outcome::Fail(_) => {}
             }

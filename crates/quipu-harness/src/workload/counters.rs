@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules};
 use crate::check::{Finding, Incarnations, Validity};
 use crate::history::{Action, Answer, Operation};
-use crate::words::counted;
+use crate::text::counted;
 
 const LOST: &str = "lost updates: adds are missing from a final read";
 const INVENTED: &str = "a final read shows more than was added";

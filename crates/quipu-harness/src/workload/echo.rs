@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules};
 use crate::check::{Finding, Incarnations, Validity};
 use crate::history::{Action, Operation, Outcome};
-use crate::words::{are, counted};
+use crate::text::{are, counted};
 
 /// Endings of echoes under `--strict`. Some need JSON escapes, others more than one byte per character in UTF-8.
 const ENDINGS: [&str; 6] = [

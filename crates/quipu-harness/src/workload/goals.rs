@@ -10,7 +10,7 @@ use crate::check::reads::FINAL_READS_PRESENT;
 use crate::check::{Checked, Goal, Validity};
 use crate::history::{Challenge, ExtraRun, Options, Run, Workload};
 use crate::statistics::quantile;
-use crate::words::counted;
+use crate::text::counted;
 
 /// The limit for "within a few seconds" in challenge 3b, in milliseconds.
 const FEW_SECONDS_MS: u64 = 5000;

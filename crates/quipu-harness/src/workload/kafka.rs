@@ -18,7 +18,7 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules, element_of, probe_keys, with_last_reads, with_other_type};
 use crate::check::{Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Options, Outcome};
-use crate::words::counted;
+use crate::text::counted;
 pub(super) use commits::{COMMITS_KEPT, COMMITS_SHARED};
 use offsets::{Numbers, Offset, name};
 

@@ -16,7 +16,7 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules};
 use crate::check::{Finding, Incarnations, Proof, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
-use crate::words::counted;
+use crate::text::counted;
 
 /// The lock expires after this time.
 const EXPIRES_AFTER: Duration = Duration::from_secs(1);

@@ -17,7 +17,7 @@ use super::{Generator, LastRead, Rules, element_of, with_last_reads};
 use crate::check::reads::{MIN_ANSWERS, SERVED_SHARE};
 use crate::check::{Finding, Incarnations, Proof, Validity};
 use crate::history::{Action, Delivery, Operation, Outcome};
-use crate::words::counted;
+use crate::text::counted;
 
 const NEVER_ENQUEUED: &str = "a job is done that was never accepted";
 const TWICE: &str = "a job is done twice";

@@ -18,7 +18,7 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules, element_of, other_type};
 use crate::check::{Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
-use crate::words::counted;
+use crate::text::counted;
 
 const LOST: &str = "elements lost";
 const REFUSED: &str = "a refused element is shown";

@@ -776,7 +776,7 @@ fn a_node_that_exceeds_the_limit_on_messages_fails_the_run() {
         last(op(0, Action::Read, 8, 9, counter(4))),
     ];
     let mut checked = check(&options(Workload::GCounter, false), &history, &[]);
-    checked.heed(&[Mistake {
+    checked.count_mistakes(&[Mistake {
         node: "n1".into(),
         kind: MistakeKind::Flood,
         count: 1,

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{Generator, LastRead, Rules};
 use crate::check::{Finding, Incarnations, Validity};
 use crate::history::{Action, Operation, Outcome};
-use crate::words::counted;
+use crate::text::counted;
 
 pub(super) struct UniqueIds;
 

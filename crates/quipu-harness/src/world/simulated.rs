@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_maelstrom::{
     ReplyShape, body_text, encode_answer, encode_kv_request, encode_reply, encode_request,
 };
-use quipu_node::{PeerMessage, QuestionId, Request, Time, Value};
+use quipu_node::{PeerMessage, Request, RpcId, Time, Value};
 use quipu_sim::{
     Distribution, Fault, Latency, Message, NetworkConfig, NetworkStats, SeqKvModel, Sim, SimConfig,
     TraceEvent,
@@ -181,7 +181,7 @@ impl World for VirtualWorld {
 
 /// The body of a simulated message, as a child process would send it.
 fn body_of(message: &Message) -> String {
-    let number = |question: &QuestionId| i64::try_from(question.0).unwrap_or(i64::MAX);
+    let number = |question: &RpcId| i64::try_from(question.0).unwrap_or(i64::MAX);
     let mut body = Vec::new();
     let written = match message {
         Message::Request { msg_id, request } => return body_text(encode_request(request, *msg_id)),

@@ -16,7 +16,7 @@ use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{Fence, NodeKind, Settings};
 use quipu_node::{
     Answer, Cx, Event, KvRequest, LogReply, LogRequest, MicroKind, MicroOperation, Node, NodeId,
-    PeerMessage, QuestionId, Reply, ReplyTo, Request, Service, Value,
+    PeerMessage, Reply, ReplyTo, Request, RpcId, Service, Value,
 };
 
 fn counter() -> Options {
@@ -80,7 +80,7 @@ fn a_read_of_an_old_state_is_named_with_what_it_lacked() {
     assert!(
         found
             .iter()
-            .all(|cause| cause.message.is_some() && cause.told_by.len() >= 4)
+            .all(|cause| cause.message.is_some() && cause.evidence.len() >= 4)
     );
 
     let identity = built_in(NodeKind::Cas, |settings| settings.fence = Fence::Identity);
@@ -297,7 +297,7 @@ impl Node for Alone {
 #[test]
 fn a_node_that_receives_no_updates_is_named() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 0 }));
-    let found = all_are(&make, &counter(), CauseKind::NeverTold, "g-counter");
+    let found = all_are(&make, &counter(), CauseKind::NeverSent, "g-counter");
     assert!(
         found[0]
             .sentence
@@ -327,7 +327,7 @@ fn a_node_that_only_computes_wrongly_gets_an_unexplained_cause() {
 #[derive(Default)]
 struct GivesUp {
     /// The client, the delta of an add, and the number of its swaps so far.
-    waiting: BTreeMap<QuestionId, (ReplyTo, Option<i64>, u8)>,
+    waiting: BTreeMap<RpcId, (ReplyTo, Option<i64>, u8)>,
 }
 
 impl Node for GivesUp {
@@ -485,7 +485,7 @@ type Script = fn(&str, &Request, &[Value]) -> ControlFlow<Reply, KvRequest>;
 /// A node that serves each request by a script. A write and a missing key both return null.
 struct Scripted {
     script: Script,
-    waiting: BTreeMap<QuestionId, (ReplyTo, Request, Vec<Value>)>,
+    waiting: BTreeMap<RpcId, (ReplyTo, Request, Vec<Value>)>,
 }
 
 fn scripted(script: Script) -> MakeNode {
@@ -544,7 +544,7 @@ fn the_keys_that_a_read_left_out_are_named() {
     let found = all_are(
         &scripted(read_add_write),
         &counter(),
-        CauseKind::NeverTold,
+        CauseKind::NeverSent,
         "key-per-node",
     );
     assert!(

@@ -154,7 +154,7 @@ impl Situation {
         let make: MakeNode = Arc::new(move || kind.build(&settings));
         let (run, checked) =
             simulate(&options, &Plan::Script(script), 3, &make, true).expect("it runs");
-        story::lines(&story::tell(&run, &checked)).join("\n") + "\n"
+        story::lines(&story::narrate(&run, &checked)).join("\n") + "\n"
     }
 }
 

@@ -4,10 +4,10 @@
 use std::ops::ControlFlow;
 
 use quipu_harness::run::search::{
-    Bounds, Census, Counterexample, Property, Rule, Searched, Unsearchable, Verdict, search,
+    Bounds, Counterexample, Property, Rule, SearchStats, Searched, Unsearchable, Verdict, search,
     unlucky_seed,
 };
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Remedy, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Safeguard, Settings};
 
 const BOUNDS: Bounds = Bounds {
     nodes: 2,
@@ -32,7 +32,7 @@ fn fenced(fence: Fence) -> Settings {
     }
 }
 
-fn without(safeguard: Remedy) -> Settings {
+fn without(safeguard: Safeguard) -> Settings {
     Settings {
         without: Some(safeguard),
         ..settings()
@@ -44,7 +44,7 @@ fn try_search(
     settings: &Settings,
     rule: Rule,
     bounds: Bounds,
-) -> Result<(Verdict, Census), Unsearchable> {
+) -> Result<(Verdict, SearchStats), Unsearchable> {
     let property = if kind == NodeKind::Chain {
         Property::Linearizable
     } else {
@@ -74,13 +74,18 @@ fn try_search(
     )
 }
 
-fn searched(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> (Verdict, Census) {
+fn searched(
+    kind: NodeKind,
+    settings: &Settings,
+    rule: Rule,
+    bounds: Bounds,
+) -> (Verdict, SearchStats) {
     try_search(kind, settings, rule, bounds).expect("the node can be searched")
 }
 
 /// Checks that all executions are right, and that there were enough of them.
 #[track_caller]
-fn assert_right(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> Census {
+fn assert_right(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> SearchStats {
     let (verdict, stats) = searched(kind, settings, rule, bounds);
     assert_eq!(verdict, Verdict::Right, "{kind} by {rule}");
     assert!(stats.executions > 100 && stats.reads > 10, "{stats:?}");
@@ -135,7 +140,7 @@ fn chain_is_linearizable_on_every_sequentially_consistent_store() {
         // Each node swaps for itself, so their swaps obstruct each other.
         let stats = assert_right(
             NodeKind::Chain,
-            &without(Remedy::Helping),
+            &without(Safeguard::Helping),
             rule,
             chain_bounds(),
         );
@@ -178,7 +183,7 @@ fn chain_is_wrong_without_settling() {
     };
     let found = counterexample(
         NodeKind::Chain,
-        &without(Remedy::Settling),
+        &without(Safeguard::Settling),
         Rule::Maelstrom,
         bounds,
     );
@@ -294,7 +299,7 @@ fn what_a_lost_answer_does_to_those_that_write_blindly() {
     };
     let twice = counterexample(NodeKind::Cas, &blind, Rule::Maelstrom, bounds);
     assert!(
-        twice.complaint.ends_with("read 2; acceptable: 1"),
+        twice.violation.ends_with("read 2; acceptable: 1"),
         "{twice:#?}"
     );
 }
@@ -330,7 +335,7 @@ fn the_classic_mistakes_are_refuted_on_maelstroms_store_too() {
     assert_wrong(NodeKind::Keys, &settings(), Rule::Maelstrom, 2);
     assert_wrong(
         NodeKind::Slots,
-        &without(Remedy::Barrier),
+        &without(Safeguard::Barrier),
         Rule::Maelstrom,
         2,
     );

@@ -67,7 +67,7 @@ impl Lateness {
     /// The cause of the run's failure.
     pub(super) fn cause(&self) -> Cause {
         Cause {
-            kind: CauseKind::NeverTold,
+            kind: CauseKind::NeverSent,
             sentence: format!(
                 "the result is correct, but too slow: {}",
                 describe(self.needed, self.deadline)
@@ -76,7 +76,7 @@ impl Lateness {
             lesson: "gossip",
             operation: None,
             message: None,
-            told_by: Vec::new(),
+            evidence: Vec::new(),
             requests: Vec::new(),
         }
     }

@@ -1,6 +1,6 @@
 //! Scenes for situations that a test run reaches rarely or never. Each returns the reason why a node fails in it.
 
-use quipu_harness::words::printable;
+use quipu_harness::text::printable;
 use quipu_sim::Distribution;
 use serde_json::json;
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quipu_harness::words::printable;
+use quipu_harness::text::printable;
 use quipu_sim::Endpoint;
 
 use super::SubjectError;

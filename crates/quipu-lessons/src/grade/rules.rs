@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quipu_harness::history::{Concurrency, LatencyDistribution, NemesisKind, OptionError, Options};
-use quipu_harness::words::counted;
+use quipu_harness::text::counted;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 

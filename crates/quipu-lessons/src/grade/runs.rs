@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use quipu_harness::cause::story::tell;
+use quipu_harness::cause::story::narrate;
 use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::{MistakeKind, Options, Plan, Run};
 use quipu_harness::report::page::{self, PageData, RunLabels};
@@ -94,7 +94,7 @@ pub fn test(
     };
     blame_deadline(&mut checked, late.as_ref());
 
-    let sentences = tell(&run, &checked);
+    let sentences = narrate(&run, &checked);
     let shown = if sentences.len() <= MAX_SENTENCES {
         &sentences[..]
     } else {
@@ -261,7 +261,7 @@ fn failure(
     let summary = summary::lines(options, &run, &checked);
 
     shorten(&mut run, &checked);
-    let sentences = tell(&run, &checked);
+    let sentences = narrate(&run, &checked);
     let labels = RunLabels {
         node: &subject.label,
         command: "",

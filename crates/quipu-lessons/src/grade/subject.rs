@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use super::SubjectError;
-use quipu_harness::cause::judge;
+use quipu_harness::cause::check_run;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Plan, Run, SeqKv};
 use quipu_harness::run::run;
@@ -136,10 +136,10 @@ impl Subject {
         })?;
         let run = run.map_err(|error| SubjectError::Setup(Box::new(error)))?;
 
-        let mut checked = judge(options, &run);
+        let mut checked = check_run(options, &run);
         // The simulator's only mistake is a late reply, which does not change a verdict.
         if self.make().is_none() {
-            checked.heed(&run.mistakes);
+            checked.count_mistakes(&run.mistakes);
         }
         Ok((run, checked))
     }
@@ -197,7 +197,7 @@ fn in_lock_step<T>(
         seq_kv: seq_kv_model(cluster.seq_kv),
         seed: cluster.seed,
         logs: scratch.path().to_owned(),
-        folders: scratch.path().join("files"),
+        directories: scratch.path().join("files"),
         init_within: Duration::from_secs(10),
         trace: cluster.trace,
         like_maelstrom: false,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quipu_harness::words::counted;
+use quipu_harness::text::counted;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! The result of grading a task, and its text for a terminal.
 
 use quipu_harness::report::summary::{MISTAKE_LABEL, STDERR_LABEL};
-use quipu_harness::words::counted;
+use quipu_harness::text::counted;
 
 use super::SubjectError;
 use super::deadline::Lateness;

@@ -265,7 +265,7 @@ impl<'a> Walk<'a> {
                 "a message was lost, and no later one arrived",
             ),
             None => (
-                CauseKind::NeverTold,
+                CauseKind::NeverSent,
                 *self.requests.get(index)?,
                 "no later message reached it",
             ),
@@ -298,7 +298,7 @@ impl<'a> Walk<'a> {
             lesson,
             operation: None,
             message: Some(message),
-            told_by: with_clients
+            evidence: with_clients
                 .map(|event| event.id)
                 .chain([message])
                 .collect(),

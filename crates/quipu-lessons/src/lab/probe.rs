@@ -10,8 +10,8 @@ use quipu_harness::run::shrink::Failing;
 use quipu_harness::run::simulate;
 use quipu_harness::world::MakeNode;
 use quipu_node::{
-    Cx, Effect, Event, Identity, Node, NodeId, REPLY_WITHIN, Reply, ReplyTo, Request, Rng, Seat,
-    Time,
+    Cx, Effect, Event, Identity, Node, NodeHost, NodeId, REPLY_WITHIN, Reply, ReplyTo, Request,
+    Rng, Time,
 };
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
@@ -99,7 +99,7 @@ impl Probed {
             nodes: Arc::clone(cx.nodes()),
             boot: cx.boot(),
         };
-        let mut seat = Seat::new(Box::new(self.node.clone()), identity, Rng::new(0));
+        let mut host = NodeHost::new(Box::new(self.node.clone()), identity, Rng::new(0));
         let from = ReplyTo {
             client: "probe".into(),
             msg_id: 0,
@@ -107,7 +107,7 @@ impl Probed {
         };
 
         let mut effects = Vec::new();
-        seat.step(
+        host.step(
             cx.now(),
             Event::Request {
                 from: from.clone(),

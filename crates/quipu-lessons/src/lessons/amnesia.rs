@@ -2,7 +2,7 @@
 
 use quipu_crdt::{Causal, DotStore, Lattice, NodeName, OrSet, ReplicaId};
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::{NodeKind, Remedy};
+use quipu_node::nodes::{NodeKind, Safeguard};
 
 use crate::comparison::{Comparison, challenge, described};
 use crate::diagram::Diagram;
@@ -21,7 +21,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..challenge()
     };
     let forgetful = TestNode::built_in(NodeKind::OrSet, "--without incarnation", |settings| {
-        settings.without = Some(Remedy::Incarnation);
+        settings.without = Some(Safeguard::Incarnation);
     });
     let set = TestNode::plain(NodeKind::OrSet);
     let comparison = Comparison::run(lab, &forgetful, &set, &options, lab.seeds(80))?;

@@ -1,7 +1,7 @@
 //! The chain: one key whose values never repeat.
 
 use quipu_harness::history::{Options, SeqKv};
-use quipu_node::nodes::{NodeKind, Remedy};
+use quipu_node::nodes::{NodeKind, Safeguard};
 
 use crate::comparison::{Comparison, Measured, challenge, described};
 use crate::lab::{Lab, LessonError};
@@ -16,7 +16,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..challenge()
     };
     let untagged = TestNode::built_in(NodeKind::Chain, "--without barrier", |settings| {
-        settings.without = Some(Remedy::Barrier);
+        settings.without = Some(Safeguard::Barrier);
     });
     let chain = TestNode::plain(NodeKind::Chain);
     let comparison = Comparison::run(lab, &untagged, &chain, &options, seeds)?;

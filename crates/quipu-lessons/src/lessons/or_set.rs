@@ -1,7 +1,7 @@
 //! A union restores removed elements; an OR-Set does not.
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::{NodeKind, Remedy};
+use quipu_node::nodes::{NodeKind, Safeguard};
 
 use crate::comparison::{Comparison, challenge, described};
 use crate::lab::{Lab, LessonError};
@@ -16,7 +16,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..challenge()
     };
     let union = TestNode::built_in(NodeKind::OrSet, "--without context", |settings| {
-        settings.without = Some(Remedy::Context);
+        settings.without = Some(Safeguard::Context);
     });
     let set = TestNode::plain(NodeKind::OrSet);
     let comparison = Comparison::run(lab, &union, &set, &options, lab.seeds(60))?;

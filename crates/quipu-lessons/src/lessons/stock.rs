@@ -1,7 +1,7 @@
 //! A check against one replica may use old data; escrow prevents overselling.
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::{NodeKind, Remedy};
+use quipu_node::nodes::{NodeKind, Safeguard};
 
 use crate::comparison::{Comparison, challenge, described};
 use crate::lab::{Lab, LessonError};
@@ -17,7 +17,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..challenge()
     };
     let unguarded = TestNode::built_in(NodeKind::BoundedCounter, "--without escrow", |settings| {
-        settings.without = Some(Remedy::Escrow);
+        settings.without = Some(Safeguard::Escrow);
     });
     let escrow = TestNode::plain(NodeKind::BoundedCounter);
     let comparison = Comparison::run(lab, &unguarded, &escrow, &options, lab.seeds(80))?;

@@ -5,7 +5,7 @@ mod orders;
 use std::collections::BTreeMap;
 
 use quipu_harness::history::{Options, Workload};
-use quipu_node::nodes::{NodeKind, Remedy};
+use quipu_node::nodes::{NodeKind, Safeguard};
 
 use crate::comparison::{Comparison, challenge, described};
 use crate::lab::{Lab, LessonError};
@@ -21,7 +21,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..challenge()
     };
     let by_index = TestNode::built_in(NodeKind::Text, "--without origins", |settings| {
-        settings.without = Some(Remedy::Origins);
+        settings.without = Some(Safeguard::Origins);
     });
     let text = TestNode::plain(NodeKind::Text);
     let mut comparison = Comparison::run(lab, &by_index, &text, &options, lab.seeds(40))?;

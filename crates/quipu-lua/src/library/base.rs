@@ -65,7 +65,7 @@ fn assert(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     for index in 0..call.len() {
-        call.give(call.get(index).clone());
+        call.push_result(call.get(index).clone());
     }
     Ok(())
 }
@@ -78,7 +78,7 @@ fn collectgarbage(call: &mut Call<'_>) -> Result<(), Error> {
     };
 
     match &*option {
-        b"count" => call.give(call.machine.memory() as f64 / 1024.0),
+        b"count" => call.push_result(call.machine.memory() as f64 / 1024.0),
         b"collect" | b"step" => {
             let result = if *option == *b"step" {
                 Value::True
@@ -86,11 +86,11 @@ fn collectgarbage(call: &mut Call<'_>) -> Result<(), Error> {
                 Value::from(0.0)
             };
             call.machine.shared.meter.request_collection();
-            call.give(result);
+            call.push_result(result);
         }
         // These only tune the collector, which the memory limit depends on.
-        b"stop" | b"restart" => call.give(0.0),
-        b"setpause" | b"setstepmul" => call.give(200.0),
+        b"stop" | b"restart" => call.push_result(0.0),
+        b"setpause" | b"setstepmul" => call.push_result(200.0),
         other => {
             let text = format!("invalid option '{}'", String::from_utf8_lossy(other));
             return Err(call.bad_argument(0, &text));
@@ -100,7 +100,7 @@ fn collectgarbage(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn gcinfo(call: &mut Call<'_>) -> Result<(), Error> {
-    call.give((call.machine.memory() / 1024) as f64);
+    call.push_result((call.machine.memory() / 1024) as f64);
     Ok(())
 }
 
@@ -129,7 +129,7 @@ fn getmetatable(call: &mut Call<'_>) -> Result<(), Error> {
         Value::Nil => Value::Table(meta),
         other => other,
     });
-    call.give(shown);
+    call.push_result(shown);
     Ok(())
 }
 
@@ -143,20 +143,20 @@ fn setmetatable(call: &mut Call<'_>) -> Result<(), Error> {
     if !call.machine.event(call.get(0), Event::Metatable).is_nil() {
         return Err(call.error("cannot change a protected metatable"));
     }
-    if table.is_fixed() {
+    if table.is_readonly() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
 
     table.set_meta(meta);
-    call.give(table);
+    call.push_result(table);
     Ok(())
 }
 
 fn ipairs(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    call.give(Value::Native(&NEXT_INDEX));
-    call.give(table);
-    call.give(0.0);
+    call.push_result(Value::Native(&NEXT_INDEX));
+    call.push_result(table);
+    call.push_result(0.0);
     Ok(())
 }
 
@@ -168,18 +168,18 @@ fn next_index(call: &mut Call<'_>) -> Result<(), Error> {
 
 /// Returns a key and its value, or only `nil` after the last entry.
 fn give_entry(call: &mut Call<'_>, (key, value): (Value, Value)) -> Result<(), Error> {
-    call.give(key);
+    call.push_result(key);
     if !value.is_nil() {
-        call.give(value);
+        call.push_result(value);
     }
     Ok(())
 }
 
 fn pairs(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    call.give(Value::Native(&NEXT));
-    call.give(table);
-    call.give(Value::Nil);
+    call.push_result(Value::Native(&NEXT));
+    call.push_result(table);
+    call.push_result(Value::Nil);
     Ok(())
 }
 
@@ -195,8 +195,8 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
     let program = call.text(0)?;
     // A precompiled chunk begins with ESC.
     if program.bytes().first() == Some(&27) {
-        call.give(Value::Nil);
-        return call.give_text(b"binary chunks are not supported".to_vec());
+        call.push_result(Value::Nil);
+        return call.push_text(b"binary chunks are not supported".to_vec());
     }
 
     let name = if call.get(1).is_nil() {
@@ -223,10 +223,10 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
         call.machine.shared.names.all(),
         &call.machine.shared.meter,
     ) {
-        Ok(proto) => call.give(Value::Function(Closure::new(proto, Box::default()))),
+        Ok(proto) => call.push_result(Value::Function(Closure::new(proto, Box::default()))),
         Err(error) => {
-            call.give(Value::Nil);
-            call.give_text(error.to_string().into_bytes())?;
+            call.push_result(Value::Nil);
+            call.push_text(error.to_string().into_bytes())?;
         }
     }
     Ok(())
@@ -234,13 +234,13 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn rawequal(call: &mut Call<'_>) -> Result<(), Error> {
     let is_same = required_arg(call, 0)?.is_same(required_arg(call, 1)?);
-    call.give(is_same);
+    call.push_result(is_same);
     Ok(())
 }
 
 fn rawget(call: &mut Call<'_>) -> Result<(), Error> {
     let value = call.table(0)?.get(required_arg(call, 1)?);
-    call.give(value);
+    call.push_result(value);
     Ok(())
 }
 
@@ -248,19 +248,19 @@ fn rawset(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
     let key = required_arg(call, 1)?;
     let value = required_arg(call, 2)?;
-    if table.is_fixed() {
+    if table.is_readonly() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
 
     call.machine.set_raw(&table, key, value.clone())?;
-    call.give(table);
+    call.push_result(table);
     Ok(())
 }
 
 fn select(call: &mut Call<'_>) -> Result<(), Error> {
     let count = call.len() as i64 - 1;
     if matches!(call.get(0), Value::Text(text) if text.bytes() == b"#") {
-        call.give(count as f64);
+        call.push_result(count as f64);
         return Ok(());
     }
 
@@ -271,7 +271,7 @@ fn select(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     for index in first..count {
-        call.give(call.get(index as usize + 1).clone());
+        call.push_result(call.get(index as usize + 1).clone());
     }
     Ok(())
 }
@@ -289,12 +289,12 @@ fn tonumber(call: &mut Call<'_>) -> Result<(), Error> {
         call.spend(PARSE_COST * text.len());
         parse_in_base(&text, base)
     };
-    call.give(number.map_or(Value::Nil, Value::from));
+    call.push_result(number.map_or(Value::Nil, Value::from));
     Ok(())
 }
 
 fn type_of(call: &mut Call<'_>) -> Result<(), Error> {
-    call.give(call.machine.shared.names.type_of(required_arg(call, 0)?));
+    call.push_result(call.machine.shared.names.type_of(required_arg(call, 0)?));
     Ok(())
 }
 
@@ -307,18 +307,18 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     for index in first..=last {
-        call.give(table.get(&Value::from(index as f64)));
+        call.push_result(table.get(&Value::from(index as f64)));
     }
     Ok(())
 }
 
 fn create(call: &mut Call<'_>) -> Result<(), Error> {
-    call.give(coroutine(call)?);
+    call.push_result(coroutine(call)?);
     Ok(())
 }
 
 fn wrap(call: &mut Call<'_>) -> Result<(), Error> {
-    call.give(
+    call.push_result(
         call.machine
             .bind([Value::Native(&WRAPPED), coroutine(call)?].into()),
     );
@@ -335,7 +335,7 @@ fn coroutine(call: &Call<'_>) -> Result<Value, Error> {
 
 fn running(call: &mut Call<'_>) -> Result<(), Error> {
     let thread = call.machine.running().cloned();
-    call.give(thread.map_or(Value::Nil, Value::Thread));
+    call.push_result(thread.map_or(Value::Nil, Value::Thread));
     Ok(())
 }
 
@@ -349,5 +349,5 @@ fn status(call: &mut Call<'_>) -> Result<(), Error> {
         Status::Normal => "normal",
         Status::Dead => "dead",
     };
-    call.give_text(name.into())
+    call.push_text(name.into())
 }

@@ -27,8 +27,8 @@ fn bits(call: &Call<'_>, index: usize) -> Result<u32, Error> {
     Ok((call.number(index)? + ROUNDER).to_bits() as u32)
 }
 
-fn give(call: &mut Call<'_>, bits: u32) {
-    call.give(f64::from(bits as i32));
+fn push_result(call: &mut Call<'_>, bits: u32) {
+    call.push_result(f64::from(bits as i32));
 }
 
 fn apply(call: &mut Call<'_>, compute: fn(u32) -> u32) -> Result<(), Error> {
@@ -66,5 +66,5 @@ fn tohex(call: &mut Call<'_>) -> Result<(), Error> {
     } else {
         format!("{bits:08x}")
     };
-    call.give_text(text.as_bytes()[8 - count..].to_vec())
+    call.push_text(text.as_bytes()[8 - count..].to_vec())
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::machine::Error;
 use crate::native::Call;
-use crate::number::{FRACTION_STEPS, fixed, general, scientific, to_unsigned, write_digits};
+use crate::number::{FRACTION_STEPS, fixed, format_general, scientific, to_unsigned, write_digits};
 use crate::text::PARSE_COST;
 
 /// Strings from this length on are not padded, as in Lua.
@@ -53,7 +53,7 @@ pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
         }
     }
 
-    call.give_text(result)
+    call.push_text(result)
 }
 
 fn options(call: &Call<'_>, rest: &mut &[u8]) -> Result<Options, Error> {
@@ -205,7 +205,7 @@ impl Options {
         let mut digits = match specifier.to_ascii_lowercase() {
             b'e' => scientific(number, precision),
             b'f' => fixed(number, precision),
-            _ => general(number, precision, self.is_alternate),
+            _ => format_general(number, precision, self.is_alternate),
         };
 
         if self.is_alternate && number.is_finite() && !digits.contains('.') {

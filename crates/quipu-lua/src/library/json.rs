@@ -4,7 +4,7 @@ use smallvec::smallvec;
 
 use super::json_reader::Reader;
 use crate::machine::Error;
-use crate::native::{Call, Maker, Native};
+use crate::native::{Call, Factory, Native};
 use crate::number::{floor, formatting_steps, write_number};
 use crate::table::Table;
 use crate::task::TaskError;
@@ -201,7 +201,7 @@ fn number(
         let (min, max) = range.into_inner();
         return Err(call.bad_argument(0, &format!("expected integer between {min} and {max}")));
     }
-    call.give(*value as f64);
+    call.push_result(*value as f64);
     Ok(())
 }
 
@@ -222,7 +222,7 @@ fn set_flag(call: &mut Call<'_>, value: &mut bool) -> Result<(), Error> {
             }
         },
     };
-    call.give(*value);
+    call.push_result(*value);
     Ok(())
 }
 
@@ -231,14 +231,14 @@ fn invalid_numbers(call: &mut Call<'_>, settings: &mut Settings) -> Result<(), E
         settings.writes_null = call.get(0).to_bytes().is_some_and(|text| &*text == b"null");
     }
     if settings.writes_null {
-        return call.give_text(b"null".to_vec());
+        return call.push_text(b"null".to_vec());
     }
     set_flag(call, &mut settings.writes_infinite)
 }
 
 fn decode(call: &mut Call<'_>) -> Result<(), Error> {
     let settings = call.machine.settings.json.take();
-    let maker = call.maker();
+    let factory = call.factory();
     if call.len() != 1 {
         return Err(call.bad_argument(0, "expected 1 argument"));
     }
@@ -249,7 +249,7 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
 
     call.start(async move {
         Ok(smallvec![
-            Reader::new(text.bytes(), &settings, maker)
+            Reader::new(text.bytes(), &settings, factory)
                 .document()
                 .await?
         ])
@@ -258,7 +258,7 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn encode(call: &mut Call<'_>) -> Result<(), Error> {
     let settings = call.machine.settings.json.take();
-    let maker = call.maker();
+    let factory = call.factory();
     if call.len() != 1 {
         return Err(call.bad_argument(0, "expected 1 argument"));
     }
@@ -267,17 +267,17 @@ fn encode(call: &mut Call<'_>) -> Result<(), Error> {
     call.start(async move {
         let mut writer = Writer {
             settings,
-            bytes: maker.0.buffer(),
-            maker,
+            bytes: factory.0.buffer(),
+            factory,
         };
         writer.value(&value, 0).await?;
-        Ok(smallvec![writer.maker.finish(writer.bytes)?])
+        Ok(smallvec![writer.factory.finish(writer.bytes)?])
     })
 }
 
 struct Writer {
     settings: Settings,
-    maker: Maker,
+    factory: Factory,
     bytes: Vec<u8>,
 }
 
@@ -297,8 +297,8 @@ impl Writer {
             other => return Err(unsupported(other, "type not supported")),
         }
 
-        self.maker.work(VALUE_STEPS).await;
-        self.maker.reserve(self.bytes.len())
+        self.factory.work(VALUE_STEPS).await;
+        self.factory.reserve(self.bytes.len())
     }
 
     fn number(&mut self, number: f64) -> Result<(), TaskError> {
@@ -310,7 +310,7 @@ impl Writer {
         } else if number.is_nan() {
             self.bytes.extend(b"nan");
         } else {
-            self.maker.0.count(formatting_steps(&Value::from(number)));
+            self.factory.0.count(formatting_steps(&Value::from(number)));
             write_number(number, settings.digits as usize, &mut self.bytes);
         }
         Ok(())
@@ -320,8 +320,8 @@ impl Writer {
         self.bytes.push(b'"');
         for chunk in text.chunks(CHUNK) {
             self.escape(chunk);
-            self.maker.reserve(self.bytes.len())?;
-            self.maker.work(chunk.len() / 4).await;
+            self.factory.reserve(self.bytes.len())?;
+            self.factory.work(chunk.len() / 4).await;
         }
         self.bytes.push(b'"');
         Ok(())
@@ -358,7 +358,7 @@ impl Writer {
                 "Cannot serialise, excessive nesting ({depth})"
             )));
         }
-        self.maker.work(TABLE_STEPS).await;
+        self.factory.work(TABLE_STEPS).await;
 
         let length = self.length(table)?;
         if length > 0 {

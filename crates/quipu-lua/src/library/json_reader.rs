@@ -1,7 +1,7 @@
 //! The decoder of `cjson`. Its error messages equal those in Redis.
 
 use super::json::{MAX_DEPTH, Settings};
-use crate::native::Maker;
+use crate::native::Factory;
 use crate::number::parse_number;
 use crate::task::TaskError;
 use crate::text::PARSE_COST;
@@ -24,17 +24,17 @@ pub(super) struct Reader<'a> {
     /// The position of the latest token.
     begin: usize,
     settings: &'a Settings,
-    maker: Maker,
+    factory: Factory,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) const fn new(text: &'a [u8], settings: &'a Settings, maker: Maker) -> Self {
+    pub(super) const fn new(text: &'a [u8], settings: &'a Settings, factory: Factory) -> Self {
         Self {
             text,
             at: 0,
             begin: 0,
             settings,
-            maker,
+            factory,
         }
     }
 
@@ -70,8 +70,8 @@ impl<'a> Reader<'a> {
     }
 
     async fn value(&mut self, token: Token, depth: i64) -> Result<Value, TaskError> {
-        self.maker.reserve(0)?;
-        self.maker.work(VALUE_STEPS).await;
+        self.factory.reserve(0)?;
+        self.factory.work(VALUE_STEPS).await;
         match token {
             Token::Value(value) => Ok(value),
             Token::Symbol(b'{') => Box::pin(self.object(depth + 1)).await,
@@ -92,7 +92,7 @@ impl<'a> Reader<'a> {
 
     async fn object(&mut self, depth: i64) -> Result<Value, TaskError> {
         self.check_depth(depth)?;
-        let table = self.maker.table(0, 0);
+        let table = self.factory.table(0, 0);
         let mut token = self.next();
         if matches!(token, Token::Symbol(b'}')) {
             return Ok(Value::Table(table));
@@ -120,7 +120,7 @@ impl<'a> Reader<'a> {
 
     async fn array(&mut self, depth: i64) -> Result<Value, TaskError> {
         self.check_depth(depth)?;
-        let table = self.maker.table(0, 0);
+        let table = self.factory.table(0, 0);
         let mut token = self.next();
         if matches!(token, Token::Symbol(b']')) {
             return Ok(Value::Table(table));
@@ -140,7 +140,7 @@ impl<'a> Reader<'a> {
     fn next(&mut self) -> Token {
         let before = self.at;
         let token = self.token();
-        self.maker.0.spend(PARSE_COST * (self.at - before));
+        self.factory.0.spend(PARSE_COST * (self.at - before));
         token
     }
 
@@ -214,14 +214,14 @@ impl<'a> Reader<'a> {
             // A string without escapes needs no buffer.
             if text.is_empty() && rest.get(plain) == Some(&b'"') {
                 self.at += 1;
-                return Token::Value(self.maker.text(&rest[..plain]));
+                return Token::Value(self.factory.text(&rest[..plain]));
             }
 
             text.extend_from_slice(&rest[..plain]);
             match rest[plain..] {
                 [b'"', ..] => {
                     self.at += 1;
-                    return Token::Value(self.maker.text(&text));
+                    return Token::Value(self.factory.text(&text));
                 }
                 [b'\\', ch, ..] => {
                     let byte = match ch {

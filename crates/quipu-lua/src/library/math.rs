@@ -49,13 +49,13 @@ pub(super) const FUNCTIONS: &[Native] = &[
 
 fn apply(call: &mut Call<'_>, compute: fn(f64) -> f64) -> Result<(), Error> {
     let result = compute(call.number(0)?);
-    call.give(result);
+    call.push_result(result);
     Ok(())
 }
 
 fn apply_two(call: &mut Call<'_>, compute: fn(f64, f64) -> f64) -> Result<(), Error> {
     let result = compute(call.number(0)?, call.number(1)?);
-    call.give(result);
+    call.push_result(result);
     Ok(())
 }
 
@@ -67,14 +67,14 @@ fn choose(call: &mut Call<'_>, is_better: fn(f64, f64) -> bool) -> Result<(), Er
             best = next;
         }
     }
-    call.give(best);
+    call.push_result(best);
     Ok(())
 }
 
 fn frexp(call: &mut Call<'_>) -> Result<(), Error> {
     let (fraction, exponent) = libm::frexp(call.number(0)?);
-    call.give(fraction);
-    call.give(f64::from(exponent));
+    call.push_result(fraction);
+    call.push_result(f64::from(exponent));
     Ok(())
 }
 
@@ -86,8 +86,8 @@ fn modf(call: &mut Call<'_>) -> Result<(), Error> {
     } else {
         number - whole
     };
-    call.give(whole);
-    call.give(fraction.copysign(number));
+    call.push_result(whole);
+    call.push_result(fraction.copysign(number));
     Ok(())
 }
 
@@ -117,7 +117,7 @@ fn random(call: &mut Call<'_>) -> Result<(), Error> {
         _ => return Err(call.error("wrong number of arguments")),
     };
 
-    call.give(result);
+    call.push_result(result);
     Ok(())
 }
 

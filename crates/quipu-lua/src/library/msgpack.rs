@@ -4,7 +4,7 @@ use smallvec::smallvec;
 
 use super::json::largest_index;
 use crate::machine::Error;
-use crate::native::{Call, MAX_RESULTS, Maker, Native};
+use crate::native::{Call, Factory, MAX_RESULTS, Native};
 use crate::table::Table;
 use crate::task::{TaskError, Values};
 use crate::value::Value;
@@ -44,18 +44,18 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
     let values: Values = (0..call.len())
         .map(|index| call.get(index).clone())
         .collect();
-    let maker = call.maker();
+    let factory = call.factory();
     call.start(async move {
-        let mut bytes = maker.0.buffer();
+        let mut bytes = factory.0.buffer();
         for value in &values {
-            write(&maker, value, &mut bytes, 0).await?;
+            write(&factory, value, &mut bytes, 0).await?;
         }
-        Ok(smallvec![maker.finish(bytes)?])
+        Ok(smallvec![factory.finish(bytes)?])
     })
 }
 
 async fn write(
-    maker: &Maker,
+    factory: &Factory,
     value: &Value,
     out: &mut Vec<u8>,
     depth: usize,
@@ -72,16 +72,16 @@ async fn write(
                 256..0x1_0000 => write_head(0xda, &(length as u16).to_be_bytes(), out),
                 _ => write_head(0xdb, &(length as u32).to_be_bytes(), out),
             }
-            maker.append(out, text.bytes())?;
+            factory.append(out, text.bytes())?;
         }
         Value::Table(table) if depth < MAX_ENCODE_DEPTH => {
-            Box::pin(write_table(maker, table, out, depth)).await?;
+            Box::pin(write_table(factory, table, out, depth)).await?;
         }
         _ => out.push(0xc0),
     }
 
-    maker.work(VALUE_STEPS).await;
-    maker.reserve(out.len())
+    factory.work(VALUE_STEPS).await;
+    factory.reserve(out.len())
 }
 
 fn write_head(kind: u8, number: &[u8], out: &mut Vec<u8>) {
@@ -113,12 +113,12 @@ fn write_number(number: f64, out: &mut Vec<u8>) {
 }
 
 async fn write_table(
-    maker: &Maker,
+    factory: &Factory,
     table: &Table,
     out: &mut Vec<u8>,
     depth: usize,
 ) -> Result<(), TaskError> {
-    maker.work(TABLE_STEPS).await;
+    factory.work(TABLE_STEPS).await;
 
     let length = largest_index(table).filter(|(max_index, count)| max_index == count);
     if let Some((length, _)) = length {
@@ -129,7 +129,7 @@ async fn write_table(
         }
         for index in 1..=length {
             let element = table.get(&Value::from(index as f64));
-            write(maker, &element, out, depth + 1).await?;
+            write(factory, &element, out, depth + 1).await?;
         }
         return Ok(());
     }
@@ -140,8 +140,8 @@ async fn write_table(
         length => write_head(0xdf, &(length as u32).to_be_bytes(), out),
     }
     for (key, value) in table.entries() {
-        write(maker, &key, out, depth + 1).await?;
-        write(maker, &value, out, depth + 1).await?;
+        write(factory, &key, out, depth + 1).await?;
+        write(factory, &value, out, depth + 1).await?;
     }
     Ok(())
 }
@@ -161,9 +161,9 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
         )));
     }
 
-    let maker = call.maker();
+    let factory = call.factory();
     call.start(async move {
-        let mut reader = Reader { rest: &text.bytes()[offset as usize..], maker };
+        let mut reader = Reader { rest: &text.bytes()[offset as usize..], factory };
         let mut values = Values::new();
         while !reader.rest.is_empty() && (limit == 0 || (values.len() as i64) < limit) {
             if values.len() >= MAX_RESULTS {
@@ -182,7 +182,7 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
 
 struct Reader<'a> {
     rest: &'a [u8],
-    maker: Maker,
+    factory: Factory,
 }
 
 impl Reader<'_> {
@@ -209,8 +209,8 @@ impl Reader<'_> {
         if depth > MAX_DECODE_DEPTH {
             return Err(MALFORMED.into());
         }
-        self.maker.reserve(0)?;
-        self.maker.work(VALUE_STEPS).await;
+        self.factory.reserve(0)?;
+        self.factory.work(VALUE_STEPS).await;
 
         let kind = self.take(1)?[0];
         Ok(match kind {
@@ -247,12 +247,12 @@ impl Reader<'_> {
     }
 
     fn text(&mut self, length: u64) -> Result<Value, TaskError> {
-        let maker = self.maker.clone();
-        Ok(maker.text(self.take(usize::try_from(length).unwrap_or(usize::MAX))?))
+        let factory = self.factory.clone();
+        Ok(factory.text(self.take(usize::try_from(length).unwrap_or(usize::MAX))?))
     }
 
     async fn array(&mut self, length: u64, depth: usize) -> Result<Value, TaskError> {
-        let table = self.maker.table(0, 0);
+        let table = self.factory.table(0, 0);
         for index in 1..=length {
             table.set(&Value::from(index as f64), self.value(depth + 1).await?);
         }
@@ -260,7 +260,7 @@ impl Reader<'_> {
     }
 
     async fn map(&mut self, length: u64, depth: usize) -> Result<Value, TaskError> {
-        let table = self.maker.table(0, 0);
+        let table = self.factory.table(0, 0);
         for _ in 0..length {
             let key = self.value(depth + 1).await?;
             let value = self.value(depth + 1).await?;

@@ -172,7 +172,7 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
         call.reserve(bytes.len())?;
     }
 
-    call.give_text(bytes)
+    call.push_text(bytes)
 }
 
 fn size(call: &mut Call<'_>) -> Result<(), Error> {
@@ -194,7 +194,7 @@ fn size(call: &mut Call<'_>) -> Result<(), Error> {
         total = total.saturating_add(padding).saturating_add(size);
     }
 
-    call.give(total as f64);
+    call.push_result(total as f64);
     Ok(())
 }
 
@@ -241,9 +241,9 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
 
         match option {
             b'x' => {}
-            b'c' => values.push(call.maker().text(bytes)),
+            b'c' => values.push(call.factory().text(bytes)),
             b's' => {
-                values.push(call.maker().text(bytes));
+                values.push(call.factory().text(bytes));
                 at += 1;
             }
             _ => values.push(Value::from(number(option, format.order(bytes.to_vec())))),
@@ -251,9 +251,9 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     for value in values {
-        call.give(value);
+        call.push_result(value);
     }
-    call.give((at + 1) as f64);
+    call.push_result((at + 1) as f64);
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use std::task::Poll;
 use smallvec::SmallVec;
 
 use super::class::Class;
-use crate::native::Maker;
+use crate::native::Factory;
 use crate::task::TaskError;
 use crate::value::Value;
 
@@ -52,7 +52,7 @@ pub(super) enum Capture<'a> {
 pub(super) struct Matcher<'a> {
     pub(super) text: &'a [u8],
     pattern: &'a [u8],
-    maker: &'a Maker,
+    factory: &'a Factory,
     captures: SmallVec<[(usize, usize); 4]>,
     retries: SmallVec<[Retry; 8]>,
     /// The class with which the pattern begins, and the byte after it.
@@ -73,19 +73,19 @@ impl<'a> Matcher<'a> {
         text: &'a [u8],
         pattern: &'a [u8],
         has_anchor: bool,
-        maker: &'a Maker,
+        factory: &'a Factory,
     ) -> Self {
         let is_anchored = has_anchor && pattern.first() == Some(&b'^');
         let leading = if is_anchored {
             None
         } else {
-            leading_class(pattern, maker)
+            leading_class(pattern, factory)
         };
 
         Self {
             text,
             pattern,
-            maker,
+            factory,
             captures: SmallVec::new(),
             retries: SmallVec::new(),
             leading,
@@ -111,7 +111,7 @@ impl<'a> Matcher<'a> {
         loop {
             match self.advance()? {
                 Poll::Ready(end) => return Ok(end.map(|end| (self.begin, end))),
-                Poll::Pending => self.maker.work(0).await,
+                Poll::Pending => self.factory.work(0).await,
             }
         }
     }
@@ -161,7 +161,7 @@ impl<'a> Matcher<'a> {
             {
                 let mut end = self.begin;
                 let mut is_complete = false;
-                while !is_complete && !self.maker.0.exceeds_call_limit() {
+                while !is_complete && !self.factory.0.exceeds_call_limit() {
                     (end, is_complete) = self.scan(end, class, true);
                 }
                 end + usize::from(is_complete)
@@ -171,7 +171,7 @@ impl<'a> Matcher<'a> {
     }
 
     fn has_back_reference(&self) -> bool {
-        self.maker.0.count(self.pattern.len() / 4);
+        self.factory.0.count(self.pattern.len() / 4);
         self.pattern
             .windows(2)
             .any(|pair| matches!(pair, [b'%', b'0'..=b'9']))
@@ -187,8 +187,8 @@ impl<'a> Matcher<'a> {
         for index in 0..self.captures.len().max(1) {
             give(match self.capture(index, begin, end)? {
                 Capture::Text(text) => {
-                    self.maker.reserve(text.len())?;
-                    self.maker.text(text)
+                    self.factory.reserve(text.len())?;
+                    self.factory.text(text)
                 }
                 Capture::Position(at) => Value::from_index(at),
             });
@@ -215,8 +215,8 @@ impl<'a> Matcher<'a> {
 
     /// Continues the attempt at one position until it ends or the meter is out of fuel. Returns the end of the match.
     fn run(&mut self, (mut s, mut p): Cursor) -> Result<Poll<Option<usize>>, TaskError> {
-        while !self.maker.0.is_out_of_fuel() {
-            self.maker.0.count(1);
+        while !self.factory.0.is_out_of_fuel() {
+            self.factory.0.count(1);
             if self.retries.len() > MAX_RETRIES {
                 return Err("pattern too complex".into());
             }
@@ -247,7 +247,7 @@ impl<'a> Matcher<'a> {
     /// Matches a class, or a repetition of one. Returns the next cursor.
     #[inline]
     fn item(&mut self, s: usize, p: usize) -> Result<Option<Cursor>, TaskError> {
-        let end = end_of_class(self.pattern, p, self.maker)?;
+        let end = end_of_class(self.pattern, p, self.factory)?;
         let class = Class::new(&self.pattern[p..end]);
         Ok(match self.pattern.get(end) {
             Some(b'?') => self.longest(s, s + usize::from(self.matches_at(s, class)), end + 1),
@@ -308,7 +308,7 @@ impl<'a> Matcher<'a> {
         };
         let rest = &self.text[s..self.text.len().min(s + max)];
         let count = class.count(rest, inside);
-        self.maker.0.count((count + 1) * class.size() / 4);
+        self.factory.0.count((count + 1) * class.size() / 4);
         (s + count, count < max)
     }
 
@@ -346,14 +346,14 @@ impl<'a> Matcher<'a> {
             if byte == close && at > s {
                 depth -= 1;
                 if depth == 0 {
-                    self.maker.0.count((at - s) / 4);
+                    self.factory.0.count((at - s) / 4);
                     return Ok(Some(at + 1));
                 }
             } else if byte == open {
                 depth += 1;
             }
         }
-        self.maker.0.count((self.text.len() - s) / 4);
+        self.factory.0.count((self.text.len() - s) / 4);
         Ok(None)
     }
 
@@ -363,7 +363,7 @@ impl<'a> Matcher<'a> {
             return Err("missing '[' after '%f' in pattern".into());
         }
 
-        let end = end_of_class(self.pattern, p, self.maker)?;
+        let end = end_of_class(self.pattern, p, self.factory)?;
         let before = if s == 0 { 0 } else { self.text[s - 1] };
         let after = self.text.get(s).copied().unwrap_or(0);
         let set = Class::new(&self.pattern[p..end]);
@@ -381,7 +381,7 @@ impl<'a> Matcher<'a> {
             _ => return Err("invalid capture index".into()),
         };
 
-        self.maker.0.spend(length);
+        self.factory.0.spend(length);
         let captured = &self.text[begin..begin + length];
         Ok(self.text[s..].starts_with(captured).then_some(s + length))
     }
@@ -389,14 +389,14 @@ impl<'a> Matcher<'a> {
     /// Returns true if there is a byte at `s` that fits a class.
     #[inline]
     fn matches_at(&self, s: usize, class: Class<'_>) -> bool {
-        self.maker.0.count(class.size() / 4);
+        self.factory.0.count(class.size() / 4);
         self.text.get(s).is_some_and(|byte| class.contains(*byte))
     }
 }
 
 /// Returns the class with which a pattern begins, as in `%d` or `(.-):`, and the byte after it.
 #[inline]
-fn leading_class<'a>(pattern: &'a [u8], maker: &Maker) -> Option<(Class<'a>, Option<u8>)> {
+fn leading_class<'a>(pattern: &'a [u8], factory: &Factory) -> Option<(Class<'a>, Option<u8>)> {
     let p = pattern
         .iter()
         .take(MAX_CAPTURES)
@@ -408,24 +408,24 @@ fn leading_class<'a>(pattern: &'a [u8], maker: &Maker) -> Option<(Class<'a>, Opt
         return None;
     }
 
-    let end = end_of_class(pattern, p, maker).ok()?;
+    let end = end_of_class(pattern, p, factory).ok()?;
     Some((Class::new(&pattern[p..end]), pattern.get(end).copied()))
 }
 
 /// Returns the end of the single byte, class or set that begins at `p`.
 #[inline(always)]
-fn end_of_class(pattern: &[u8], p: usize, maker: &Maker) -> Result<usize, TaskError> {
+fn end_of_class(pattern: &[u8], p: usize, factory: &Factory) -> Result<usize, TaskError> {
     match pattern[p..] {
         [b'%'] => Err("malformed pattern (ends with '%')".into()),
         [b'%', ..] => Ok(p + 2),
         [b'[', ..] => {
-            end_of_set(pattern, p, maker).ok_or_else(|| "malformed pattern (missing ']')".into())
+            end_of_set(pattern, p, factory).ok_or_else(|| "malformed pattern (missing ']')".into())
         }
         _ => Ok(p + 1),
     }
 }
 
-fn end_of_set(pattern: &[u8], p: usize, maker: &Maker) -> Option<usize> {
+fn end_of_set(pattern: &[u8], p: usize, factory: &Factory) -> Option<usize> {
     let mut at = p + 1 + usize::from(pattern.get(p + 1) == Some(&b'^'));
     let mut end = None;
     // A bracket at the beginning is a part of the set.
@@ -435,6 +435,6 @@ fn end_of_set(pattern: &[u8], p: usize, maker: &Maker) -> Option<usize> {
         at += if *byte == b'%' { 2 } else { 1 };
         end = (pattern.get(at) == Some(&b']')).then_some(at + 1);
     }
-    maker.0.count((at - p) / 4);
+    factory.0.count((at - p) / 4);
     end
 }

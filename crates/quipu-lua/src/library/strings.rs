@@ -8,7 +8,7 @@ use smallvec::smallvec;
 use super::format::format;
 use super::pattern::{Capture, Matcher};
 use crate::machine::Error;
-use crate::native::{Call, MAX_RESULTS, Maker, Native};
+use crate::native::{Call, Factory, MAX_RESULTS, Native};
 use crate::number::formatting_steps;
 use crate::table::Table;
 use crate::task::{TaskError, Values};
@@ -61,7 +61,7 @@ fn byte(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     for at in first..=last {
-        call.give(f64::from(text.bytes()[(at - 1) as usize]));
+        call.push_result(f64::from(text.bytes()[(at - 1) as usize]));
     }
     Ok(())
 }
@@ -74,7 +74,7 @@ fn char(call: &mut Call<'_>) -> Result<(), Error> {
                 .map_err(|_| call.bad_argument(index, "invalid value"))?,
         );
     }
-    call.give_text(text)
+    call.push_text(text)
 }
 
 fn dump(call: &mut Call<'_>) -> Result<(), Error> {
@@ -83,7 +83,7 @@ fn dump(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn len(call: &mut Call<'_>) -> Result<(), Error> {
     let length = call.text(0)?.bytes().len();
-    call.give(length as f64);
+    call.push_result(length as f64);
     Ok(())
 }
 
@@ -104,14 +104,14 @@ fn transform(call: &mut Call<'_>, change: fn(&mut [u8])) -> Result<(), Error> {
     let mut text = call.machine.shared.meter.buffer();
     text.extend_from_slice(call.text(0)?.bytes());
     change(&mut text);
-    call.give_text(text)
+    call.push_text(text)
 }
 
 fn rep(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
     let count = usize::try_from(call.integer(1)?).unwrap_or(0);
     call.reserve(text.bytes().len().saturating_mul(count))?;
-    call.give_text(
+    call.push_text(
         text.bytes()
             .repeat(if text.bytes().is_empty() { 0 } else { count }),
     )
@@ -128,13 +128,13 @@ fn sub(call: &mut Call<'_>) -> Result<(), Error> {
     } else {
         &text.bytes()[(first - 1) as usize..last as usize]
     };
-    call.give_bytes(part)
+    call.push_bytes(part)
 }
 
 fn find(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
     let pattern = call.text(1)?;
-    let maker = call.maker();
+    let factory = call.factory();
     call.spend(PARSE_COST * pattern.bytes().len());
 
     let is_plain =
@@ -146,7 +146,7 @@ fn find(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     call.start(async move {
-        let Some(at) = find_plain(&maker, text.bytes(), pattern.bytes(), first).await else {
+        let Some(at) = find_plain(&factory, text.bytes(), pattern.bytes(), first).await else {
             return Ok(smallvec![Value::Nil]);
         };
         Ok(smallvec![
@@ -157,7 +157,7 @@ fn find(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 /// Finds a substring, from the offset `at` on.
-async fn find_plain(maker: &Maker, text: &[u8], output: &[u8], mut at: usize) -> Option<usize> {
+async fn find_plain(factory: &Factory, text: &[u8], output: &[u8], mut at: usize) -> Option<usize> {
     let Some(first) = output.first() else {
         return Some(at);
     };
@@ -173,7 +173,7 @@ async fn find_plain(maker: &Maker, text: &[u8], output: &[u8], mut at: usize) ->
             .zip(&text[at..])
             .take_while(|(one, other)| one == other)
             .count();
-        maker.work(1 + skipped / 64 + common / 8).await;
+        factory.work(1 + skipped / 64 + common / 8).await;
         if common == output.len() {
             return Some(at);
         }
@@ -203,34 +203,34 @@ enum Output {
 fn search_from(call: &mut Call<'_>, first: usize, output: Output) -> Result<(), Error> {
     let text = call.text(0)?;
     let pattern = call.text(1)?;
-    let maker = call.maker();
+    let factory = call.factory();
     let has_anchor = !matches!(output, Output::Next(_));
-    maker.0.count(MATCH_STEPS);
+    factory.0.count(MATCH_STEPS);
 
     // Nearly all searches end without a pause, and need no task. The others restart as a task.
-    let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &maker);
+    let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &factory);
     if let Poll::Ready(found) = matcher
         .try_search(first)
         .map_err(|error| call.failure(error))?
     {
         return output
-            .give(&matcher, found, &mut |value| call.give(value))
+            .push_result(&matcher, found, &mut |value| call.push_result(value))
             .map_err(|error| call.failure(error));
     }
     drop(matcher);
 
     call.start(async move {
-        let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &maker);
+        let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &factory);
         let found = matcher.search(first).await?;
         let mut values = Values::new();
-        output.give(&matcher, found, &mut |value| values.push(value))?;
+        output.push_result(&matcher, found, &mut |value| values.push(value))?;
         Ok(values)
     })
 }
 
 impl Output {
     /// Calls `give` with each result of a search. `found` is the start and end of the match.
-    fn give(
+    fn push_result(
         &self,
         matcher: &Matcher<'_>,
         found: Option<(usize, usize)>,
@@ -263,7 +263,7 @@ fn gmatch(call: &mut Call<'_>) -> Result<(), Error> {
 
     let text = call.text(0)?;
     let pattern = call.text(1)?;
-    let cursor = call.maker().table(1, 0);
+    let cursor = call.factory().table(1, 0);
     cursor.push(Value::from(0.0));
 
     let bound = [
@@ -272,7 +272,7 @@ fn gmatch(call: &mut Call<'_>) -> Result<(), Error> {
         pattern.into(),
         cursor.into(),
     ];
-    call.give(call.machine.bind(bound.into()));
+    call.push_result(call.machine.bind(bound.into()));
     Ok(())
 }
 
@@ -290,7 +290,7 @@ fn next_match(call: &mut Call<'_>) -> Result<(), Error> {
 pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
     let pattern = call.text(1)?;
-    let maker = call.maker();
+    let factory = call.factory();
     let replacement = match call.get(2) {
         function @ (Value::Function(_) | Value::Native(_)) => function.clone(),
         Value::Text(_) | Value::Number(_) => call.text(2)?.into(),
@@ -300,8 +300,8 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
 
     call.start(async move {
         let text = text.bytes();
-        let mut matcher = Matcher::new(text, pattern.bytes(), true, &maker);
-        let mut result = maker.0.buffer();
+        let mut matcher = Matcher::new(text, pattern.bytes(), true, &factory);
+        let mut result = factory.0.buffer();
         let mut at = 0;
         // The input up to this offset is already in the result.
         let mut copied = 0;
@@ -312,11 +312,11 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
                 break;
             };
             count += 1;
-            maker.append(&mut result, &text[copied..begin])?;
+            factory.append(&mut result, &text[copied..begin])?;
 
             if let Value::Text(template) = &replacement {
                 replace(
-                    &maker,
+                    &factory,
                     template.bytes(),
                     &matcher,
                     (begin, end),
@@ -326,17 +326,17 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
             } else {
                 let mut captures = Values::new();
                 matcher.give_captures(begin, end, &mut |value| captures.push(value))?;
-                let value = maker
+                let value = factory
                     .call(
                         &replacement,
                         &mut captures,
                         result.capacity() + matcher.size(),
                     )
                     .await;
-                maker.work(MATCH_STEPS + formatting_steps(&value)).await;
+                factory.work(MATCH_STEPS + formatting_steps(&value)).await;
                 match value.to_bytes() {
-                    Some(bytes) => maker.append(&mut result, &bytes)?,
-                    None if !value.is_true() => maker.append(&mut result, &text[begin..end])?,
+                    Some(bytes) => factory.append(&mut result, &bytes)?,
+                    None if !value.is_true() => factory.append(&mut result, &text[begin..end])?,
                     None => {
                         return Err(TaskError::Raised(format!(
                             "invalid replacement value (a {})",
@@ -353,14 +353,17 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
             }
         }
 
-        maker.append(&mut result, &text[copied..])?;
-        Ok(smallvec![maker.finish(result)?, Value::from(count as f64)])
+        factory.append(&mut result, &text[copied..])?;
+        Ok(smallvec![
+            factory.finish(result)?,
+            Value::from(count as f64)
+        ])
     })
 }
 
 /// Appends a replacement template, with `%0` to `%9` expanded.
 async fn replace(
-    maker: &Maker,
+    factory: &Factory,
     mut replacement: &[u8],
     matcher: &Matcher<'_>,
     (begin, end): (usize, usize),
@@ -368,16 +371,16 @@ async fn replace(
 ) -> Result<(), TaskError> {
     loop {
         let plain = replacement.iter().take_while(|byte| **byte != b'%').count();
-        maker.append(result, &replacement[..plain])?;
-        maker.work(MATCH_STEPS).await;
+        factory.append(result, &replacement[..plain])?;
+        factory.work(MATCH_STEPS).await;
         match replacement[plain..] {
             [] => return Ok(()),
-            [_] => return maker.append(result, &[0]),
-            [_, b'0', ..] => maker.append(result, &matcher.text[begin..end])?,
+            [_] => return factory.append(result, &[0]),
+            [_, b'0', ..] => factory.append(result, &matcher.text[begin..end])?,
             [_, digit @ b'1'..=b'9', ..] => {
                 match matcher.capture(usize::from(digit - b'1'), begin, end)? {
-                    Capture::Text(text) => maker.append(result, text)?,
-                    Capture::Position(at) => maker.append(result, at.to_string().as_bytes())?,
+                    Capture::Text(text) => factory.append(result, text)?,
+                    Capture::Position(at) => factory.append(result, at.to_string().as_bytes())?,
                 }
             }
             [_, other, ..] => result.push(other),

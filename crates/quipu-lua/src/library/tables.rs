@@ -32,9 +32,9 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
     let first = call.integer_or(2, 1)?;
     let last = call.integer_or(3, table.len() as i64)?;
 
-    let maker = call.maker();
+    let factory = call.factory();
     call.start(async move {
-        let mut text = maker.0.buffer();
+        let mut text = factory.0.buffer();
         for index in first..=last {
             let value = table.get(&Value::from(index as f64));
             let Some(part) = value.to_bytes() else {
@@ -48,17 +48,17 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
                 _ => &[],
             };
 
-            maker.append(&mut text, &part)?;
-            maker.append(&mut text, separator)?;
-            maker.work(1 + formatting_steps(&value)).await;
+            factory.append(&mut text, &part)?;
+            factory.append(&mut text, separator)?;
+            factory.work(1 + formatting_steps(&value)).await;
         }
-        Ok(smallvec![maker.finish(text)?])
+        Ok(smallvec![factory.finish(text)?])
     })
 }
 
 fn getn(call: &mut Call<'_>) -> Result<(), Error> {
     let length = call.table(0)?.len();
-    call.give(length as f64);
+    call.push_result(length as f64);
     Ok(())
 }
 
@@ -68,7 +68,7 @@ fn setn(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn insert(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    if table.is_fixed() {
+    if table.is_readonly() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
 
@@ -100,7 +100,7 @@ fn copy_element(call: &Call<'_>, table: &Table, from: i64, to: i64) -> Result<()
 
 fn remove(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    if table.is_fixed() {
+    if table.is_readonly() {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
 
@@ -111,7 +111,7 @@ fn remove(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     if let Some(value) = table.remove_at(at as usize, end as usize) {
-        call.give(value);
+        call.push_result(value);
         return Ok(());
     }
 
@@ -120,7 +120,7 @@ fn remove(call: &mut Call<'_>) -> Result<(), Error> {
         copy_element(call, &table, index + 1, index)?;
     }
     table.set(&Value::from(end as f64), Value::Nil);
-    call.give(value);
+    call.push_result(value);
     Ok(())
 }
 
@@ -129,7 +129,7 @@ fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
     let max = table.entries().fold(0.0_f64, |max, (key, _)| {
         key.number().map_or(max, |number| max.max(number))
     });
-    call.give(max);
+    call.push_result(max);
     Ok(())
 }
 
@@ -139,7 +139,7 @@ fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
 /// is left.
 pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    if table.is_fixed() && table.len() > 1 {
+    if table.is_readonly() && table.len() > 1 {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
     if !matches!(
@@ -151,25 +151,25 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     let length = table.len();
-    let maker = call.maker();
+    let factory = call.factory();
     let is_plain = |list: &mut [Value]| {
         let Some(list) = list.get(..length) else {
             return false;
         };
-        maker.0.count(length);
+        factory.0.count(length);
         list.iter()
             .all(|value| value.number().is_some_and(is_ordered))
             || list.iter().all(|value| matches!(value, Value::Text(_)))
     };
     if !call.get(1).is_nil() || !table.with_list(is_plain) {
-        call.give(length as f64);
+        call.push_result(length as f64);
         return Ok(());
     }
 
     call.start(async move {
         let mut sorter = Sorter::new(length);
-        while !table.with_list(|list| sorter.run(list, &maker.0)) {
-            maker.work(0).await;
+        while !table.with_list(|list| sorter.run(list, &factory.0)) {
+            factory.work(0).await;
         }
         Ok(smallvec![Value::from(0.0)])
     })

@@ -284,7 +284,7 @@ impl Machine {
             }
         }
 
-        let error = Error::new(self.maker().text(b"C stack overflow"));
+        let error = Error::new(self.factory().text(b"C stack overflow"));
         self.fail(host, then, error)
     }
 
@@ -620,11 +620,11 @@ impl Machine {
             };
             let text = format!("cannot resume {state} coroutine");
             if is_wrapped {
-                let error = Error::new(self.maker().text(text.as_bytes()));
+                let error = Error::new(self.factory().text(text.as_bytes()));
                 return self.fail(host, then, error);
             }
             self.thread.write(at, Value::False);
-            let text = self.maker().text(text.as_bytes());
+            let text = self.factory().text(text.as_bytes());
             self.thread.write(at + 1, text);
             return self.finish(host, at, 2, then);
         };
@@ -663,7 +663,7 @@ impl Machine {
     ) -> Result<(), Error> {
         let Some(parent) = self.parents.pop() else {
             let error = Error::new(
-                self.maker()
+                self.factory()
                     .text(b"attempt to yield across metamethod/C-call boundary"),
             );
             return self.fail(host, then, error);
@@ -758,7 +758,7 @@ impl Machine {
                     value.write_to(&mut digits);
                     Value::Text(Text::from_vec(digits, &self.shared.meter))
                 }
-                other => self.maker().text(other.to_string().as_bytes()),
+                other => self.factory().text(other.to_string().as_bytes()),
             };
             self.thread.write(at, text);
             return self.finish(host, at, 1, then).map(|()| Ok(None));

@@ -33,7 +33,7 @@ impl Error {
     }
 
     /// Creates an error that ends the program, whatever `pcall` it uses.
-    pub fn end(reason: &'static str) -> Self {
+    pub fn fatal(reason: &'static str) -> Self {
         Self(Box::new(Content {
             value: Value::Nil,
             location: None,
@@ -52,7 +52,7 @@ impl Error {
     }
 
     /// Returns the name of the program and the line that raised the error.
-    pub fn place(&self) -> Option<(&str, u32)> {
+    pub fn location(&self) -> Option<(&str, u32)> {
         self.0
             .location
             .as_ref()
@@ -96,7 +96,7 @@ impl Machine {
     /// Returns the error of an instruction, with its position. Prelude functions have none.
     pub(crate) fn runtime_error(&self, text: &str) -> Error {
         if self.thread.frame().closure.proto.source.is_empty() {
-            return Error::new(self.maker().text(text.as_bytes()));
+            return Error::new(self.factory().text(text.as_bytes()));
         }
         self.runtime_error_at(text.as_bytes(), 0)
     }

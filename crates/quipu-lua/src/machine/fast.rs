@@ -296,7 +296,7 @@ impl Activation<'_> {
     #[inline(always)]
     fn set(&mut self, x: u16, y: u16, z: u16) -> Handled {
         let table = self.operand(x).table()?;
-        if table.is_fixed() {
+        if table.is_readonly() {
             return None;
         }
 

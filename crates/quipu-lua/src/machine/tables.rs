@@ -188,7 +188,7 @@ impl Machine {
 
     /// Writes an element of a table that programs may change.
     pub(crate) fn set_raw(&self, table: &Table, key: &Value, value: Value) -> Result<(), Error> {
-        if table.is_fixed() {
+        if table.is_readonly() {
             return Err(self.runtime_error("Attempt to modify a readonly table"));
         }
         table.try_set(key, value).map_err(|error| {

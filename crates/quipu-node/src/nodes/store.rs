@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{
-    CausalBuffer, Effect, Hello, Input, MemoryWal, Now, Opened, Peer, Settings, Site, SteadyTime,
-    Wal, WallTime,
+    CausalBuffer, Effect, Hello, Input, MemoryWal, MonotonicTime, Now, Opened, Peer, Settings,
+    Site, Wal, WallTime,
 };
 use quipu_store::{Database, Frame, Replies, Reply as Answer, Store};
 
@@ -298,7 +298,7 @@ fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -
         if let Ok(frame) = Frame::from_bytes(record.0)
             && waiting.replay(&mut store, frame.bytes.clone()).is_ok()
         {
-            wal.append(frame, SteadyTime::ZERO);
+            wal.append(frame, MonotonicTime::ZERO);
         }
     }
 
@@ -347,7 +347,7 @@ fn clocks(cx: &Cx<'_>) -> Now {
     let millis = u64::try_from(cx.now().since(Time::ZERO).as_millis()).unwrap_or(u64::MAX);
     Now {
         wall: WallTime(millis),
-        steady: SteadyTime(millis),
+        monotonic: MonotonicTime(millis),
     }
 }
 

@@ -184,7 +184,7 @@ pub(crate) fn is_latest(site: &Site, source: &UserSource) -> bool {
 }
 
 /// Records that the cluster has read or written this text last.
-pub(crate) fn note_latest(site: &mut Site, source: &UserSource) {
+pub(crate) fn record_latest(site: &mut Site, source: &UserSource) {
     write_field(site, LATEST, &source.hash());
 }
 
@@ -204,7 +204,7 @@ pub(crate) fn applied_at(site: &Site) -> Option<Applied> {
 }
 
 /// Records the source of a site. A site that has never had users in its configuration writes nothing.
-pub(crate) fn note_applied(site: &mut Site, source: &UserSource) {
+pub(crate) fn record_applied(site: &mut Site, source: &UserSource) {
     let kind = match source.kind {
         UserSourceKind::File => "file",
         UserSourceKind::Lines if !source.text.is_empty() || applied_at(site).is_some() => "lines",
@@ -220,7 +220,7 @@ pub(crate) fn password_at(site: &Site) -> Option<String> {
     read_field(site, &own_field(site, PASSWORD))
 }
 
-pub(crate) fn note_password(site: &mut Site, password: &str) {
+pub(crate) fn record_password(site: &mut Site, password: &str) {
     let field = own_field(site, PASSWORD);
     write_field(site, &field, &user::hash(password.as_bytes()));
 }

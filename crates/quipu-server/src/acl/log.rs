@@ -65,7 +65,7 @@ impl DenialLog {
     }
 
     /// Records a denial. `kind` is the reason and the context, and `client` a line of `CLIENT LIST`.
-    pub(crate) fn note(
+    pub(crate) fn record(
         &mut self,
         user: &str,
         kind: [&'static str; 2],

@@ -129,7 +129,7 @@ impl Acl {
 
 /// The context in which a command is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Occasion {
+pub(crate) enum CallContext {
     /// A client sends it.
     Sent,
     /// `EXEC` runs it.
@@ -248,12 +248,12 @@ impl Guard for ScriptGuard {
         let Some((denial, name)) = self.users.denial(user, command, args) else {
             return Ok(());
         };
-        let occasion = if is_blocking {
-            Occasion::Sent
+        let call_context = if is_blocking {
+            CallContext::Sent
         } else {
-            Occasion::Script
+            CallContext::Script
         };
-        Err(denial_error(occasion, denial, name).into())
+        Err(denial_error(call_context, denial, name).into())
     }
 
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {
@@ -298,10 +298,10 @@ pub(crate) fn store_user(site: &mut Site, name: &str, user: Option<&User>) {
 }
 
 /// Returns the error reply for a denial of the command `name`.
-pub(crate) fn denial_error(occasion: Occasion, denial: Denial, name: &str) -> String {
-    match (occasion, denial) {
-        (Occasion::Script, _) => script_denial_error(denial),
-        (Occasion::Exec, _) => {
+pub(crate) fn denial_error(call_context: CallContext, denial: Denial, name: &str) -> String {
+    match (call_context, denial) {
+        (CallContext::Script, _) => script_denial_error(denial),
+        (CallContext::Exec, _) => {
             let reason = match denial {
                 Denial::Command => "no permission to execute the command or subcommand",
                 Denial::Key(_) => "no permission to touch the specified keys",

@@ -1,6 +1,6 @@
 //! The checks before a command: whether it runs, waits or is refused.
 
-use quipu_site::{Place, Publication, Site};
+use quipu_site::{Placement, Publication, Site};
 use quipu_store::{CommandSpec, flag};
 use tokio::time::sleep;
 
@@ -8,9 +8,9 @@ use super::commands::Result;
 use super::error::Rejection;
 use super::fan_out::Routed;
 use super::session::Session;
-use crate::acl::Occasion;
+use crate::acl::CallContext;
 use crate::pubsub::feed::Feed;
-use crate::server::eviction::has_new_room;
+use crate::server::eviction::recheck_if_full;
 use crate::server::{Server, ServerHandle};
 use crate::shard::{Global, Shard, Unavailable};
 use crate::tasks::POLL_INTERVAL;
@@ -52,7 +52,7 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     }
 
     if let Err(error) = check(server, shard, session, call) {
-        return Ok(if has_new_room(server, range) {
+        return Ok(if recheck_if_full(server, range) {
             Admission::Wait
         } else {
             Admission::Refuse(error)
@@ -60,7 +60,8 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     }
 
     if !command.has(flag::NO_AUTH)
-        && let Err(error) = server.check_permission(session.client(), command, args, Occasion::Sent)
+        && let Err(error) =
+            server.check_permission(session.client(), command, args, CallContext::Sent)
     {
         return Ok(Admission::Refuse(error.into()));
     }
@@ -170,7 +171,7 @@ fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<
                 .links
                 .bypasses_full_queues(message, shard.site.audience());
         let pressure = global.broker.congestion().pressure();
-        let is_forwarded = || shard.site.place_of_pubsub(args) != Place::Everywhere;
+        let is_forwarded = || shard.site.placement_of_pubsub(args) != Placement::Everywhere;
         pressure.is_full && !bypasses || pressure.is_overloaded_elsewhere && is_forwarded()
     } else {
         may_publish(site, command, args)

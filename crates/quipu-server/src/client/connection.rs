@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::admission::wait_for_room;
 use super::export;
 use super::fan_out::expected_range;
-use super::pipeline::{OUTPUT, Stop, execute};
+use super::pipeline::{MAX_OUTPUT, Stop, execute};
 use super::proxy;
 use super::session::Session;
 use super::wait_for::WaitFor;
@@ -262,7 +262,7 @@ impl<'a> Connection<'a> {
     /// Executes all complete commands. Returns the input length that the next needs, or `None` to close.
     pub(crate) async fn run_commands(&mut self) -> io::Result<Option<usize>> {
         let now = self.set_time()?;
-        self.session.client().note_input(now);
+        self.session.client().record_input(now);
 
         let mut done = 0;
         loop {
@@ -376,7 +376,7 @@ impl<'a> Connection<'a> {
             tokio::select! {
             biased;
             // The commands of a client that has left still run, as in Redis.
-            read = self.input.read(needed), if may_read => if read? == 0 { self.session.note_left(); },
+            read = self.input.read(needed), if may_read => if read? == 0 { self.session.on_client_left(); },
             () = client.woken() => {}
             }
         }
@@ -536,7 +536,7 @@ impl<'a> Connection<'a> {
             self.outgoing.take(&mut self.session.out().bytes);
             self.send_all().await?;
             self.session.out().bytes.clear();
-            let mut chunk = Read::by_ref(&mut file).take(OUTPUT as u64);
+            let mut chunk = Read::by_ref(&mut file).take(MAX_OUTPUT as u64);
             if chunk.read_to_end(&mut self.session.out().bytes)? == 0 {
                 return Ok(());
             }

@@ -1,6 +1,6 @@
 //! Routes a command to one or all shards, on a server that has several.
 
-use quipu_site::Place;
+use quipu_site::Placement;
 use quipu_store::{CommandSpec, Database, Output, Routing};
 
 use super::commands::{self, Response, Result};
@@ -135,7 +135,7 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
 fn flushes_strong_keys(server: &Server, Routed { command, args, .. }: Routed<'_>) -> bool {
     let is_at_home = |Shard { site, .. }: &Shard| {
         site.may_forward()
-            && site.place(Database::STORED, command, &args[1..], true) != Place::Everywhere
+            && site.placement(Database::STORED, command, &args[1..], true) != Placement::Everywhere
     };
     command.is_store() && command.writes && server.shards.iter().any(is_at_home)
 }

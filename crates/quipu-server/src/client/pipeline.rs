@@ -13,7 +13,7 @@ use crate::server::Server;
 use crate::server::eviction::make_room;
 
 /// Replies are sent when they have grown to this size, even if more commands wait.
-pub(super) const OUTPUT: usize = 1 << 20;
+pub(super) const MAX_OUTPUT: usize = 1 << 20;
 
 /// Other clients get their turn after this many bytes of commands. More are not read ahead either.
 const MAX_INPUT_PER_TURN: usize = 1 << 18;

@@ -22,7 +22,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use super::commands;
 use super::error::{Rejection, TransactionError};
 use super::export::ExportFilter;
-use super::pipeline::{OUTPUT, Stop};
+use super::pipeline::{MAX_OUTPUT, Stop};
 use super::subscriptions::{SubscriptionCall, Subscriptions};
 use super::transaction::{Queued, Transaction};
 use super::wait_for::WaitFor;
@@ -245,7 +245,7 @@ impl Session {
     }
 
     /// Records a call of `PSYNC`, which only replicas make.
-    pub(super) const fn note_replica(&mut self) {
+    pub(super) const fn mark_as_replica(&mut self) {
         self.is_replica = true;
     }
 
@@ -399,19 +399,19 @@ impl Session {
     /// Records a write: the client's replies wait for the shard's next frame, which will have its changes.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(super) fn note_write(&mut self, shard: &mut Shard, global: &Global) {
+    pub(super) fn record_write(&mut self, shard: &mut Shard, global: &Global) {
         if let Some(following) = global.migration.following() {
-            following.progress.note_write(self.client.is_own());
+            following.progress.record_write(self.client.is_own());
         }
         self.dependencies.record_write(shard);
-        shard.backlog.note_write(&shard.site);
+        shard.backlog.record_write(&shard.site);
     }
 
     /// Records a write, and serves the clients that it unblocks. In a transaction they wait for its end.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(super) fn finish_write(&mut self, shard: &mut Shard, global: &mut Global) {
-        self.note_write(shard, global);
+        self.record_write(shard, global);
         if !self.transaction.is_running() {
             shard.serve_blocked(global);
         }
@@ -567,7 +567,7 @@ impl Session {
     /// Writes a message, and those that wait behind it until there is enough to send.
     pub(super) fn deliver_from(&mut self, first: &Push) {
         self.deliver(first);
-        while !self.out.has_reached(OUTPUT)
+        while !self.out.has_reached(MAX_OUTPUT)
             && let Ok(message) = self.messages.try_recv()
         {
             self.deliver(&message);

@@ -187,7 +187,7 @@ impl Subscriptions {
                 self.bytes - size
             };
             for site in server.shards.sites_mut() {
-                site.audience_mut().note(kind, name, joins);
+                site.audience_mut().record(kind, name, joins);
             }
         }
         is_changed

@@ -12,7 +12,7 @@ pub(crate) mod route;
 
 use std::collections::BTreeSet;
 
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::config::Config;
 use crate::config::holding::Holding;
 use crate::pubsub::broker::Broker;
@@ -70,7 +70,7 @@ impl Ranges {
     pub(crate) fn new(holding: &Holding, config: &Config, port: u16, broker: &mut Broker) -> Self {
         let address = config.address(port);
         let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
-        let own = holding.held(&config.data, holding.place);
+        let own = holding.held(&config.data, holding.index);
         let me = Holder {
             host: host.trim_matches(['[', ']']).to_owned(),
             port: port.parse().unwrap_or_default(),
@@ -87,7 +87,7 @@ impl Ranges {
         // The processes on this machine have consecutive ports.
         let port_of = |own_port: u16, process: usize| {
             let port = usize::from(own_port) + process;
-            u16::try_from(port.saturating_sub(holding.place)).unwrap_or_default()
+            u16::try_from(port.saturating_sub(holding.index)).unwrap_or_default()
         };
 
         let mut map = Holders::default();
@@ -98,20 +98,20 @@ impl Ranges {
                 ranges: holding.held(&config.data, process),
                 ..me.clone()
             };
-            let is_other = process != holding.place;
+            let is_other = process != holding.index;
             if is_other {
                 broker.add_route(neighbour.address());
             }
 
             // Announcements need the shared log. A server that sends none cannot time out.
             let announces = is_other && config.shared_log.is_some();
-            map.update(neighbour, true, announces.then(steady));
+            map.update(neighbour, true, announces.then(monotonic));
         }
 
         Self {
             me,
             map,
-            echo: steady(),
+            echo: monotonic(),
             wanted: own.into_iter().collect(),
             leaving: BTreeSet::new(),
             releasing: None,
@@ -128,7 +128,7 @@ impl Ranges {
 
     /// Returns true if the announcements of this server do not arrive.
     pub(crate) fn lacks_echo(&self) -> bool {
-        steady() >= self.echo + FAILURE_TIMEOUT / 3
+        monotonic() >= self.echo + FAILURE_TIMEOUT / 3
     }
 
     /// Records the ranges whose data this server has, and returns its announcement. Forgets the silent servers.
@@ -156,15 +156,15 @@ impl Ranges {
         if holder.address() == self.me.address() {
             // While no announcement arrived, the silence of the others proved nothing.
             if self.lacks_echo() {
-                self.map.refresh(steady());
+                self.map.refresh(monotonic());
             }
-            self.echo = steady();
+            self.echo = monotonic();
             self.map
                 .suspect_silent(self.echo.saturating_sub(SUSPICION_TIMEOUT));
         } else {
             let is_near = holder.host == self.me.host;
             broker.add_route(holder.address());
-            self.map.update(holder, is_near, Some(steady()));
+            self.map.update(holder, is_near, Some(monotonic()));
         }
         None
     }

@@ -17,7 +17,7 @@ pub struct Holding {
     /// The ranges of each process on this machine. Their ports follow each other.
     pub processes: Vec<Vec<u16>>,
     /// The index of this process among them.
-    pub place: usize,
+    pub index: usize,
 }
 
 impl Holding {
@@ -28,16 +28,16 @@ impl Holding {
     }
 
     /// Removes what this process has saved with other flags. It would become valid again if those flags returned.
-    pub(crate) fn forget_earlier(&self, data: &Path) {
-        if self.saved(data, self.place).is_none() {
+    pub(crate) fn remove_stale(&self, data: &Path) {
+        if self.saved(data, self.index).is_none() {
             // Usually there is no file.
-            let _ = fs::remove_file(path(data, self.place));
+            let _ = fs::remove_file(path(data, self.index));
         }
     }
 
     /// Saves the ranges of this process atomically.
     pub(crate) fn save(&self, data: &Path, held: &[u16]) -> io::Result<()> {
-        let path = path(data, self.place);
+        let path = path(data, self.index);
         let new = path.with_extension("new");
 
         let mut file = File::create(&new)?;
@@ -95,10 +95,10 @@ mod tests {
         let first = Holding {
             count: 6,
             processes: vec![vec![0, 1], vec![2]],
-            place: 0,
+            index: 0,
         };
         first.save(&data, &[0, 5]).unwrap();
-        first.forget_earlier(&data);
+        first.remove_stale(&data);
         assert_eq!(
             [0, 1].map(|process| first.held(&data, process)),
             [vec![0, 5], vec![2]]
@@ -109,7 +109,7 @@ mod tests {
             ..first
         };
         assert_eq!(second.held(&data, 0), [0, 1]);
-        second.forget_earlier(&data);
+        second.remove_stale(&data);
         assert_eq!(first.held(&data, 0), [0, 1]);
 
         fs::remove_dir_all(&data).unwrap();

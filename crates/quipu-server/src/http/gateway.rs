@@ -70,7 +70,7 @@ impl Gateway {
     /// Counts a response for the metrics, if it is an error.
     pub(super) fn count_error(&self, response: &Response<Body>) {
         if let Some(ErrorCode(code)) = response.extensions().get() {
-            self.server.borrow_mut().http.note_error(code);
+            self.server.borrow_mut().http.record_error(code);
         }
     }
 

@@ -129,7 +129,7 @@ pub(super) fn admit_write(
 
     let limit = server.tunables.http_key_rate;
     let account = Account::Key(key.to_vec());
-    if !server.quotas.spend(account, 1, limit, clock::steady()) {
+    if !server.quotas.spend(account, 1, limit, clock::monotonic()) {
         return Err(AccessError::KeyRate { limit });
     }
     Ok(())
@@ -139,7 +139,7 @@ pub(super) fn admit_write(
 pub(super) fn admit_request(server: &mut Server, grant: &Grant) -> Result<(), AccessError> {
     let limit = server.tunables.http_client_rate;
     let account = Account::Client(grant.client().to_owned());
-    if !server.quotas.spend(account, 1, limit, clock::steady()) {
+    if !server.quotas.spend(account, 1, limit, clock::monotonic()) {
         return Err(AccessError::ClientRate { limit });
     }
     Ok(())
@@ -154,7 +154,7 @@ pub(super) fn charge_requests(server: &mut Server, grant: &Grant, count: u64) {
         Account::Client(grant.client().to_owned()),
         count,
         rate,
-        clock::steady(),
+        clock::monotonic(),
     );
 }
 

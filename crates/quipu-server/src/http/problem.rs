@@ -266,7 +266,7 @@ impl IntoResponse for Problem {
             HeaderValue::from_static("application/problem+json"),
         );
         if status == StatusCode::UNAUTHORIZED {
-            // A browser answers `Basic` with a dialog, which is no use to a page with a token.
+            // A browser answers `Basic` with a dialog, which is of no use to a page with a token.
             let is_for_token = matches!(self.code.as_deref(), Some("BADTOKEN" | "EXPIRED"));
             let challenge = if is_for_token {
                 "Bearer error=\"invalid_token\""

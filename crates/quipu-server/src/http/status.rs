@@ -9,7 +9,7 @@ use super::endpoint::{Answer, Endpoint, HttpCall, Json, Nothing};
 use super::problem::Problem;
 use crate::server::Server;
 use crate::status::readiness::check_ready;
-use crate::status::{home_problems, prometheus, shared_log_problem};
+use crate::status::{home_problems, prometheus, shared_log_error};
 
 /// The state of the server.
 #[derive(Serialize, JsonSchema)]
@@ -82,7 +82,7 @@ async fn ready(call: HttpCall, query: ReadyQuery) -> Result<Json<State>, Problem
     let warnings = call.caller.ask(|server| {
         home_problems(&server.shards)
             .into_iter()
-            .chain(shared_log_problem(server).map(|error| error.to_string()))
+            .chain(shared_log_error(server).map(|error| error.to_string()))
             .collect()
     });
     Ok(Json(State {

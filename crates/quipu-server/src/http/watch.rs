@@ -357,7 +357,7 @@ impl Watcher {
             return None;
         }
 
-        let now = clock::steady();
+        let now = clock::monotonic();
         if now >= self.outage_at {
             let outage =
                 "CLUSTERDOWN some keys cannot be read, because their server is down or busy"
@@ -575,7 +575,7 @@ impl Watcher {
             self.unreadable.remove(&subject);
         } else if self.subjects.contains(&subject) {
             if self.unreadable.is_empty() {
-                self.outage_at = clock::steady() + OUTAGE_MS;
+                self.outage_at = clock::monotonic() + OUTAGE_MS;
             }
             self.unreadable.insert(subject);
         }

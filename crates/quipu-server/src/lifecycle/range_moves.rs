@@ -138,7 +138,7 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     save_held(config, &[server.shards.ranges(), vec![range]].concat())?;
 
     for (kind, name, _) in server.global.broker.subscribers() {
-        shard.site.audience_mut().note(kind, name, true);
+        shard.site.audience_mut().record(kind, name, true);
     }
     server.global.tracking.configure(&mut shard.site);
     server.shards.add(shard);

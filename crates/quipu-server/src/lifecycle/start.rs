@@ -48,8 +48,8 @@ pub(crate) fn open_all(
 ) -> Result<Option<(Shards, Vec<OpenedShard>)>, StartError> {
     // 0 stands for all keys if these are not sharded.
     let held = config.ranges.as_ref().map_or(vec![0], |holding| {
-        holding.forget_earlier(&config.data);
-        holding.held(&config.data, holding.place)
+        holding.remove_stale(&config.data);
+        holding.held(&config.data, holding.index)
     });
 
     let all = held
@@ -90,7 +90,7 @@ pub(crate) fn open(
         content.store.set_range();
     }
     content.store.set_policy(config.policy, config.samples);
-    content.store.remember_ids(1000 * config.remember_ids);
+    content.store.set_id_retention(1000 * config.remember_ids);
 
     let is_new = content.store.version() == VersionVector::default();
     check_witness(config, &content.store, is_new)?;
@@ -124,7 +124,7 @@ pub(crate) fn open(
         // The site that bootstraps a cluster cannot be behind.
         mark_behind(&Directory(directory.clone()), false).map_err(failed)?;
     } else if is_behind && !leaves {
-        site.note_behind();
+        site.mark_behind();
     }
 
     site.set_time(clock::now());

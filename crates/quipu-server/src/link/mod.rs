@@ -19,7 +19,7 @@ use quipu_crdt::NodeName;
 use quipu_site::{Audience, Hello, Publication, Role};
 use tokio::sync::Notify;
 
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::logging::Logger;
 use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::Pressure;
@@ -149,7 +149,7 @@ impl Links {
 
     /// Applies the timeouts and limits of all links.
     pub(crate) fn tick(&mut self, logger: &Logger) {
-        let now = steady();
+        let now = monotonic();
         for (name, link) in &mut self.active {
             if link.tick(now) {
                 logger.warn(format!("link to {name}: {STALLED}"));

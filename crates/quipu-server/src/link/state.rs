@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use super::chunks::Chunks;
 use super::queues::{CHUNK, SendQueues};
 use super::window::Window;
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::net::framing::{corrupt_message, frame, link_error};
 use crate::net::signal::{SIGNALS, Signal};
 use crate::pubsub::channels::Channels;
@@ -144,10 +144,10 @@ impl Link {
             may_evict: true,
             has_signals,
             queues,
-            window: Window::new(steady()),
+            window: Window::new(monotonic()),
             chunks,
             missed,
-            since: steady(),
+            since: monotonic(),
             ..Self::default()
         }
     }
@@ -167,7 +167,7 @@ impl Link {
             ..
         } = self;
 
-        let now = steady();
+        let now = monotonic();
         let lost = queues
             .undelivered()
             .filter_map(|message| missed.record_undelivered(message, now));
@@ -283,7 +283,7 @@ impl Link {
             self.push_published(message.encode());
         } else {
             channels.count_dropped(1);
-            self.missed.record(channel, steady());
+            self.missed.record(channel, monotonic());
         }
     }
 
@@ -303,7 +303,7 @@ impl Link {
 
     /// Queues the list of dropped messages. It is discarded if the site's release has no signals.
     fn push_missed(&mut self) {
-        if let Some(signal) = self.missed.take(steady)
+        if let Some(signal) = self.missed.take(monotonic)
             && self.has_signals
         {
             self.queues.push_unstamped(signal);
@@ -334,7 +334,7 @@ impl Link {
 
     /// Returns true if published messages wait, and the site has read within `timeout` ms.
     pub(crate) fn is_draining(&self, timeout: u64) -> bool {
-        self.queues.memory_of(Class::PubSub) > 0 && self.window.stalled_for(steady()) < timeout
+        self.queues.memory_of(Class::PubSub) > 0 && self.window.stalled_for(monotonic()) < timeout
     }
 
     /// Returns the number of published messages that the site has not acknowledged.
@@ -451,14 +451,14 @@ impl Link {
     }
 
     /// Counts the bytes of [keepalives](Self::keepalive), which the other site acknowledges like any others.
-    pub(crate) fn note_keepalives(&mut self, bytes: usize, now: u64) {
+    pub(crate) fn record_keepalives(&mut self, bytes: usize, now: u64) {
         if bytes > 0 {
             self.window.send(bytes, now);
         }
     }
 
     /// Records that all but `unwritten` bytes of the batch are sent. Returns true if backpressure can change.
-    pub(crate) fn note_written(&mut self, unwritten: usize) -> bool {
+    pub(crate) fn record_written(&mut self, unwritten: usize) -> bool {
         if unwritten == 0 {
             self.writing = 0;
         }
@@ -470,12 +470,12 @@ impl Link {
     }
 
     fn acknowledge(&mut self, received: u64) {
-        self.window.acknowledge(received, steady());
+        self.window.acknowledge(received, monotonic());
         self.queues.acknowledge(received);
     }
 
     /// Records that `size` more bytes of the site were processed.
-    pub(crate) fn note_received(&mut self, size: usize) {
+    pub(crate) fn record_received(&mut self, size: usize) {
         let is_first = self.received == 0;
         self.received += size as u64;
         if self.has_signals && (is_first || self.received - self.acknowledged >= CHUNK as u64) {
@@ -498,7 +498,7 @@ impl Link {
             message = whole;
         }
 
-        if Signal::is_one(&message) {
+        if Signal::is_signal(&message) {
             let signal = Signal::decode(&message).ok_or_else(corrupt_message)?;
             let received = self.receive_signal(&signal)?;
             return Ok(received.unwrap_or(Received::PubSub(message)));
@@ -519,7 +519,7 @@ impl Link {
                 is_busy,
                 may_evict,
             } => {
-                let was_waiting = self.window.room(steady()) == 0 || !self.queues.is_empty();
+                let was_waiting = self.window.room(monotonic()) == 0 || !self.queues.is_empty();
                 self.acknowledge(received);
                 self.is_overloaded = is_overloaded;
                 self.may_evict = may_evict;
@@ -563,7 +563,7 @@ impl EndedLink {
 
     /// Remembers a channel on which the site has missed a message.
     pub(super) fn miss(&mut self, channel: &[u8]) {
-        self.missed.record(channel, steady());
+        self.missed.record(channel, monotonic());
     }
 
     /// Drops an interrupted frame that is too old.

@@ -141,7 +141,7 @@ impl CommandStats {
 
     /// Counts an error. `reply` begins with it.
     #[cold]
-    pub(crate) fn note_error(&mut self, reply: &[u8]) {
+    pub(crate) fn record_error(&mut self, reply: &[u8]) {
         let code = reply[1..]
             .split(|byte| b" \r".contains(byte))
             .next()
@@ -331,7 +331,7 @@ mod tests {
         stats.settle();
         stats.fail(get);
         stats.refuse(get);
-        stats.note_error(b"-WRONGTYPE Operation\r\n");
+        stats.record_error(b"-WRONGTYPE Operation\r\n");
 
         let get = stats.commands().next().unwrap();
         assert!((get.micros() - 500_500.0).abs() < 1.0);

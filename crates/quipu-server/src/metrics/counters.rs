@@ -52,13 +52,13 @@ pub(crate) struct HttpCounters {
     /// The open WebSocket connections.
     pub(crate) sockets: u64,
     pub(crate) event_bytes: u64,
-    /// The requests that were refused with each code of [`Self::REFUSALS`].
-    pub(crate) refusals: [u64; Self::REFUSALS.len()],
+    /// The requests that were refused with each code of [`Self::REJECTION_CODES`].
+    pub(crate) rejections: [u64; Self::REJECTION_CODES.len()],
 }
 
 impl HttpCounters {
     /// The codes of the errors that tokens, limits and states cause.
-    pub(crate) const REFUSALS: [&str; 7] = [
+    pub(crate) const REJECTION_CODES: [&str; 7] = [
         "BADSTATE",
         "BADTOKEN",
         "EXPIRED",
@@ -69,9 +69,12 @@ impl HttpCounters {
     ];
 
     /// Counts a request that failed with an error code.
-    pub(crate) fn note_error(&mut self, code: &str) {
-        if let Some(at) = Self::REFUSALS.iter().position(|known| *known == code) {
-            self.refusals[at] += 1;
+    pub(crate) fn record_error(&mut self, code: &str) {
+        if let Some(at) = Self::REJECTION_CODES
+            .iter()
+            .position(|known| *known == code)
+        {
+            self.rejections[at] += 1;
         }
     }
 }

@@ -71,7 +71,7 @@ impl Latency {
     }
 
     /// Records an event if it took long. `now` is the time in milliseconds.
-    pub(crate) fn note(&mut self, event: &'static str, took: Duration, now: u64) {
+    pub(crate) fn record(&mut self, event: &'static str, took: Duration, now: u64) {
         let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         if !self.is_on() || millis < self.threshold {
             return;
@@ -98,7 +98,7 @@ impl Latency {
     #[inline]
     pub(crate) fn end(&mut self, event: &'static str, begin: Option<Instant>, now: u64) {
         if let Some(begin) = begin {
-            self.note(event, begin.elapsed(), now);
+            self.record(event, begin.elapsed(), now);
         }
     }
 
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn long_events_are_kept_drawn_and_explained() {
         let mut latency = Latency::default();
-        latency.note("command", Duration::from_secs(1), 0);
+        latency.record("command", Duration::from_secs(1), 0);
         assert!(
             latency
                 .report()
@@ -232,7 +232,7 @@ mod tests {
 
         latency.threshold = 100;
         for (seconds, millis) in [(1, 99), (1, 100), (2, 200), (2, 150), (70, 400)] {
-            latency.note("command", Duration::from_millis(millis), 1000 * seconds);
+            latency.record("command", Duration::from_millis(millis), 1000 * seconds);
         }
         let (name, event) = latency.find(b"COMMAND").unwrap();
         assert_eq!(event.samples, [(1, 100), (2, 200), (70, 400)]);

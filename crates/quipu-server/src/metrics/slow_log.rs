@@ -55,7 +55,7 @@ impl SlowLog {
     }
 
     /// Records a command if it was slow. Its arguments from the position `secrets` on are redacted.
-    pub(crate) fn note(
+    pub(crate) fn record(
         &mut self,
         took: Duration,
         now: u64,

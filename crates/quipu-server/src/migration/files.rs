@@ -228,7 +228,7 @@ impl Dataset<'_, '_> {
                 Ok(Some(command)) => command,
                 Ok(None) => break false,
                 // Redis ignores it, too.
-                Err(Error::Incomplete(_)) if input.place() > 0 => break true,
+                Err(Error::Incomplete(_)) if input.offset() > 0 => break true,
                 Err(error) => return Err(failed(error)),
             };
 
@@ -236,7 +236,7 @@ impl Dataset<'_, '_> {
             if let Some(commands) = batch.add(command) {
                 self.target().run(&commands)?;
             }
-            self.report_progress(input.place())?;
+            self.report_progress(input.offset())?;
         };
 
         for (is_incomplete, what) in [(is_truncated, "command"), (batch.is_open(), "transaction")] {
@@ -247,7 +247,7 @@ impl Dataset<'_, '_> {
             }
         }
 
-        self.done += input.place();
+        self.done += input.offset();
         Ok(())
     }
 
@@ -260,7 +260,7 @@ impl Dataset<'_, '_> {
                 self.expect_commands(path)?;
             }
             self.target().add(item, reader.version())?;
-            self.report_progress(reader.place())?;
+            self.report_progress(reader.offset())?;
         }
         Ok(reader.into_input())
     }

@@ -18,10 +18,10 @@ use rustix::net::{Shutdown, shutdown};
 
 use super::error::{FollowError, ImportError};
 use super::import::{Batch, Import, is_named};
+use super::parse_cluster_node;
 use super::source::{Source, SourceEnd, read_reply, request};
 use super::summary::Summary;
-use super::with_slots;
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::config::Config;
 use crate::config::network::Tls;
 use crate::config::url::Location;
@@ -81,7 +81,7 @@ struct FollowState {
     offset: u64,
     /// The offset that the thread must reach before it ends, if it is known.
     end: u64,
-    /// The time at which the latest bytes arrived, by [`steady`].
+    /// The time at which the latest bytes arrived, by [`monotonic`].
     last_io: u64,
     summary: Summary,
     /// The reason why the link is down, or why the thread has given up.
@@ -139,7 +139,7 @@ impl FollowProgress {
         } else {
             "down"
         };
-        let silence = steady().saturating_sub(*last_io) / 1000;
+        let silence = monotonic().saturating_sub(*last_io) / 1000;
 
         write!(
             text,
@@ -182,12 +182,12 @@ impl FollowProgress {
     }
 
     /// Records a write. Unless it is the thread's own, a new snapshot of the Redis would undo it.
-    pub(crate) fn note_write(&self, is_own: bool) {
+    pub(crate) fn record_write(&self, is_own: bool) {
         self.state().has_writes |= !is_own;
     }
 
     /// Records changes that are not those of the Redis, here or at another site.
-    pub(crate) fn note_changes(&self) {
+    pub(crate) fn record_changes(&self) {
         self.state().has_writes = true;
     }
 
@@ -256,7 +256,7 @@ impl FollowProgress {
 
     /// Waits until the changes up to `end` are applied here.
     fn wait_for(&self, end: &SourceEnd) -> CatchUp {
-        let mut linked_at = steady();
+        let mut linked_at = monotonic();
         while !self.is_stopped() {
             let mut state = self.state();
             let is_same =
@@ -267,10 +267,10 @@ impl FollowProgress {
                 SyncStage::Streaming if is_same && state.offset >= end.offset => {
                     return CatchUp::Reached;
                 }
-                SyncStage::Streaming if is_same => linked_at = steady(),
-                SyncStage::Syncing => linked_at = steady(),
+                SyncStage::Streaming if is_same => linked_at = monotonic(),
+                SyncStage::Syncing => linked_at = monotonic(),
                 SyncStage::Connecting | SyncStage::Streaming
-                    if steady() < linked_at + RESUME_TIMEOUT => {}
+                    if monotonic() < linked_at + RESUME_TIMEOUT => {}
                 SyncStage::Streaming => return CatchUp::OtherReplicationId,
                 SyncStage::Connecting | SyncStage::Ended => break,
             }
@@ -385,7 +385,7 @@ type LinkInput = Input<RedisLink>;
 impl RedisLink {
     /// Acknowledges the applied offset. Before streaming, it sends an empty line, as a replica of Redis does.
     fn heartbeat(&mut self) -> io::Result<()> {
-        self.last_heartbeat = steady();
+        self.last_heartbeat = monotonic();
         if self.progress.stage() != SyncStage::Streaming {
             self.stream.write_all(b"\n")?;
             return self.stream.flush();
@@ -398,10 +398,10 @@ impl RedisLink {
 
 impl Read for RedisLink {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let deadline = steady() + SILENCE;
+        let deadline = monotonic() + SILENCE;
         loop {
             let stage = self.progress.stage();
-            if stage != SyncStage::Connecting && steady() >= self.last_heartbeat + INTERVAL {
+            if stage != SyncStage::Connecting && monotonic() >= self.last_heartbeat + INTERVAL {
                 self.heartbeat()?;
             }
 
@@ -410,10 +410,10 @@ impl Read for RedisLink {
                 Err(error)
                     if is_timeout(&error)
                         && stage != SyncStage::Streaming
-                        && steady() < deadline => {}
+                        && monotonic() < deadline => {}
                 Err(error) => return Err(error),
                 Ok(length) => {
-                    self.progress.state().last_io = steady();
+                    self.progress.state().last_io = monotonic();
                     return Ok(length);
                 }
             }
@@ -510,7 +510,7 @@ impl Follower {
         };
 
         let nodes = import.text(&[b"CLUSTER", b"NODES"])?;
-        for (address, slots) in nodes.lines().filter_map(with_slots) {
+        for (address, slots) in nodes.lines().filter_map(parse_cluster_node) {
             let open = || Import::new(self.target.open_other(&address)?, false);
             let info = || open()?.text(&[b"INFO", b"replication"]);
             let has_followed =
@@ -540,7 +540,7 @@ impl Follower {
         let mut input = Input::new(RedisLink {
             stream,
             progress,
-            last_heartbeat: steady(),
+            last_heartbeat: monotonic(),
         });
         self.source.log_in(&mut input)?;
 
@@ -616,11 +616,11 @@ impl Follower {
         };
 
         let mut reader = Reader::new(input)?;
-        let mut published = steady();
+        let mut published = monotonic();
         while let Some(item) = reader.next_item()? {
             import.add(item, reader.version())?;
-            if steady() >= published + MAX_DELAY {
-                published = steady();
+            if monotonic() >= published + MAX_DELAY {
+                published = monotonic();
                 self.publish_summary(import);
             }
             if self.progress.is_over() {
@@ -647,10 +647,10 @@ impl Follower {
         self.progress.state().stage = SyncStage::Streaming;
         input.source().heartbeat()?;
 
-        let begin = self.arrived.wrapping_sub(input.place());
+        let begin = self.arrived.wrapping_sub(input.offset());
         let mut batch = Batch::default();
-        let mut finished = steady();
-        let mut counted = steady();
+        let mut finished = monotonic();
+        let mut counted = monotonic();
 
         while !self.progress.is_over() {
             let mut wants_ack = false;
@@ -659,27 +659,27 @@ impl Follower {
                     wants_ack = is_named(&command, "replconf");
                     if let Some(commands) = batch.add(command) {
                         import.run(&commands)?;
-                        self.arrived = begin.wrapping_add(input.place());
+                        self.arrived = begin.wrapping_add(input.offset());
                     }
                 }
                 Ok(None) => break,
                 Err(Error::Source(error)) if is_timeout(&error) => {
                     input.rewind();
-                    if steady() > self.progress.state().last_io + SILENCE {
+                    if monotonic() > self.progress.state().last_io + SILENCE {
                         return Err(FollowError::Timeout);
                     }
                 }
                 Err(error) => return Err(error.into()),
             }
 
-            if steady() >= counted + INTERVAL {
+            if monotonic() >= counted + INTERVAL {
                 // This also keeps the connection from being idle.
                 import.count_evicted()?;
-                counted = steady();
+                counted = monotonic();
             }
-            if wants_ack || !input.has_more() || steady() >= finished + MAX_DELAY {
+            if wants_ack || !input.has_more() || monotonic() >= finished + MAX_DELAY {
                 self.finish(import)?;
-                finished = steady();
+                finished = monotonic();
             }
             if wants_ack {
                 input.source().heartbeat()?;

@@ -149,7 +149,7 @@ impl Import {
     /// Begins an import over a connection that is logged in.
     pub fn new(server: RemoteConnection, replaces: bool) -> Result<Self, ImportError> {
         let mut import = Self::to(Receiver::Server(server), replaces);
-        import.ask(&[b"PING"])?;
+        import.call(&[b"PING"])?;
         import.evicted = import.evictions()?;
         Ok(import)
     }
@@ -190,7 +190,7 @@ impl Import {
             return Err(ImportError::NotEmpty(path.to_path_buf()));
         }
 
-        let has_libraries = self.ask(&[b"FUNCTION", b"LIST"])? != Reply::Array(Vec::new());
+        let has_libraries = self.call(&[b"FUNCTION", b"LIST"])? != Reply::Array(Vec::new());
         self.keeps_databases = is_incremental && has_keys;
         Ok(!self.keeps_databases && (has_keys || has_libraries || self.slots.is_some()))
     }
@@ -240,7 +240,7 @@ impl Import {
     }
 
     /// Sends a command, and waits for its reply.
-    fn ask(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
+    fn call(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
         self.send(args, Awaited::Query)?;
         self.finish()?;
         Ok(std::mem::replace(&mut self.latest, Reply::Null))
@@ -248,7 +248,7 @@ impl Import {
 
     /// Sends a command, and waits for its bulk string. Any other reply ends the import.
     pub(super) fn text(&mut self, args: &[&[u8]]) -> Result<String, ImportError> {
-        match self.ask(args)? {
+        match self.call(args)? {
             Reply::Bulk(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
             Reply::Error(error) => Err(ImportError::Refused(error)),
             other => Err(ImportError::Refused(format!("{other:?}"))),
@@ -332,7 +332,7 @@ impl Import {
         }
 
         let linked = peers(",link=up,").count() as u64;
-        let reached = match self.ask(&[b"WAIT", linked.to_string().as_bytes(), WAIT_TIMEOUT])? {
+        let reached = match self.call(&[b"WAIT", linked.to_string().as_bytes(), WAIT_TIMEOUT])? {
             Reply::Integer(sites) => sites.unsigned_abs(),
             _ => 0,
         };
@@ -594,7 +594,7 @@ impl Import {
         kind: Awaited,
     ) -> Result<(), ImportError> {
         if self.selected != database {
-            if let Reply::Error(error) = self.ask(&[b"SELECT", database.to_string().as_bytes()])? {
+            if let Reply::Error(error) = self.call(&[b"SELECT", database.to_string().as_bytes()])? {
                 return self.count_reply(kind, Reply::Error(error));
             }
             self.selected = database;

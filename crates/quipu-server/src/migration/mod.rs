@@ -27,7 +27,7 @@ pub use summary::{LeftOut, Summary};
 pub const OK_WITH_WARNING: &str = "OK, but ";
 
 /// Reads a line of `CLUSTER NODES`: id, address, roles, five more fields, and the slots of a primary.
-pub fn with_slots(line: &str) -> Option<(String, Vec<RangeInclusive<u16>>)> {
+pub fn parse_cluster_node(line: &str) -> Option<(String, Vec<RangeInclusive<u16>>)> {
     let fields: Vec<&str> = line.split(' ').collect();
     let address = fields.get(1)?.split('@').next()?.to_owned();
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_rdb::Input;
 
 use super::error::FollowError;
-use crate::net::pem::certificate_problem;
+use crate::net::pem::explain_certificate_error;
 use crate::net::remote::{BlockingStream, Remote};
 use crate::net::resp::encode;
 
@@ -33,13 +33,13 @@ pub(super) struct SourceEnd {
 impl Source {
     /// Connects. `read_timeout` limits each read.
     pub(super) fn connect(&self, read_timeout: Duration) -> io::Result<BlockingStream> {
-        let stream = self
-            .remote
-            .connect()
-            .map_err(|error| match certificate_problem(&error) {
-                Some(problem) => io::Error::new(error.kind(), format!("no TLS: {problem}")),
-                None => error,
-            })?;
+        let stream =
+            self.remote
+                .connect()
+                .map_err(|error| match explain_certificate_error(&error) {
+                    Some(problem) => io::Error::new(error.kind(), format!("no TLS: {problem}")),
+                    None => error,
+                })?;
         stream.set_timeouts(read_timeout, TIMEOUT)?;
         Ok(stream)
     }

@@ -24,7 +24,7 @@ use super::login::{add_credentials, log_in};
 use super::provision;
 use super::thread;
 use super::traffic::{MAX_WAIT, Traffic};
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::config::network::{SharedLog, Tls};
 use crate::slots::Range;
 
@@ -355,7 +355,7 @@ impl Engine {
             subject: format!("{name}.0.{}", token(site.as_str())),
             client,
             runtime,
-            progress: Cell::new(Backlog::new(steady())),
+            progress: Cell::new(Backlog::new(monotonic())),
             name,
             directory,
             api,
@@ -418,7 +418,7 @@ impl Engine {
 
     /// Returns the highest position that the stream no longer has. Fails if the stream could lose messages.
     pub(crate) async fn removed(&self) -> Result<u64, NatsError> {
-        let requested_at = steady();
+        let requested_at = monotonic();
         let state = self.info(false).await?.state;
         self.update_progress(|progress| progress.record_end(state.last_sequence, requested_at));
 
@@ -488,7 +488,7 @@ impl Engine {
         {
             Some(position) => Ok(position),
             None if self.own().await? != 0 => {
-                Err(NatsError::new(DUPLICATE_SITE).of_kind(FailureKind::Twin))
+                Err(NatsError::new(DUPLICATE_SITE).of_kind(FailureKind::DuplicateSite))
             }
             // Usually another site has removed it, because a snapshot covers it.
             None => Err(
@@ -513,7 +513,7 @@ impl Engine {
 
         let consumer = reading.insert(consumer);
         let messages = consumer.read(&self.traffic).await?;
-        self.update_progress(|progress| progress.record_read(consumer.position(), steady()));
+        self.update_progress(|progress| progress.record_read(consumer.position(), monotonic()));
         Ok(messages)
     }
 
@@ -525,7 +525,7 @@ impl Engine {
 
     /// Returns true while the messages that arrive are several seconds old.
     pub(crate) fn is_behind(&self) -> bool {
-        self.progress.get().is_behind(steady())
+        self.progress.get().is_behind(monotonic())
     }
 }
 

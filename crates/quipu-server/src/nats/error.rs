@@ -14,7 +14,7 @@ pub(crate) enum FailureKind {
     /// The next session works, or finds the reason.
     Transient,
     /// Another process has appended as this site.
-    Twin,
+    DuplicateSite,
     /// NATS has refused to store something, and will probably do so again.
     Refused,
     Other,

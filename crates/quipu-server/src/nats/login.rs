@@ -5,7 +5,7 @@ use async_nats::{Client, ConnectErrorKind, ConnectOptions, ServerAddr};
 use super::engine::decode;
 use super::error::{NatsError, failed};
 use crate::config::network::{SharedLog, Tls};
-use crate::net::pem::certificate_problem;
+use crate::net::pem::explain_certificate_error;
 use crate::net::tls::nats_config;
 
 /// Adds all configured credentials. The files are read for each connection, so they can be renewed.
@@ -74,7 +74,7 @@ pub(super) async fn log_in(
 
         // The alert for a missing certificate depends on the release of NATS.
         let is_rejected = text.contains("CertificateRequired") || text.contains("BadCertificate");
-        return Err(match certificate_problem(&error) {
+        return Err(match explain_certificate_error(&error) {
             _ if is_rejected => NatsError::new(
                 "NATS requires a client certificate that it trusts: set --tls-client-cert-file and --tls-client-key-file",
             ),

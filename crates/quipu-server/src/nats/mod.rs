@@ -96,7 +96,7 @@ impl NatsSession {
     }
 
     /// Asks a site for a missing value, without a link. A lost request is repeated.
-    pub(crate) fn ask(self: Rc<Self>, site: &str, request: Vec<u8>) {
+    pub(crate) fn send_request(self: Rc<Self>, site: &str, request: Vec<u8>) {
         let subject = self.dial_subject(site);
         spawn(async move {
             _ = timeout(

@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 const RESERVED_FILES: u64 = 200;
 
 /// `OPEN_MAX` of macOS, which can refuse a higher limit of open files although the hard limit is unlimited.
-const MACOS_OPEN_MAX: u64 = 10_240;
+const MACOS_MAX_OPEN_FILES: u64 = 10_240;
 
 /// The number of unanswered keepalive probes after which a connection ends. As in Redis.
 const PROBES: u16 = 3;
@@ -37,10 +37,10 @@ pub(crate) fn reserve_files(clients: usize) -> usize {
         if try_set(higher) {
             limit = higher;
         } else if cfg!(target_os = "macos")
-            && (limit..higher).contains(&MACOS_OPEN_MAX)
-            && try_set(MACOS_OPEN_MAX)
+            && (limit..higher).contains(&MACOS_MAX_OPEN_FILES)
+            && try_set(MACOS_MAX_OPEN_FILES)
         {
-            limit = MACOS_OPEN_MAX;
+            limit = MACOS_MAX_OPEN_FILES;
         }
     }
 

@@ -44,7 +44,7 @@ const CAUSES: [(&str, &str); 10] = [
 ];
 
 /// Returns the cause and the fix if a handshake has failed because of the other end's certificate.
-pub fn certificate_problem(error: &dyn Debug) -> Option<&'static str> {
+pub fn explain_certificate_error(error: &dyn Debug) -> Option<&'static str> {
     // The errors of webpki are hidden in a trait object.
     let text = format!("{error:?}");
     CAUSES

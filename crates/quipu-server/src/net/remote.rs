@@ -87,7 +87,7 @@ impl Remote {
         connection.set_timeout(REPLY_TIMEOUT)?;
 
         if let Some(login) = self.login()
-            && let Err(error) = connection.ask(&login)
+            && let Err(error) = connection.call(&login)
             // A server without a password accepts all other commands.
             && !error.to_string().starts_with(NO_PASSWORD_CONFIGURED)
         {
@@ -248,7 +248,7 @@ impl RemoteConnection {
     ///
     /// # Errors
     /// The error of the connection, or an error reply with the kind [`ErrorKind::Other`].
-    pub fn ask(&mut self, args: &[&str]) -> io::Result<Vec<String>> {
+    pub fn call(&mut self, args: &[&str]) -> io::Result<Vec<String>> {
         self.send(&args.iter().map(|arg| arg.as_bytes()).collect::<Vec<_>>())?;
         let mut texts = Vec::new();
         flatten(self.receive()?, &mut texts).map(|()| texts)

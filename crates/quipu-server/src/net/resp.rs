@@ -6,7 +6,7 @@ use quipu_store::Output;
 use smallvec::SmallVec;
 
 /// Maximum length of an argument, in bytes, as in Redis.
-pub(crate) const ARGUMENT: usize = 512 << 20;
+pub(crate) const MAX_ARG_LENGTH: usize = 512 << 20;
 
 /// Maximum number of arguments of one command. More do not fit into 1 GB.
 const MAX_ARGS: usize = (1 << 30) / MIN_ARG_SIZE;
@@ -129,7 +129,7 @@ pub(crate) fn parse_array<'a>(
         };
         let Some(length) = usize::try_from(length)
             .ok()
-            .filter(|length| *length <= ARGUMENT)
+            .filter(|length| *length <= MAX_ARG_LENGTH)
         else {
             return Err(ProtocolError::InvalidLength.into());
         };

@@ -52,7 +52,7 @@ pub(crate) enum Signal<'a> {
 
 impl<'a> Signal<'a> {
     /// Returns true if a message is a signal, which may be corrupt.
-    pub(crate) fn is_one(message: &[u8]) -> bool {
+    pub(crate) fn is_signal(message: &[u8]) -> bool {
         message.first() == Some(&TAG)
     }
 

@@ -24,7 +24,7 @@ use tokio_rustls::rustls::{
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::error::{PemError, RandomError, TlsError};
-use super::pem::{self, certificate_problem};
+use super::pem::{self, explain_certificate_error};
 use crate::config::network::{Tls, TlsRule};
 
 /// The certificates as connections need them.
@@ -161,7 +161,8 @@ fn link_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
     for (cert_file, key_file) in server_identity.into_iter().chain(tls.client_identity()) {
         let identity = pem::identity(cert_file, key_file)?;
         if let Err(error) = ParsedCertificate::try_from(&identity.cert[0]) {
-            let reason = certificate_problem(&error).unwrap_or("the certificate is malformed");
+            let reason =
+                explain_certificate_error(&error).unwrap_or("the certificate is malformed");
             return Err(TlsError::file(
                 cert_file,
                 PemError::UnverifiableBySites(reason),

@@ -11,7 +11,7 @@ use super::confirmations::{Confirmations, SubscriptionChange};
 use super::congestion::{Congestion, Pressure};
 use super::feed::{Feed, Route};
 use super::keyspace_events::Events;
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::registry::Client;
 
 /// The Pub/Sub state of a server. It keeps the backpressure in step with the queues to other servers.
@@ -41,7 +41,7 @@ impl Broker {
     /// Changes a client's subscriptions and sends it the reply, once its homes have confirmed this change and
     /// the earlier ones. One of them must have a barrier.
     pub(crate) fn defer(&mut self, client: &Rc<Client>, change: SubscriptionChange) {
-        self.confirmations.push(client, change, steady());
+        self.confirmations.push(client, change, monotonic());
     }
 
     /// Returns the memory of a client's deferred changes in bytes, or 0 if it has none.
@@ -61,7 +61,7 @@ impl Broker {
 
     /// Applies the timeout of confirmations, and notices stalled queues.
     pub(crate) fn tick(&mut self) {
-        self.confirmations.expire(steady());
+        self.confirmations.expire(monotonic());
         self.measure_routes();
     }
 
@@ -127,7 +127,7 @@ impl Broker {
     }
 
     /// Records the backpressure of a shard's queues.
-    pub(crate) fn note_pressure(&mut self, range: u16, pressure: Pressure) {
+    pub(crate) fn set_pressure(&mut self, range: u16, pressure: Pressure) {
         self.congestion.update(Some(range), pressure);
     }
 

@@ -8,7 +8,7 @@ use quipu_crdt::NodeName;
 use quipu_site::{Publication, TopicKind};
 use quipu_store::fits;
 
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::net::signal::Signal;
 use crate::registry::{Client, Push};
 
@@ -36,7 +36,7 @@ impl Channels {
     pub(super) fn add(&mut self, kind: TopicKind, name: &[u8], client: &Rc<Client>) {
         let subscriber = Subscriber {
             client: Rc::clone(client),
-            since: steady(),
+            since: monotonic(),
             sources: RefCell::default(),
             is_killed: Cell::new(false),
         };
@@ -135,7 +135,7 @@ impl Channels {
     }
 
     /// Accounts for an encoded message or signal that arrived at a monotonic time and cannot be delivered.
-    pub(crate) fn note_lost(&self, message: &[u8], time: u64) {
+    pub(crate) fn record_lost(&self, message: &[u8], time: u64) {
         let Some(Publication { channel, .. }) = Publication::decode(message) else {
             return self.disconnect_dropped(Signal::decode(message));
         };
@@ -166,7 +166,7 @@ impl Channels {
     /// Disconnects all subscribers, because messages on unknown channels may be lost.
     pub(crate) fn disconnect_all(&self) {
         self.count_dropped(u64::from(self.topics().next().is_some()));
-        self.disconnect(None, steady());
+        self.disconnect(None, monotonic());
     }
 
     /// Disconnects the subscribers that have missed a message, if a signal lists dropped messages.
@@ -184,7 +184,7 @@ impl Channels {
             return;
         };
 
-        let now = steady();
+        let now = monotonic();
         for (channel, age) in channels {
             self.disconnect(Some(channel), now.saturating_sub(age));
         }

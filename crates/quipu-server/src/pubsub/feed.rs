@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use super::channels::Channels;
 use super::congestion::{FULL, MAX_QUEUE, Pressure};
 use super::missed::Missed;
-use crate::clock::steady;
+use crate::clock::monotonic;
 
 /// The approximate memory of a queued message without its bytes.
 const OVERHEAD: usize = 48;
@@ -50,7 +50,7 @@ impl Feed {
             MAX_QUEUE
         };
         if self.memory.get() >= limit {
-            return self.note_dropped(&message, channels);
+            return self.record_dropped(&message, channels);
         }
         self.insert(self.len(), message);
     }
@@ -71,7 +71,7 @@ impl Feed {
         }
 
         // The list of dropped messages goes ahead of all messages that were not taken yet.
-        if let Some(signal) = self.missed.borrow_mut().take(steady) {
+        if let Some(signal) = self.missed.borrow_mut().take(monotonic) {
             self.insert(self.in_flight.get(), signal.into());
         }
 
@@ -109,11 +109,11 @@ impl Feed {
     }
 
     /// Accounts for a message that may not have arrived.
-    pub(crate) fn note_dropped(&self, message: &[u8], channels: &Channels) {
+    pub(crate) fn record_dropped(&self, message: &[u8], channels: &Channels) {
         let is_published = self
             .missed
             .borrow_mut()
-            .record_undelivered(message, steady())
+            .record_undelivered(message, monotonic())
             .is_some();
 
         channels.count_dropped(u64::from(is_published && !self.lacks_receiver.get()));
@@ -125,7 +125,7 @@ impl Feed {
         self.is_stalled.set(true);
         if has_failed || self.in_flight() > 0 {
             while let Some(message) = self.acknowledge() {
-                self.note_dropped(&message, channels);
+                self.record_dropped(&message, channels);
             }
         }
     }

@@ -151,7 +151,7 @@ impl HeldQueue {
                 HeldEntry::Stamp(_) => stamp = Some((arrival, entry)),
                 HeldEntry::Message(message) => {
                     self.memory -= OVERHEAD + message.len();
-                    channels.note_lost(&message, arrival);
+                    channels.record_lost(&message, arrival);
                 }
             }
         }

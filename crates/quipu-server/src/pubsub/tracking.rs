@@ -191,7 +191,7 @@ impl Tracking {
     }
 
     /// Records the keys that a client reads, so that it is notified when they change.
-    pub(crate) fn note_reads(
+    pub(crate) fn record_reads(
         &self,
         site: &mut Site,
         max_memory: u64,

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::logging::Logger;
 
 const FILE: &str = "unreported-messages";
@@ -27,7 +27,7 @@ impl UnreportedMark {
         Self {
             directory: directory.to_owned(),
             is_set,
-            inherited: is_set.then(steady),
+            inherited: is_set.then(monotonic),
         }
     }
 

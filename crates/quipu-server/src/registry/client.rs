@@ -174,7 +174,7 @@ impl Client {
         self.state.set(state);
     }
 
-    pub(crate) fn note_input(&self, now: u64) {
+    pub(crate) fn record_input(&self, now: u64) {
         self.last_input_at.set(now);
     }
 

@@ -182,7 +182,7 @@ impl HeldReplies {
     }
 
     /// Records a commit, after which the WAL ends at `end`.
-    pub(crate) fn note_commit(&mut self, end: WalOffset) {
+    pub(crate) fn on_commit(&mut self, end: WalOffset) {
         let new = self
             .0
             .iter_mut()

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::clock::steady;
+use crate::clock::monotonic;
 
 /// A duration longer than any stop, in milliseconds.
 const UNTIL_STOP: u64 = 3_600_000;
@@ -26,7 +26,7 @@ pub(crate) struct Pause {
 impl Pause {
     #[inline]
     pub(crate) fn is_active(&self) -> bool {
-        self.end.is_some_and(|end| end > steady())
+        self.end.is_some_and(|end| end > monotonic())
     }
 
     /// Returns true if a pause has begun, and [`Pause::tick`] has not noticed its end. This reads no clock.
@@ -47,21 +47,21 @@ impl Pause {
 
     /// Forgets a pause that is over.
     pub(crate) fn tick(&mut self) {
-        self.end.take_if(|end| *end <= steady());
+        self.end.take_if(|end| *end <= monotonic());
     }
 
     /// Begins a pause, or extends the current one.
     pub(crate) fn extend(&mut self, millis: u64, is_for_all: bool) {
         if !self.is_final {
             self.is_for_all = is_for_all || (self.is_for_all && self.is_active());
-            self.end = self.end.max(Some(steady().saturating_add(millis)));
+            self.end = self.end.max(Some(monotonic().saturating_add(millis)));
         }
     }
 
     /// Pauses commands until the server has stopped: those that write, or all. It replaces any other pause.
     pub(crate) fn until_stop(&mut self, is_for_all: bool) {
         self.ended.notify_waiters();
-        self.end = Some(steady() + UNTIL_STOP);
+        self.end = Some(monotonic() + UNTIL_STOP);
         self.is_for_all = is_for_all;
         self.is_final = true;
     }
@@ -76,7 +76,7 @@ impl Pause {
 
     /// Waits until the pause is over, or was changed.
     pub(crate) async fn over(self) {
-        let rest = Duration::from_millis(self.end.unwrap_or(0).saturating_sub(steady()));
+        let rest = Duration::from_millis(self.end.unwrap_or(0).saturating_sub(monotonic()));
         let _ = timeout(rest, self.ended.notified()).await;
     }
 }

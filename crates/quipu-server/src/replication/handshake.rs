@@ -26,7 +26,7 @@ use crate::logging::Logger;
 use crate::net::framing::{
     COMMAND, SILENCE, frame, link_error, proof, receive, send, with_timeout,
 };
-use crate::net::pem::certificate_problem;
+use crate::net::pem::explain_certificate_error;
 use crate::net::resp::encode;
 use crate::net::stream::{ReadEnd, TlsSession, WriteEnd, encrypted, plain};
 use crate::net::tls::name_of;
@@ -87,7 +87,7 @@ pub(crate) async fn accept(
             return Err(error);
         }
     };
-    shard.get()?.site.note_hello(&theirs, clock::now());
+    shard.get()?.site.on_hello(&theirs, clock::now());
 
     let is_trusted = matches!(
         transport,
@@ -187,7 +187,7 @@ async fn authenticate(
                 _ => error,
             })?;
     let theirs = read_hello(&theirs)?;
-    shard.get()?.site.note_hello(&theirs, clock::now());
+    shard.get()?.site.on_hello(&theirs, clock::now());
 
     let secret = secret(&shard, &theirs);
     if theirs.proof != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
@@ -201,7 +201,7 @@ async fn authenticate(
     shard
         .get()?
         .site
-        .note_answer(address, &theirs, sent_at, clock::now());
+        .on_answer(address, &theirs, sent_at, clock::now());
     if ends_after_hellos(&shard, ours, &theirs) {
         return Ok(());
     }
@@ -211,7 +211,7 @@ async fn authenticate(
 /// Returns true if a connection ends after the hellos, without an error: it is between two sites that are
 /// bootstrapping their cluster, or from a site to its own address in a list of all sites.
 fn ends_after_hellos(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> bool {
-    ours.founding != 0 && ours.founding == theirs.founding
+    ours.bootstrap != 0 && ours.bootstrap == theirs.bootstrap
         || ours.incarnation == theirs.incarnation && shard.global().config.peers.len() > 1
 }
 
@@ -237,7 +237,7 @@ pub(crate) async fn connect(
         Ok(stream) => encrypted(stream.into()),
         Err(_) if rule == TlsRule::Optional => Ok(plain(begin().await?)),
         Err(error) => {
-            let cause = certificate_problem(&error)
+            let cause = explain_certificate_error(&error)
                 .map(|cause| format!(" ({cause})"))
                 .unwrap_or_default();
             Err(io::Error::new(

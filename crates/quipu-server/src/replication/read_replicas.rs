@@ -12,7 +12,7 @@ use quipu_crdt::NodeName;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::nats::NatsSession;
 use crate::nats::error::{FailureKind, NatsError, failed};
 use crate::net::framing::frame;
@@ -107,7 +107,7 @@ pub(crate) async fn publish_all(
         } else {
             let fits = |message: &&Rc<[u8]>| message.len() <= session.engine.client().max_payload();
             for message in messages.iter().filter(|message| !fits(message)) {
-                feed.note_dropped(message, shard.global().broker.channels());
+                feed.record_dropped(message, shard.global().broker.channels());
             }
             let messages = messages.iter().filter(fits).map(|message| message.to_vec());
             sender.send(messages.collect()).await?
@@ -159,7 +159,7 @@ impl BatchSender<'_> {
     /// Publishes messages, and adapts the batch size to their time. Returns false if no replica listens.
     async fn send(&mut self, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
         let engine = &self.session.engine;
-        let begin = steady();
+        let begin = monotonic();
         let size: usize = messages.iter().map(Vec::len).sum();
         let has_receiver = engine
             .traffic()
@@ -167,7 +167,7 @@ impl BatchSender<'_> {
             .await?;
         engine.traffic().confirm(size);
 
-        let time = steady() - begin;
+        let time = monotonic() - begin;
         self.min_round_trip = self.min_round_trip.min(time);
         if time > self.min_round_trip + MAX_DELAY {
             self.limit = MIN_BATCH.max(self.limit / 2);
@@ -273,7 +273,7 @@ pub(crate) async fn receive_all(
             })
         };
 
-        let now = steady();
+        let now = monotonic();
         let Some(batch) = message.payload.strip_prefix(&[TAG]) else {
             // A single message names no site, and has no stamp.
             receive("", &message.payload)?;

@@ -15,7 +15,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::sleep;
 
 use super::handshake;
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::net::framing::{SILENCE, with_timeout};
 use crate::net::resp::{encode, write_command};
 use crate::net::signal::Signal;
@@ -52,7 +52,7 @@ pub(crate) async fn relay_all(server: ServerHandle) {
 /// Serves a route until its server has been gone for long. A connection outlasts missing announcements.
 async fn relay(server: ServerHandle, route: Rc<Route>) {
     let feed = &route.feed;
-    let mut last_seen = steady();
+    let mut last_seen = monotonic();
     let log_name = format!("{} for published messages", route.address);
     let connection = RelayConnection {
         server: &server,
@@ -71,7 +71,7 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
         feed.set_has_receiver(is_known);
         if is_known {
             let Err(error) = connection.run(&route.address).await;
-            last_seen = steady();
+            last_seen = monotonic();
             // The other server may close an idle connection.
             if feed.is_idle() {
                 continue;
@@ -81,7 +81,7 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
                 .global
                 .logger
                 .link_state(&log_name, &error.to_string());
-        } else if steady() >= last_seen + ROUTE_TIMEOUT {
+        } else if monotonic() >= last_seen + ROUTE_TIMEOUT {
             break;
         }
 
@@ -178,7 +178,7 @@ impl RelayConnection<'_> {
             self.progress.update(|progress| progress + 1);
             // Earlier releases refuse stamps and the list of dropped messages.
             if reply.starts_with('-') && is_published(&message) {
-                self.feed.note_dropped(&message, global.broker.channels());
+                self.feed.record_dropped(&message, global.broker.channels());
                 global.logger.link_state(self.log_name, &reply[1..]);
             }
             if was_full && !self.feed.holds_publishers() {

@@ -216,11 +216,11 @@ async fn supervise(
         // A killed process can still append as this session begins, so a duplicate name is logged later.
         let has_worked = shard.site.known_to_shared_log().is_some();
         global.counters.shared_log_failures += u64::from(has_worked);
-        let is_duplicate = has_worked && error.kind == FailureKind::Twin;
+        let is_duplicate = has_worked && error.kind == FailureKind::DuplicateSite;
         session.set_back_off(is_duplicate || error.kind == FailureKind::Refused);
         let is_logged = match error.kind {
             FailureKind::Transient => !has_worked,
-            FailureKind::Twin => is_duplicate,
+            FailureKind::DuplicateSite => is_duplicate,
             FailureKind::Refused | FailureKind::Other => true,
         };
         if is_logged {

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
-use crate::clock::{instant, steady};
+use crate::clock::{instant, monotonic};
 use crate::link::keepalive::SharedWriter;
 use crate::link::state::{AfterBatch, BATCH, HEARTBEAT_INTERVAL, Link, Received, SiteStatus};
 use crate::net::framing::receive_bytes;
@@ -81,7 +81,7 @@ pub(crate) async fn write_all(
             shard.with(|shard, global| {
                 let remaining = batch.rest().len();
                 let link = shard.links.get_mut(name);
-                if link.is_some_and(|link| link.note_written(remaining)) {
+                if link.is_some_and(|link| link.record_written(remaining)) {
                     shard.update_congestion(global);
                 }
             })?;
@@ -125,7 +125,7 @@ pub(crate) async fn read_all(
         let size = size_of::<u32>() + message.len();
         received += size;
         if received / HEARTBEAT_BYTES != (received - size) / HEARTBEAT_BYTES {
-            shard.with(|shard, _| shard.site.note_traffic(name))?;
+            shard.with(|shard, _| shard.site.record_traffic(name))?;
         }
         if received >= BATCH {
             received = 0;
@@ -148,7 +148,7 @@ pub(crate) async fn read_all(
         }
 
         if let Some(link) = shard.get()?.links.get_mut(name) {
-            link.note_received(size);
+            link.record_received(size);
             link.check()?;
         }
     }
@@ -167,7 +167,7 @@ fn next_batch(
         keepalive: None,
     };
 
-    let now = steady();
+    let now = monotonic();
     let is_busy = global.script.is_paused();
     let Some(link) = shard.links.get_mut(name) else {
         return Ok(EMPTY);
@@ -176,7 +176,7 @@ fn next_batch(
     let room = link.room(now);
     if (room > 0 || link.needs_heartbeat(now)) && !is_busy {
         // The site may send a heartbeat, and messages of the classes whose queues are empty.
-        shard.site.note_backlog(name, link.offer(now));
+        shard.site.set_backlog(name, link.offer(now));
         shard.commit(global);
         shard.step(global, Input::Room(name, BATCH));
         shard.stamp_link(name);
@@ -196,7 +196,7 @@ fn next_batch(
     link.check()?;
 
     // The site's step can take long, so keepalives may flow until here.
-    link.note_keepalives(writer.begin_batch(), now);
+    link.record_keepalives(writer.begin_batch(), now);
     let (bytes, next) = link.take_batch(room, status, now)?;
     Ok(NextBatch {
         bytes,
@@ -219,7 +219,7 @@ fn receive(
     match link.receive(bytes)? {
         Received::Ack { is_busy } => {
             if is_busy {
-                shard.site.note_alive(name);
+                shard.site.mark_alive(name);
             }
             shard.update_congestion(global);
         }

@@ -286,7 +286,7 @@ impl Server {
 
         let default = stored_users(self.acl.catalog(), &shard.site).remove(DEFAULT);
         if default.is_some_and(|default| default.has_password(password)) {
-            file::note_password(&mut shard.site, password);
+            file::record_password(&mut shard.site, password);
         }
     }
 
@@ -295,7 +295,7 @@ impl Server {
         if let Some(shard) = self.shards.get_mut(range)
             && !shard.site.only_reads()
         {
-            file::note_latest(&mut shard.site, source);
+            file::record_latest(&mut shard.site, source);
             self.record_applied(range, source);
         }
     }
@@ -303,7 +303,7 @@ impl Server {
     /// Records that this site has applied a source, so that a restart does not apply it again.
     fn record_applied(&mut self, range: u16, source: &UserSource) {
         if let Some(shard) = self.shards.get_mut(range) {
-            file::note_applied(&mut shard.site, source);
+            file::record_applied(&mut shard.site, source);
             shard.request_commit();
         }
     }

@@ -55,7 +55,7 @@ pub(crate) fn make_room(server: &mut Server, range: u16) {
 
 /// Rechecks a range whose memory was full. Returns true if there is room now.
 #[cold]
-pub(crate) fn has_new_room(server: &mut Server, range: u16) -> bool {
+pub(crate) fn recheck_if_full(server: &mut Server, range: u16) -> bool {
     let is_full = |server: &Server| server.shards.get(range).is_some_and(Shard::is_full);
     if !is_full(server) {
         return false;

@@ -33,7 +33,7 @@ use crate::metrics::counters::{Counters, HttpCounters};
 use crate::metrics::slow_log::SlowLog;
 use crate::migration::state::MAX_RELEASED;
 use crate::net::error::TlsError;
-use crate::net::pem::certificate_problem;
+use crate::net::pem::explain_certificate_error;
 use crate::net::tls::Certificates;
 use crate::pubsub::congestion::Pressure;
 use crate::pubsub::monitor::Monitors;
@@ -199,9 +199,9 @@ impl Server {
         let has_sampled = global
             .counters
             .rates
-            .measure(clock::steady(), [commands, input, output]);
+            .measure(clock::monotonic(), [commands, input, output]);
         if has_sampled {
-            self.quotas.forget_idle(clock::steady());
+            self.quotas.forget_idle(clock::monotonic());
             global.clients.check_buffers(global.config.max_memory);
             global
                 .clients
@@ -247,7 +247,7 @@ impl Server {
     }
 
     /// Registers another client on the connection of `first`. Fails if there are too many.
-    pub(crate) fn admit_beside(&mut self, first: &Client) -> Result<Rc<Client>, AdmitError> {
+    pub(crate) fn admit_sibling(&mut self, first: &Client) -> Result<Rc<Client>, AdmitError> {
         let client = first.sibling(DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
@@ -261,7 +261,7 @@ impl Server {
     /// Removes a client whose connection could not be opened. Logs the cause if it is the client's certificate.
     pub(crate) fn drop_unopened(&mut self, client: &Client, error: &std::io::Error) {
         self.global.clients.remove(client);
-        if let Some(cause) = certificate_problem(error) {
+        if let Some(cause) = explain_certificate_error(error) {
             self.global.logger.link_state("a TLS client", cause);
         }
     }
@@ -300,7 +300,7 @@ impl Server {
     /// Removes a shard that no task uses any more.
     pub(crate) fn remove_shard(&mut self, range: u16) {
         self.shards.remove(range);
-        self.global.broker.note_pressure(range, Pressure::default());
+        self.global.broker.set_pressure(range, Pressure::default());
         self.global.tracking.invalidate_all(&self.global.clients);
 
         // Subscribers of its shard channels connect again, and are redirected.

@@ -9,7 +9,7 @@ use quipu_site::{SWITCH_MASTER, Site};
 use quipu_store::{ELECTED, Mode};
 
 use super::Server;
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::config::network::SharedLog;
 use crate::registry::Client;
 
@@ -101,8 +101,8 @@ fn choose(server: &mut Server) -> Option<Member> {
     };
 
     let since = &mut server.sentinel.unreachable_since;
-    *since = is_lost.then(|| since.unwrap_or_else(steady));
-    let has_timed_out = since.is_some_and(|since| steady() - since >= DOWN_AFTER);
+    *since = is_lost.then(|| since.unwrap_or_else(monotonic));
+    let has_timed_out = since.is_some_and(|since| monotonic() - since >= DOWN_AFTER);
     server.sentinel.is_down = is_lost && !has_timed_out;
 
     let home = if is_elected {

@@ -4,7 +4,7 @@ use quipu_site::{Site, TopicKind};
 use quipu_store::{CommandSpec, ErrorReply};
 
 use super::Server;
-use crate::acl::{Acl, Denial, Occasion, User, UserError, denial_error, store_user};
+use crate::acl::{Acl, CallContext, Denial, User, UserError, denial_error, store_user};
 use crate::registry::Client;
 use crate::shard::Global;
 use crate::shard::script::gauges;
@@ -18,9 +18,9 @@ const AWAITS_MEMBERS: &str = "LOADING this site uses its own ACL file until it h
 /// The reason why a user may not run a command. It is displayed as the error reply.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PermissionError {
-    #[error("{}", denial_error(*.occasion, *.denial, .command))]
+    #[error("{}", denial_error(*.call_context, *.denial, .command))]
     Denied {
-        occasion: Occasion,
+        call_context: CallContext,
         denial: Denial,
         command: &'static str,
     },
@@ -54,7 +54,7 @@ impl<'a> AclCheck<'a> {
         client: &Client,
         command: &CommandSpec,
         args: &[&[u8]],
-        occasion: Occasion,
+        call_context: CallContext,
     ) -> Result<(), PermissionError> {
         let user = client.user();
         let Some((denial, name)) = self.acl.users().denial(&user, command, args) else {
@@ -69,15 +69,15 @@ impl<'a> AclCheck<'a> {
             Denial::Key(at) => ("key", args[at]),
             Denial::Channel(at) => ("channel", args[at]),
         };
-        let context = match occasion {
-            Occasion::Script => "lua",
-            Occasion::Sent if !client.is_in_transaction() => "toplevel",
+        let context = match call_context {
+            CallContext::Script => "lua",
+            CallContext::Sent if !client.is_in_transaction() => "toplevel",
             _ => "multi",
         };
         self.record_denial(client, &user, [reason, context], object);
 
         Err(PermissionError::Denied {
-            occasion,
+            call_context,
             denial,
             command: name,
         })
@@ -92,7 +92,7 @@ impl<'a> AclCheck<'a> {
         object: &[u8],
     ) {
         let info = self.global.tracking.describe(client, self.now);
-        self.acl.log.note(user, kind, object, &info, self.now);
+        self.acl.log.record(user, kind, object, &info, self.now);
     }
 }
 
@@ -104,10 +104,10 @@ impl Server {
         client: &Client,
         command: &CommandSpec,
         args: &[&[u8]],
-        occasion: Occasion,
+        call_context: CallContext,
     ) -> Result<(), PermissionError> {
         if self.acl.is_on() {
-            self.acl_check().check(client, command, args, occasion)
+            self.acl_check().check(client, command, args, call_context)
         } else {
             Ok(())
         }

@@ -37,7 +37,7 @@ impl Backpressure {
 
     /// Call this after a write. It makes further writes wait if the uncommitted changes are large.
     #[inline]
-    pub(crate) fn note_write(&mut self, site: &Site) {
+    pub(crate) fn record_write(&mut self, site: &Site) {
         if site.pending_bytes() > MAX_UNCOMMITTED {
             self.is_on = true;
         }

@@ -10,7 +10,7 @@ use quipu_store::{Mode, Rope};
 use super::Shard;
 use super::backlog::max_unsynced;
 use super::global::Global;
-use crate::clock::{now, steady};
+use crate::clock::{monotonic, now};
 use crate::config::{Config, Fsync};
 use crate::registry::Outgoing;
 use crate::storage::disk::DiskProgress;
@@ -52,7 +52,7 @@ impl Shard {
         if self.wal.end() != end {
             self.notify_progress();
         }
-        self.held.note_commit(self.wal.end());
+        self.held.on_commit(self.wal.end());
         self.release_replies(&global.config);
         self.backlog
             .update(&self.site, &self.wal, global.config.max_memory);
@@ -74,7 +74,7 @@ impl Shard {
         if self.wal.disk().has_error() {
             return;
         }
-        self.site.spill(&mut self.wal, now().steady);
+        self.site.spill(&mut self.wal, now().monotonic);
         self.wal.write(true);
         self.wal.disk().wait_for_sync(SYNC_TIMEOUT);
         self.wal.free_frames(WalOffset::ZERO);
@@ -146,7 +146,8 @@ impl Shard {
         if has_withheld {
             self.requests.wake_all_links();
         }
-        if self.site.syncs.note_progress(&self.wal) || has_withheld || self.site.has_unconfirmed() {
+        if self.site.syncs.record_progress(&self.wal) || has_withheld || self.site.has_unconfirmed()
+        {
             self.notify_progress();
         }
     }
@@ -165,7 +166,7 @@ impl Shard {
             && has_grown
             && let Some(following) = global.migration.following()
         {
-            following.progress.note_changes();
+            following.progress.record_changes();
         }
     }
 
@@ -256,7 +257,7 @@ impl Shard {
         global.counters.sent_to_sites += message.len() as u64;
         if self.site.only_reads() {
             if let Some(session) = self.nats() {
-                session.ask(name.as_str(), message.into_vec());
+                session.send_request(name.as_str(), message.into_vec());
             }
         } else if let Some(link) = self.links.get_mut(name) {
             let is_urgent = Message::is_urgent(message.piece_at(0));
@@ -291,10 +292,10 @@ impl Shard {
     }
 
     /// Resets the liveness timers of all linked sites, after a period in which this site did not read its links.
-    pub(crate) fn excuse_silence(&mut self, global: &Global) {
+    pub(crate) fn reset_liveness_timers(&mut self, global: &Global) {
         self.set_time(global);
         for (name, _) in self.links.iter() {
-            self.site.note_alive(name);
+            self.site.mark_alive(name);
         }
     }
 
@@ -344,7 +345,7 @@ impl Shard {
         let is_stuck =
             self.election
                 .is_disk_stuck(&self.site, &self.wal, 2 * global.config.failover.after);
-        self.site.note_unwritable(is_stuck);
+        self.site.set_unwritable(is_stuck);
         self.step(global, Input::Tick);
         self.commit(global);
 
@@ -355,7 +356,7 @@ impl Shard {
         let reads_backlog =
             !self.is_current && self.nats().is_some_and(|session| !session.is_over());
         self.lag
-            .tick(&self.site, self.deciding_site(), reads_backlog, steady());
+            .tick(&self.site, self.deciding_site(), reads_backlog, monotonic());
         self.free_frames();
     }
 

@@ -7,7 +7,7 @@ use quipu_site::{ElectionStatus, Presence, Site, Wal, WalOffset};
 use quipu_store::{ELECTED, Term, Voter};
 
 use super::global::Global;
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::logging::Logger;
 use crate::storage::wal::FileWal;
 
@@ -73,7 +73,7 @@ impl ElectionWatch {
         self.linked.is_none()
             && self
                 .vacant_since
-                .is_none_or(|since| steady() - since < MAX_VACANCY)
+                .is_none_or(|since| monotonic() - since < MAX_VACANCY)
     }
 
     /// Returns the number of new leaders since the start, and that of the recent ones.
@@ -84,7 +84,7 @@ impl ElectionWatch {
     /// Returns true if the WAL cannot be written, or an fsync has taken more than `timeout` milliseconds.
     pub(super) fn is_disk_stuck(&mut self, site: &Site, wal: &FileWal, timeout: u64) -> bool {
         let synced = wal.synced();
-        let now = steady();
+        let now = monotonic();
         if !site.syncs.is_due(wal) {
             self.pending_sync = None;
         } else if self
@@ -116,7 +116,7 @@ impl ElectionWatch {
         }
 
         let is_vacant = status.is_some() && linked.is_none();
-        self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or_else(steady));
+        self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or_else(monotonic));
 
         if status.is_some() {
             // An operator who ends the elections needs no advice.
@@ -130,7 +130,7 @@ impl ElectionWatch {
             logger,
         );
 
-        let now = steady();
+        let now = monotonic();
         while self.recent.front().is_some_and(|time| now - *time > RECENT) {
             self.recent.pop_front();
         }
@@ -167,11 +167,11 @@ impl ElectionWatch {
         };
 
         let unchanged = self.advice.filter(|(text, _)| Some(*text) == advice);
-        self.advice = advice.map(|text| unchanged.unwrap_or_else(|| (text, steady())));
+        self.advice = advice.map(|text| unchanged.unwrap_or_else(|| (text, monotonic())));
 
         match self
             .advice
-            .filter(|(_, since)| steady() - since >= ADVISE_AFTER)
+            .filter(|(_, since)| monotonic() - since >= ADVISE_AFTER)
         {
             Some((IGNORED_FLAG, _)) => logger.warn(IGNORED_FLAG),
             Some((text, _)) => logger.notice(text),

@@ -12,7 +12,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use quipu_site::{EvictionResult, Input, Refusal};
+use quipu_site::{EvictionResult, Input, Rejection};
 use quipu_store::SharedBytes;
 use tokio::sync::Notify;
 
@@ -179,7 +179,7 @@ impl Shard {
 
     /// Releases the draft if memory is full and that is due. Returns true if memory is still full.
     fn is_over_without_draft(&mut self, global: &mut Global) -> bool {
-        let now = clock::steady();
+        let now = clock::monotonic();
         global.releases.wanted_until = now + PRESSURE_LASTS;
         if self.site.copied_bytes().is_none() || now < self.eviction.measured_until {
             return true;
@@ -188,7 +188,7 @@ impl Shard {
         self.site.release_copies();
         let is_over = self.is_over(global);
         if is_over {
-            self.eviction.measured_until = clock::steady() + RELEASE_INTERVAL;
+            self.eviction.measured_until = clock::monotonic() + RELEASE_INTERVAL;
         }
         is_over
     }
@@ -199,7 +199,7 @@ impl Shard {
             return;
         }
 
-        let now = clock::steady();
+        let now = clock::monotonic();
         if now < global.releases.wanted_until {
             self.site.release_copies();
         } else {
@@ -233,12 +233,12 @@ impl Shard {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.site.refusal(true) == Some(Refusal::Full)
+        self.site.rejection(true) == Some(Rejection::Full)
     }
 
     /// Logs that commands are refused, at most once a minute.
     fn warn_if_full(&mut self, is_full: bool) {
-        let now = clock::steady();
+        let now = clock::monotonic();
         let is_due = self
             .eviction
             .warned
@@ -269,7 +269,7 @@ impl Shard {
 
         // Right after a release, the draft's new copies do not count.
         match self.site.copied_bytes() {
-            Some(copies) if clock::steady() < self.eviction.measured_until => excess > copies,
+            Some(copies) if clock::monotonic() < self.eviction.measured_until => excess > copies,
             _ => true,
         }
     }
@@ -339,5 +339,5 @@ impl Shard {
 
 /// Returns true while the draft of some range may have copies that it will release at its next tick.
 fn awaits_releases(global: &Global) -> bool {
-    global.releases.pending_until > 0 && clock::steady() < global.releases.pending_until
+    global.releases.pending_until > 0 && clock::monotonic() < global.releases.pending_until
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Refusal, Task, UndeclaredRead};
+use quipu_site::{Rejection, Task, UndeclaredRead};
 use quipu_store::{CommandSpec, Database, ELECTED, Mode, Output, SCRIPT_READS};
 
 use super::global::Global;
@@ -114,7 +114,7 @@ impl Shard {
     }
 
     fn track_keys(&mut self, global: &Global, client: u64, database: usize, keys: &[&[u8]]) {
-        global.tracking.note_reads(
+        global.tracking.record_reads(
             &mut self.site,
             global.config.max_memory,
             client,
@@ -233,14 +233,14 @@ impl Shard {
         writes: bool,
         grows: bool,
     ) -> Result<(), Unavailable> {
-        let refusal = self.site.refusal(grows);
+        let rejection = self.site.rejection(grows);
         let refuses_writes = || {
             self.wal.disk().has_error() || self.lacks_shared_log(config) || self.site.only_reads()
         };
-        if refusal.is_none() && !(writes && refuses_writes()) {
+        if rejection.is_none() && !(writes && refuses_writes()) {
             return Ok(());
         }
-        self.diagnose(config, refusal)
+        self.diagnose(config, rejection)
     }
 
     /// Returns true if the shard accepts writes that need no further memory.
@@ -273,12 +273,12 @@ impl Shard {
 
     /// Finds the cause for which a command is refused. Succeeds if the disk has just recovered.
     #[cold]
-    fn diagnose(&self, config: &Config, refusal: Option<Refusal>) -> Result<(), Unavailable> {
-        let error = match refusal {
+    fn diagnose(&self, config: &Config, rejection: Option<Rejection>) -> Result<(), Unavailable> {
+        let error = match rejection {
             _ if self.site.is_witness() => Unavailable::Witness,
-            Some(Refusal::Loading) if self.site.is_bootstrapping() => Unavailable::Bootstrapping,
-            Some(Refusal::Loading) => Unavailable::Loading,
-            Some(Refusal::Full) => Unavailable::OutOfMemory,
+            Some(Rejection::Loading) if self.site.is_bootstrapping() => Unavailable::Bootstrapping,
+            Some(Rejection::Loading) => Unavailable::Loading,
+            Some(Rejection::Full) => Unavailable::OutOfMemory,
             None if self.site.only_reads() => Unavailable::ReadOnly,
             None if self.lacks_shared_log(config) => Unavailable::SharedLogUnreachable,
             None => match self.wal.disk().error() {

@@ -9,7 +9,7 @@ use quipu_site::{HomeState, Peer, Site, Wal, WalOffset};
 use quipu_store::{AwaitedElection, ELECTED, HOMES, HomeMap, MODES, Mode, presets};
 
 use super::election;
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::logging::Logger;
 use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
@@ -133,11 +133,11 @@ impl HomeHealth {
     /// Logs new problems once they have lasted for a while, and the end of all problems.
     fn log_problems(&mut self, logger: &Logger) {
         let problems: Vec<String> = self.problems().map(str::to_owned).collect();
-        self.since = (!problems.is_empty()).then(|| self.since.unwrap_or_else(steady));
+        self.since = (!problems.is_empty()).then(|| self.since.unwrap_or_else(monotonic));
 
         let is_due = self
             .since
-            .is_none_or(|since| self.is_missing || steady() - since >= LOG_AFTER);
+            .is_none_or(|since| self.is_missing || monotonic() - since >= LOG_AFTER);
         if !is_due || problems == self.logged {
             return;
         }
@@ -195,7 +195,7 @@ impl HomeHealth {
             BehindMark::Until(end) if wal.synced() >= end && mark(false) => BehindMark::Removed,
             unchanged => unchanged,
         };
-        site.note_marked(self.mark == BehindMark::Set);
+        site.set_marked(self.mark == BehindMark::Set);
     }
 }
 

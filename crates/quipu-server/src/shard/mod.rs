@@ -228,7 +228,10 @@ impl Shard {
 
     /// Returns true if commands that the home of all keys runs can run here.
     pub(crate) fn decides_about_all(&self) -> bool {
-        !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", Mode::Decisions))
+        !self.site.may_forward()
+            || self
+                .site
+                .is_here(&self.site.placement_of(b"", Mode::Decisions))
     }
 
     /// Returns the site that decides about all keys: the fixed home, or the leader that this site knows.

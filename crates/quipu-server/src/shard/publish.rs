@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_site::{
-    Hello, Input, Place, Publication, SWITCH_MASTER, Site, TopicKind, Wal, WalOffset,
+    Hello, Input, Placement, Publication, SWITCH_MASTER, Site, TopicKind, Wal, WalOffset,
 };
 use quipu_store::ELECTED;
 use serde_bytes::Bytes;
@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 use super::Shard;
 use super::global::Global;
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::link::state::Link;
 use crate::net::signal::Signal;
 use crate::pubsub::feed::Feed;
@@ -138,7 +138,7 @@ impl Shard {
 
     /// Recomputes the backpressure. Call this whenever a queue of published messages has grown or shrunk.
     pub(crate) fn update_congestion(&self, global: &mut Global) {
-        global.broker.note_pressure(
+        global.broker.set_pressure(
             self.range,
             self.links.pressure().or(self.read_replicas.pressure()),
         );
@@ -166,12 +166,12 @@ impl Shard {
             from,
             message,
             &|version| can_read(&self.site, version),
-            steady(),
+            monotonic(),
         ) {
             Ok(Some(message)) => self.deliver(global, from, &message),
             Ok(None) => self.release_messages(global),
             Err(dropped) => {
-                global.broker.channels().note_lost(&dropped, steady());
+                global.broker.channels().record_lost(&dropped, monotonic());
                 global.broker.fail_barriers(from);
             }
         }
@@ -194,7 +194,7 @@ impl Shard {
     pub(super) fn expire_messages(&mut self, global: &Global) {
         for from in self
             .held_messages
-            .expire(steady(), global.broker.channels())
+            .expire(monotonic(), global.broker.channels())
         {
             global.broker.fail_barriers(from);
         }
@@ -232,8 +232,10 @@ impl Shard {
             return false;
         }
 
-        let is_strong =
-            self.site.place_of_pubsub(&[b"PUBSUB", b"CHANNELS", name]) != Place::Everywhere;
+        let is_strong = self
+            .site
+            .placement_of_pubsub(&[b"PUBSUB", b"CHANNELS", name])
+            != Placement::Everywhere;
         let home = self.site.homes_of_topic(kind, name);
         let is_site = |home: &NodeName| {
             *home == site || home.as_str() == ELECTED && self.election.linked_leader() == Some(site)

@@ -149,7 +149,7 @@ impl WaitingClients {
     }
 
     /// Records a key that a client pops elements from, so that `INFO` shows it.
-    pub(crate) fn note_queue(&mut self, database: usize, key: &[u8]) {
+    pub(crate) fn record_queue(&mut self, database: usize, key: &[u8]) {
         if key.len() > MAX_KEY_LENGTH
             || self
                 .queues

@@ -10,7 +10,7 @@ use quipu_store::{DATABASES, Output, RaceKind};
 use super::election::{awaits_voters, elections, role_name};
 use super::memory::MemoryUsage;
 use super::races;
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::config::holding::listed;
 use crate::link::state::Link;
 use crate::metrics::process::{cpu_times, system_memory};
@@ -173,8 +173,8 @@ fn server(server: &Server, info: &mut Info) {
     info.add("process_id", std::process::id());
     info.add("tcp_port", server.startup.port);
     info.add("server_time_usec", 1000 * server.now());
-    info.add("uptime_in_seconds", steady() / 1000);
-    info.add("uptime_in_days", steady() / 86_400_000);
+    info.add("uptime_in_seconds", monotonic() / 1000);
+    info.add("uptime_in_days", monotonic() / 86_400_000);
 
     // The periodic work of a shard runs ten times a second.
     info.add("hz", 10_u64);
@@ -481,7 +481,7 @@ fn stats(server: &Server, info: &mut Info) {
 fn replication(server: &Server, info: &mut Info) {
     let Server { shards, global, .. } = server;
     let Shard { site, wal, .. } = shards.first();
-    let error = super::shared_log_problem(server);
+    let error = super::shared_log_error(server);
     let following = global.migration.following();
 
     let is_replica = following.is_some() || site.only_reads();

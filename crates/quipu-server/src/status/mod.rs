@@ -73,7 +73,7 @@ pub(crate) struct SharedLogDown {
 }
 
 /// Returns the error if a shard does not follow its shared log.
-pub(crate) fn shared_log_problem(server: &Server) -> Option<SharedLogDown> {
+pub(crate) fn shared_log_error(server: &Server) -> Option<SharedLogDown> {
     server.global.config.shared_log.as_ref()?;
     let shard = server
         .shards

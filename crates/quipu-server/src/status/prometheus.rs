@@ -289,7 +289,10 @@ fn http(counters: &HttpCounters, page: &mut Page) {
         "quipu_http_refusals_total",
         "HTTP requests refused for a token, a limit or a state",
     );
-    for (code, count) in HttpCounters::REFUSALS.iter().zip(counters.refusals) {
+    for (code, count) in HttpCounters::REJECTION_CODES
+        .iter()
+        .zip(counters.rejections)
+    {
         page.labelled("code", code, count);
     }
 }

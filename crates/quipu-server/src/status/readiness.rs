@@ -7,7 +7,7 @@ use quipu_crdt::NodeName;
 use quipu_site::HomeState;
 use quipu_store::{ELECTED, Mode};
 
-use super::{SharedLogDown, shared_log_problem};
+use super::{SharedLogDown, shared_log_error};
 use crate::server::Server;
 use crate::shard::{Shard, Unavailable};
 
@@ -45,7 +45,7 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
     }
     if first.site.only_reads() {
         // Without the shared log, its data can be of any age.
-        if let Some(error) = shared_log_problem(server) {
+        if let Some(error) = shared_log_error(server) {
             return Err(NotReady::SharedLogDown(error));
         }
         return Ok(first.check_available(&global.config, false, false)?);

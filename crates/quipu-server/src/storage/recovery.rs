@@ -144,7 +144,7 @@ fn identify(
 ) -> io::Result<Vec<u64>> {
     let files = writer.files();
     if !data_dir::has_manifest(files)? {
-        Keeper::new(files.clone(), snapshot).note(writer.segments(), writer.synced())?;
+        Keeper::new(files.clone(), snapshot).record(writer.segments(), writer.synced())?;
     }
     data_dir::identify(files, new, config.has_moved)
 }

@@ -9,7 +9,7 @@ use std::io;
 use quipu_site::data_dir::{
     Files, HEAD, SkimmedRecord, append_record, file_name, read_record, records, skim_record,
 };
-use quipu_site::{Entry, SteadyTime, Wal, WalOffset};
+use quipu_site::{Entry, MonotonicTime, Wal, WalOffset};
 use quipu_store::{Frame, Rope, SharedBytes, keys_of};
 
 use crate::storage::disk::Disk;
@@ -45,7 +45,7 @@ pub(crate) struct FileWal {
 struct CachedFrame {
     position: WalOffset,
     next: WalOffset,
-    since: SteadyTime,
+    since: MonotonicTime,
     frame: Frame,
     extent: Extent,
 }
@@ -253,7 +253,7 @@ impl FileWal {
         Ok(CachedFrame {
             position,
             next: position + size,
-            since: SteadyTime::ZERO,
+            since: MonotonicTime::ZERO,
             frame,
             extent,
         })
@@ -290,7 +290,7 @@ impl Wal for FileWal {
     }
 
     /// Appends a frame, which is written with the next call of [`FileWal::write`].
-    fn append(&mut self, frame: Frame, now: SteadyTime) {
+    fn append(&mut self, frame: Frame, now: MonotonicTime) {
         append_record(&mut self.unwritten, &frame.bytes);
         let next = self.end + (HEAD + frame.bytes.len()) as u64;
         self.recent_bytes += frame.bytes.memory();

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::clock::steady;
+use crate::clock::monotonic;
 use crate::tasks::lock;
 
 const PREFIX: &str = "synced-";
@@ -63,11 +63,11 @@ impl Watermark {
         _ = file.write_all_at(format!("{synced:020}\n").as_bytes(), 0);
 
         let (path, since) = &mut *lock(&self.path);
-        if self.is_voter.load(Ordering::Relaxed) && steady() >= *since + RENAME_INTERVAL {
+        if self.is_voter.load(Ordering::Relaxed) && monotonic() >= *since + RENAME_INTERVAL {
             let next = path.with_file_name(file_name(synced));
             if fs::rename(&*path, &next).is_ok() {
                 *path = next;
-                *since = steady();
+                *since = monotonic();
             }
         }
     }

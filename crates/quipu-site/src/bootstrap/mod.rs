@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
 
-use crate::protocol::{Hello, Role, SteadyTime};
+use crate::protocol::{Hello, MonotonicTime, Role};
 use crate::settings::{ON_SHARED_LOG, Settings};
 
 /// The minimum time between the two rounds of answers, in milliseconds. Members of a cluster dial absent
@@ -36,7 +36,7 @@ pub(crate) struct Bootstrap {
     /// The checksum of the addresses, or 0 if there are none.
     list: u32,
     /// The time until which a cluster may be linking to this site.
-    paused_until: Option<SteadyTime>,
+    paused_until: Option<MonotonicTime>,
 }
 
 /// The consecutive answers of one incarnation without a cluster.
@@ -44,9 +44,9 @@ pub(crate) struct Bootstrap {
 struct Answers {
     incarnation: ReplicaId,
     /// The arrival of the first answer.
-    first: SteadyTime,
+    first: MonotonicTime,
     /// The time at which the request for the latest answer was sent.
-    asked: SteadyTime,
+    asked: MonotonicTime,
 }
 
 impl Bootstrap {
@@ -72,19 +72,19 @@ impl Bootstrap {
     }
 
     /// Records the hello of any site, even one that is not authenticated yet.
-    pub(crate) fn note_hello(&mut self, theirs: &Hello, now: SteadyTime) {
+    pub(crate) fn on_hello(&mut self, theirs: &Hello, now: MonotonicTime) {
         if theirs.cluster != 0 {
             self.paused_until = Some(now + HANDSHAKE);
         }
     }
 
     /// Records the hello of the authenticated site at `address`, which was dialled at the time `asked`.
-    pub(crate) fn note_answer(
+    pub(crate) fn on_answer(
         &mut self,
         address: &str,
         theirs: &Hello,
-        asked: SteadyTime,
-        now: SteadyTime,
+        asked: MonotonicTime,
+        now: MonotonicTime,
     ) {
         if theirs.role == Role::Witness {
             // A witness has no content that a new cluster could lose.
@@ -98,7 +98,7 @@ impl Bootstrap {
         let first = answers
             .filter(|earlier| earlier.incarnation == incarnation)
             .map_or(now, |earlier| earlier.first);
-        *answers = (theirs.founding == self.list).then_some(Answers {
+        *answers = (theirs.bootstrap == self.list).then_some(Answers {
             incarnation,
             first,
             asked,
@@ -106,7 +106,7 @@ impl Bootstrap {
     }
 
     /// Returns true if this site, which has neither a cluster nor a link, must create the cluster now.
-    pub(crate) fn tick(&mut self, me: ReplicaId, now: SteadyTime) -> bool {
+    pub(crate) fn tick(&mut self, me: ReplicaId, now: MonotonicTime) -> bool {
         self.paused_until = self.paused_until.filter(|until| now < *until);
         let Some(all) = self
             .sites
@@ -129,7 +129,7 @@ impl Bootstrap {
         self.paused_until.is_none() && is_lowest && are_distinct && have_answered_twice
     }
 
-    /// Returns [`Hello::founding`] for this site while it has neither a cluster nor a link.
+    /// Returns [`Hello::bootstrap`] for this site while it has neither a cluster nor a link.
     pub(crate) const fn offer(&self) -> u32 {
         if self.paused_until.is_none() {
             self.list

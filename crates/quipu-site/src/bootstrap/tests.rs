@@ -1,9 +1,9 @@
-//! The rules of the founding one by one, and a search over orders of starting and faults.
+//! The rules of the bootstrap one by one, and a search over orders of starting and faults.
 
 use quipu_crdt::ReplicaId;
 
 use super::{BETWEEN_ROUNDS, Bootstrap, HANDSHAKE};
-use crate::protocol::SteadyTime;
+use crate::protocol::MonotonicTime;
 use crate::testing::{Host, store};
 use crate::{Hello, Input, Settings};
 
@@ -26,14 +26,14 @@ fn hello(name: &str, peers: &[&str]) -> Hello {
     new_site(name, peers).hello(0, Vec::new())
 }
 
-/// Lets a site hear the answers of a, b and c once at each time. Returns true if it has founded a cluster.
+/// Lets a site receive the answers of a, b and c once at each time. Returns true if it has bootstrapped a cluster.
 fn founds(site: &mut Host, answers: &[Hello], times: &[u64]) -> bool {
     for time in times {
         let now = site.at(*time).now;
         NAMES
             .iter()
             .zip(answers)
-            .for_each(|(address, answer)| site.note_answer(address, answer, now, now));
+            .for_each(|(address, answer)| site.on_answer(address, answer, now, now));
         site.step(Input::Tick);
     }
     !site.is_loading()
@@ -48,7 +48,7 @@ fn the_site_at_the_lowest_address_founds_after_two_rounds() {
     assert!(first.cluster() != 0 && first.members().contains_key("a"));
     first.at(10_000).step(Input::Tick);
     assert!(first.decides());
-    assert_eq!(first.hello(0, Vec::new()).founding, 0);
+    assert_eq!(first.hello(0, Vec::new()).bootstrap, 0);
     assert!(!founds(&mut new_site("b", &NAMES), &answers, &[0, 5000]));
 }
 
@@ -83,11 +83,11 @@ fn every_address_must_answer_as_a_distinct_new_site_with_the_same_list() {
 }
 
 #[test]
-fn a_hello_from_a_cluster_pauses_the_founding() {
+fn a_hello_from_a_cluster_pauses_the_bootstrap() {
     let (answers, mut site) = (NAMES.map(|name| hello(name, &NAMES)), new_site("a", &NAMES));
     let now = site.now;
-    site.note_hello(&Host::new("z").hello(0, Vec::new()), now);
-    assert_eq!(site.hello(0, Vec::new()).founding, 0);
+    site.on_hello(&Host::new("z").hello(0, Vec::new()), now);
+    assert_eq!(site.hello(0, Vec::new()).bootstrap, 0);
     assert!(!founds(&mut site, &answers, &[0, HANDSHAKE - 1]));
     assert!(founds(&mut site, &answers, &[HANDSHAKE]));
 }
@@ -114,16 +114,16 @@ fn the_list_follows_what_earlier_releases_read() {
     assert_eq!(
         Hello::decode(&bytes[..bytes.len() - 4]),
         Ok(Hello {
-            founding: 0,
+            bootstrap: 0,
             ..hello
         })
     );
 }
 
-/// A running site, reduced to what the founding depends on.
+/// A running site, reduced to what the bootstrap depends on.
 struct Process {
     incarnation: ReplicaId,
-    founding: Bootstrap,
+    bootstrap: Bootstrap,
     /// The cluster whose snapshot is on its way, and the time of its arrival.
     snapshot: Option<(u64, u64)>,
 }
@@ -166,10 +166,10 @@ impl World {
 
     fn start(&mut self, at: usize) {
         let incarnation = ReplicaId::new(NAMES[at].into(), self.random.u64(..));
-        let founding = Bootstrap::new(&settings(NAMES[at], &NAMES), self.volumes[at] == 0);
+        let bootstrap = Bootstrap::new(&settings(NAMES[at], &NAMES), self.volumes[at] == 0);
         self.processes[at].get_or_insert(Process {
             incarnation,
-            founding,
+            bootstrap,
             snapshot: None,
         });
     }
@@ -204,15 +204,15 @@ impl World {
         let later = self.now + self.random.u64(..=delay);
         let Some(answer) = &dial.answer else {
             let (process, cluster) = (self.processes[dial.to].as_ref()?, self.volumes[dial.to]);
-            let founding = if cluster == 0 && process.snapshot.is_none() {
-                process.founding.offer()
+            let bootstrap = if cluster == 0 && process.snapshot.is_none() {
+                process.bootstrap.offer()
             } else {
                 0
             };
             let answer = Hello {
                 incarnation: process.incarnation,
                 cluster,
-                founding,
+                bootstrap,
                 ..self.blank.clone()
             };
             self.dials.push(Dial {
@@ -225,12 +225,12 @@ impl World {
         let process = self.processes[dial.from]
             .as_mut()
             .filter(|process| process.incarnation == dial.asker)?;
-        process.founding.note_hello(answer, SteadyTime(self.now));
-        process.founding.note_answer(
+        process.bootstrap.on_hello(answer, MonotonicTime(self.now));
+        process.bootstrap.on_answer(
             NAMES[dial.to],
             answer,
-            SteadyTime(dial.asked),
-            SteadyTime(self.now),
+            MonotonicTime(dial.asked),
+            MonotonicTime(self.now),
         );
         // A link begins only if the other end is still there. Its snapshot can then outlive it.
         let is_there = self.processes[dial.to].as_ref()?.incarnation == answer.incarnation;
@@ -263,8 +263,8 @@ impl World {
             self.volumes[from] = cluster;
         } else if process.snapshot.is_none()
             && process
-                .founding
-                .tick(process.incarnation, SteadyTime(self.now))
+                .bootstrap
+                .tick(process.incarnation, MonotonicTime(self.now))
         {
             assert!(
                 !exists,

@@ -1,6 +1,6 @@
 //! The site's time: its host's wall clock, unless that is wrong. `rule.rs` decides which clock is wrong.
 //!
-//! - **Sites compare their clocks by round trips.** A reading has a lower bound of the receiver's steady
+//! - **Sites compare their clocks by round trips.** A reading has a lower bound of the receiver's monotonic
 //!   clock. Delay thus only widens the bounds, and is not a wrong clock.
 //! - **After a start or a long pause, the time is unverified** and stands still until a linked site has sent
 //!   its own. The monotonic clock says nothing about a start, and can jump together with the wall clock.
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading, SteadyTime, Trust, WallTime};
+use crate::protocol::{MAX_CLOCK_SKEW, MonotonicTime, Now, Reading, Trust, WallTime};
 use rule::{MAX_SKEW, Span, Vote, Voter, offset};
 
 /// The first format whose releases send [`Reading`]s.
@@ -61,9 +61,9 @@ pub(crate) struct Clock {
 #[derive(Debug, Default)]
 struct Exchange {
     /// The monotonic clocks of the other site and of this one at the latest reading that has arrived.
-    received: Option<(SteadyTime, SteadyTime)>,
+    received: Option<(MonotonicTime, MonotonicTime)>,
     /// The monotonic clock at which the next reading is sent.
-    due: SteadyTime,
+    due: MonotonicTime,
 }
 
 /// A pending call of [`Clock::decide`], with the offset of the site's time before the new evidence.
@@ -75,7 +75,7 @@ impl Clock {
     pub(crate) fn start(&mut self, now: Now, members: usize, written: WallTime, is_new: bool) {
         let trust = match members {
             0 if !is_new => Trust::Confirmed,
-            _ if is_new || written > now.wall + MAX_CLOCK_SKEW => Trust::Doubtful,
+            _ if is_new || written > now.wall + MAX_CLOCK_SKEW => Trust::Suspect,
             _ => Trust::Unconfirmed,
         };
 
@@ -90,20 +90,20 @@ impl Clock {
     #[inline]
     pub(crate) fn read(&mut self, now: Now) -> Option<Due> {
         let rule = self.rule.as_mut()?;
-        let steady = rule.steady;
+        let monotonic = rule.monotonic;
         let before = rule.offset();
         let has_moved = rule.read(now);
 
         // After a long pause, the earlier comparisons say nothing about the clocks.
-        if now.steady.since(steady) > MAX_CLOCK_SKEW && rule.members > 0 {
+        if now.monotonic.since(monotonic) > MAX_CLOCK_SKEW && rule.members > 0 {
             rule.peers.clear();
             self.exchanges.clear();
             let wall = self
                 .unverified
-                .map_or_else(|| time(before, steady), |since| since.wall);
+                .map_or_else(|| time(before, monotonic), |since| since.wall);
             self.unverified = Some(Now {
                 wall,
-                steady: now.steady,
+                monotonic: now.monotonic,
             });
         }
         (has_moved || self.is_unverified()).then_some(Due(before))
@@ -122,10 +122,10 @@ impl Clock {
     pub(crate) fn tick(&mut self, is_new: bool) -> Option<Due> {
         let rule = self.rule.as_ref()?;
         if is_new && self.exchanges.is_empty() {
-            let wall = time(rule.offset(), rule.steady);
+            let wall = time(rule.offset(), rule.monotonic);
             self.unverified.get_or_insert(Now {
                 wall,
-                steady: rule.steady,
+                monotonic: rule.monotonic,
             });
         }
         Some(Due(rule.offset()))
@@ -134,7 +134,7 @@ impl Clock {
     /// Returns the reading to send to a linked site, if one is due.
     pub(crate) fn next_reading(&mut self, name: NodeName) -> Option<Reading> {
         let rule = self.rule.as_ref()?;
-        let sent = rule.steady;
+        let sent = rule.monotonic;
         let exchange = self.exchanges.entry(name).or_default();
         if sent < exchange.due {
             return None;
@@ -150,7 +150,9 @@ impl Clock {
             sent,
             echo: exchange
                 .received
-                .map_or(SteadyTime::ZERO, |(theirs, ours)| theirs + sent.since(ours)),
+                .map_or(MonotonicTime::ZERO, |(theirs, ours)| {
+                    theirs + sent.since(ours)
+                }),
             time: time(rule.offset(), sent),
             host: time(rule.host, sent),
             has_jumped: rule.jumped.is_some(),
@@ -174,21 +176,23 @@ impl Clock {
         if exchange.received.is_some_and(|(latest, _)| sent < latest) {
             return None;
         }
-        if exchange.received.replace((sent, rule.steady)).is_none() || echo == SteadyTime::ZERO {
-            exchange.due = SteadyTime::ZERO;
+        if exchange.received.replace((sent, rule.monotonic)).is_none()
+            || echo == MonotonicTime::ZERO
+        {
+            exchange.due = MonotonicTime::ZERO;
         }
 
         // An echo can be too late, because monotonic clocks run at slightly different rates.
-        let echo = Some(echo.min(rule.steady)).filter(|echo| *echo > SteadyTime::ZERO);
+        let echo = Some(echo.min(rule.monotonic)).filter(|echo| *echo > MonotonicTime::ZERO);
         let is_fresh =
-            echo.is_some_and(|echo| self.unverified.is_none_or(|since| echo >= since.steady));
+            echo.is_some_and(|echo| self.unverified.is_none_or(|since| echo >= since.monotonic));
         // Only a round trip tells a clock that is behind from a message that is late.
-        if !is_fresh && offset(time, rule.steady) < rule.offset() - MAX_SKEW {
+        if !is_fresh && offset(time, rule.monotonic) < rule.offset() - MAX_SKEW {
             return None;
         }
 
         let span = |time| {
-            let min = offset(time, rule.steady);
+            let min = offset(time, rule.monotonic);
             Span {
                 min,
                 max: echo.map_or(min + MAX_SKEW, |echo| offset(time, echo)),
@@ -239,11 +243,11 @@ impl Clock {
         if !rule.peers.is_empty() {
             self.unverified = None;
         } else if is_loading {
-            since.steady = rule.steady;
+            since.monotonic = rule.monotonic;
         } else if is_alone {
             rule.trust = Trust::Confirmed;
             self.unverified = None;
-        } else if rule.steady.since(since.steady) >= timeout {
+        } else if rule.monotonic.since(since.monotonic) >= timeout {
             self.unverified = None;
         }
     }
@@ -252,7 +256,7 @@ impl Clock {
     pub(crate) fn decide(&mut self, Due(before): Due) -> Option<(WallTime, bool)> {
         let rule = self.rule.as_mut()?;
         rule.decide();
-        let wall = time(rule.offset(), rule.steady);
+        let wall = time(rule.offset(), rule.monotonic);
         let has_jumped = (rule.offset() - before).abs() > MAX_SKEW;
 
         let error = rule.kept.map(|kept| rule.host - kept);
@@ -281,7 +285,7 @@ impl Clock {
         let wall = self
             .rule
             .as_ref()
-            .map_or(now.wall, |rule| time(rule.offset(), now.steady));
+            .map_or(now.wall, |rule| time(rule.offset(), now.monotonic));
         Now {
             wall: self.unverified.map_or(wall, |since| since.wall),
             ..now
@@ -326,7 +330,7 @@ impl Clock {
 
         self.state.faults += u64::from(error.is_some());
         for exchange in self.exchanges.values_mut() {
-            exchange.due = SteadyTime::ZERO;
+            exchange.due = MonotonicTime::ZERO;
         }
         if self.events.len() == MAX_EVENTS {
             self.events.remove(0);
@@ -335,8 +339,8 @@ impl Clock {
     }
 }
 
-/// Returns what a clock with this offset shows at `steady`.
+/// Returns what a clock with this offset shows at `monotonic`.
 #[inline]
-fn time(offset: i128, steady: SteadyTime) -> WallTime {
-    WallTime(u64::try_from((offset + i128::from(steady.0)).max(0)).unwrap_or(u64::MAX))
+fn time(offset: i128, monotonic: MonotonicTime) -> WallTime {
+    WallTime(u64::try_from((offset + i128::from(monotonic.0)).max(0)).unwrap_or(u64::MAX))
 }

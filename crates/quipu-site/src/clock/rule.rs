@@ -2,7 +2,7 @@
 //!
 //! A clock is described by its offset from this site's monotonic clock. A correct clock's offset is constant.
 //!
-//! - **A host clock that jumps is ignored at once.** The site's time goes on by the monotonic clock.
+//! - **A host clock that jumps is ignored at once.** The site's time advances by the monotonic clock.
 //! - **A jump is a correction if the hosts of all linked sites agree with it**, and these are most of the
 //!   members. If all of them have jumped, the new time must also last for [`JUMP_TIMEOUT`].
 //! - **A time that most members have wins.** Each votes with its host clock, or its own time after a jump.
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::{MAX_CLOCK_SKEW, Now, SteadyTime, Trust, WallTime};
+use crate::protocol::{MAX_CLOCK_SKEW, MonotonicTime, Now, Trust, WallTime};
 
 /// Largest difference between two clocks that agree, in milliseconds.
 pub(super) const MAX_SKEW: i128 = MAX_CLOCK_SKEW as i128;
@@ -50,14 +50,14 @@ pub(super) struct Voter {
 #[derive(Debug, Default)]
 pub(super) struct Vote {
     /// The monotonic clock at the latest reading.
-    pub(super) steady: SteadyTime,
+    pub(super) monotonic: MonotonicTime,
     /// The offset of the host clock, and the same without its recent small jumps.
     pub(super) host: i128,
     anchor: i128,
     /// The offset of the site's time, while the host clock is ignored.
     pub(super) kept: Option<i128>,
     /// The monotonic clock at the host clock's latest jump, unless that was undone or accepted.
-    pub(super) jumped: Option<SteadyTime>,
+    pub(super) jumped: Option<MonotonicTime>,
     pub(super) trust: Trust,
     /// The number of other members.
     pub(super) members: usize,
@@ -100,9 +100,9 @@ impl Voter {
 
 impl Vote {
     pub(super) fn new(now: Now, trust: Trust, members: usize) -> Self {
-        let host = offset(now.wall, now.steady);
+        let host = offset(now.wall, now.monotonic);
         Self {
-            steady: now.steady,
+            monotonic: now.monotonic,
             host,
             anchor: host,
             trust,
@@ -114,17 +114,17 @@ impl Vote {
     /// Reads the host's clocks. Returns true if the wall clock has moved noticeably, so a decision is due.
     #[inline]
     pub(super) fn read(&mut self, now: Now) -> bool {
-        let slew = i128::from((now.steady.0 / SLEW).saturating_sub(self.steady.0 / SLEW));
+        let slew = i128::from((now.monotonic.0 / SLEW).saturating_sub(self.monotonic.0 / SLEW));
         self.anchor += (self.host - self.anchor).clamp(-slew, slew);
-        let before = std::mem::replace(&mut self.host, offset(now.wall, now.steady));
-        self.steady = now.steady;
+        let before = std::mem::replace(&mut self.host, offset(now.wall, now.monotonic));
+        self.monotonic = now.monotonic;
 
         let step = (self.host - before).abs();
         let sum = (self.host - self.anchor).abs();
         if step.max(sum) > MAX_SKEW {
             self.kept
                 .get_or_insert(if step > MAX_SKEW { before } else { self.anchor });
-            self.jumped = Some(now.steady);
+            self.jumped = Some(now.monotonic);
             self.anchor = self.host;
             return true;
         }
@@ -179,7 +179,7 @@ impl Vote {
         };
         let agrees =
             |peer: &Voter| (peer.host.max - self.host).max(self.host - peer.host.min) <= limit;
-        let has_lasted = self.steady.since(jumped) >= JUMP_TIMEOUT;
+        let has_lasted = self.monotonic.since(jumped) >= JUMP_TIMEOUT;
         self.peers.len() + 1 >= self.majority()
             && self.peers.values().all(agrees)
             && (has_lasted || self.peers.values().any(|peer| !peer.has_jumped))
@@ -218,8 +218,8 @@ impl Vote {
     }
 }
 
-/// Returns the offset of a clock that shows `time` at `steady`.
+/// Returns the offset of a clock that shows `time` at `monotonic`.
 #[inline]
-pub(super) fn offset(time: WallTime, steady: SteadyTime) -> i128 {
-    i128::from(time.0) - i128::from(steady.0)
+pub(super) fn offset(time: WallTime, monotonic: MonotonicTime) -> i128 {
+    i128::from(time.0) - i128::from(monotonic.0)
 }

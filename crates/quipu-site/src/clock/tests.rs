@@ -5,7 +5,7 @@ use quipu_store::{FORMAT, OLDEST, Reply};
 
 use super::rule::JUMP_TIMEOUT;
 use super::*;
-use crate::protocol::{SteadyTime, WallTime};
+use crate::protocol::{MonotonicTime, WallTime};
 use crate::testing::{Host, TestWal, store};
 use crate::{CLOCKS_DIFFER, CausalBuffer, Effect, Input, Message, Settings};
 
@@ -30,9 +30,9 @@ struct Cluster {
 struct Machine {
     site: Host,
     format: u8,
-    /// The errors of the wall clock and of the steady one.
+    /// The errors of the wall clock and of the monotonic one.
     lead: i64,
-    steady_lead: u64,
+    monotonic_lead: u64,
 }
 
 fn name(at: usize) -> NodeName {
@@ -85,7 +85,7 @@ impl Cluster {
             site,
             format,
             lead,
-            steady_lead: 0,
+            monotonic_lead: 0,
         });
         self.read(at);
         self.link(at).pass(2000);
@@ -127,11 +127,13 @@ impl Cluster {
 
     fn clocks(&self, at: usize) -> Now {
         let Machine {
-            lead, steady_lead, ..
+            lead,
+            monotonic_lead,
+            ..
         } = self.hosts[at];
         Now {
             wall: WallTime((BEGIN + self.now).saturating_add_signed(lead)),
-            steady: SteadyTime(1 + self.now + steady_lead),
+            monotonic: MonotonicTime(1 + self.now + monotonic_lead),
         }
     }
 
@@ -291,7 +293,7 @@ fn a_site_does_not_wait_after_a_quick_restart_nor_for_long() {
 
 #[test]
 fn of_two_unconfirmed_times_the_earlier_wins_unless_the_wal_refutes_it() {
-    for (lead, trust) in [(HOUR, Trust::Unconfirmed), (-HOUR, Trust::Doubtful)] {
+    for (lead, trust) in [(HOUR, Trust::Unconfirmed), (-HOUR, Trust::Suspect)] {
         let mut cluster = Cluster::of(&[0, 0]);
         cluster.restart(0, lead);
         cluster.pass(5000);
@@ -354,7 +356,7 @@ fn a_jump_of_both_clocks_stops_the_time_until_a_reading_arrives() {
     let mut cluster = Cluster::of(&[0, 0]);
     cluster.delay = 250;
     cluster.pass(1000);
-    (cluster.hosts[0].lead, cluster.hosts[0].steady_lead) = (HOUR, HOUR.unsigned_abs());
+    (cluster.hosts[0].lead, cluster.hosts[0].monotonic_lead) = (HOUR, HOUR.unsigned_abs());
     for _ in 0..8 {
         cluster.read(0);
         assert!(cluster.hosts[0].site.store.now() <= BEGIN + cluster.now);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::{MAX_CLOCK_SKEW, Now, SteadyTime, WallTime};
+use crate::protocol::{MAX_CLOCK_SKEW, MonotonicTime, Now, WallTime};
 
 use quipu_store::Term;
 
@@ -111,7 +111,7 @@ fn difference(left: WallTime, right: WallTime) -> i64 {
 /// It leaves out most of a stall. Heartbeats wait unread during a stall, which must not make their senders time out.
 pub(super) struct Uptime {
     now: u64,
-    steady: SteadyTime,
+    monotonic: MonotonicTime,
     max_step: u64,
 }
 
@@ -119,14 +119,14 @@ impl Uptime {
     pub(super) fn new(now: Now, timeout: u64) -> Self {
         Self {
             now: 0,
-            steady: now.steady,
+            monotonic: now.monotonic,
             max_step: MAX_TICK.max(timeout / 4),
         }
     }
 
     pub(super) fn advance(&mut self, now: Now) {
-        self.now += now.steady.since(self.steady).min(self.max_step);
-        self.steady = now.steady;
+        self.now += now.monotonic.since(self.monotonic).min(self.max_step);
+        self.monotonic = now.monotonic;
     }
 
     pub(super) const fn now(&self) -> u64 {

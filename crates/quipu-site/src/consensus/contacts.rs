@@ -47,13 +47,13 @@ impl Contacts {
         let contact = self.sites.entry(name).or_default();
         let had_heartbeat = std::mem::replace(&mut contact.has_heartbeat, true);
         contact.latest = Some(heartbeat);
-        self.note_alive(name, now);
+        self.mark_alive(name, now);
 
         !(was_alive && had_heartbeat)
     }
 
     /// Records that a site's latest heartbeat still holds.
-    pub(super) fn note_alive(&mut self, name: NodeName, now: u64) {
+    pub(super) fn mark_alive(&mut self, name: NodeName, now: u64) {
         let Some(contact) = self.sites.get_mut(&name) else {
             return;
         };
@@ -63,7 +63,7 @@ impl Contacts {
 
         contact.alive_at = Some(now);
         if let Some(latest) = &contact.latest
-            && latest.hears_receiver
+            && latest.is_receiver_alive
         {
             contact.connected_at = Some(now);
         }
@@ -124,7 +124,7 @@ impl Contacts {
             .values()
             .filter(is_up)
             .filter_map(|contact| contact.latest.as_ref())
-            .filter(|heartbeat| heartbeat.hears_receiver)
+            .filter(|heartbeat| heartbeat.is_receiver_alive)
     }
 
     /// Returns the latest heartbeat of the site with a name, whatever its directory.

@@ -24,9 +24,9 @@ impl Raft {
     }
 
     /// Handles a keepalive from a site that sends no heartbeats, because it runs a long script.
-    pub(crate) fn note_alive(&mut self, name: NodeName, host: &mut dyn RaftHost) {
+    pub(crate) fn mark_alive(&mut self, name: NodeName, host: &mut dyn RaftHost) {
         self.uptime.advance(host.now());
-        self.contacts.note_alive(name, self.uptime.now());
+        self.contacts.mark_alive(name, self.uptime.now());
         if self.role.followed() == Some(name) {
             self.follow(name, host);
         }
@@ -139,7 +139,7 @@ impl Raft {
             } else {
                 followed.map(|site| site.sender)
             },
-            hears_receiver: self.contacts.is_alive(to, self.uptime.now()),
+            is_receiver_alive: self.contacts.is_alive(to, self.uptime.now()),
             may_vote: self.options.may_vote,
             is_loading: host.is_loading(),
             voters: if needs_voters {
@@ -176,7 +176,7 @@ impl Raft {
         self.role = RaftRole::Follower {
             leader: Some(leader),
         };
-        self.least_lag = 0;
+        self.min_lag = 0;
         self.elections
             .record_leader(self.log.term(), self.uptime.now());
         self.reset_election_timer(self.options.timeout, host);
@@ -191,7 +191,7 @@ impl Raft {
         }
     }
 
-    /// Returns true if a site knows the current term's leader. A witness is no relay: it cannot pass the result back.
+    /// Returns true if a site knows the current term's leader. A witness is not a relay: it cannot pass the result back.
     fn can_relay(&self, site: &RaftHeartbeat) -> bool {
         site.leader.is_some() && site.term == self.term() && !site.sender.is_witness
     }

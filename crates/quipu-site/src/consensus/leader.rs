@@ -64,9 +64,9 @@ impl Raft {
 
     /// Steps down, and campaigns at once for a term with at least this lag. The lag of a term must never grow.
     pub(crate) fn renew_term(&mut self, lag: u64, host: &mut dyn RaftHost) {
-        self.step_down("the chain's clock needs a larger lag", host);
+        self.step_down("the Raft group's clock needs a larger lag", host);
         self.campaign(host);
-        self.least_lag = lag;
+        self.min_lag = lag;
     }
 
     /// Begins to transfer the leadership to a voter, or to the most up-to-date one. Returns the successor, or
@@ -192,8 +192,8 @@ impl Raft {
 
         // The group's clock continues from that of the last entry's leader.
         let inherited = self.log.clock().lag_after(self.log.last().term);
-        let least = std::mem::take(&mut self.least_lag);
-        self.set_lag(inherited.max(least));
+        let min_lag = std::mem::take(&mut self.min_lag);
+        self.set_lag(inherited.max(min_lag));
 
         debug!(%term, last = %self.log.last(), open = self.unapplied().len(), lag_ms = self.lag(), "leading");
         self.send_heartbeats(host);

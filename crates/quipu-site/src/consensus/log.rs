@@ -122,8 +122,8 @@ impl RaftLog {
     }
 
     /// Returns the Raft group of the latest record.
-    pub fn chain(&self) -> Option<ReplicaId> {
-        self.owner.map(|owner| owner.chain)
+    pub fn raft_group(&self) -> Option<ReplicaId> {
+        self.owner.map(|owner| owner.group)
     }
 
     /// Ends the replay, and joins the unapplied entries to the store's latest one.
@@ -134,10 +134,7 @@ impl RaftLog {
         applied: Position,
         voters: Vec<Voter>,
     ) {
-        self.claim(RecordOwner {
-            chain: group,
-            directory,
-        });
+        self.claim(RecordOwner { group, directory });
         self.applied_voters = voters;
         // The predecessor of the first entry was applied once, even if its frame now waits for others.
         self.commit(

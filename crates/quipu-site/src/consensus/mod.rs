@@ -75,7 +75,7 @@ pub(crate) struct Raft {
     elections: Elections,
     role: RaftRole,
     /// The minimum lag of the group's clock if this site wins the election that `renew_term` has started.
-    least_lag: u64,
+    min_lag: u64,
     held: HeldEntries,
     acknowledgements: Acknowledgements,
 }
@@ -114,7 +114,7 @@ impl Raft {
             members: Vec::new(),
             elections: Elections::default(),
             role: RaftRole::LEADERLESS,
-            least_lag: 0,
+            min_lag: 0,
             held: HeldEntries::default(),
             acknowledgements: Acknowledgements::default(),
         };

@@ -18,7 +18,7 @@ pub(super) struct RaftRecord {
 /// The Raft group and the data directory for which a record was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RecordOwner {
-    pub(super) chain: ReplicaId,
+    pub(super) group: ReplicaId,
     pub(super) directory: u64,
 }
 

@@ -102,7 +102,7 @@ impl<F: Files> Keeper<F> {
     ///
     /// # Errors
     /// An error of the disk. The next call tries everything again.
-    pub fn note(&mut self, segments: &[u64], synced: u64) -> io::Result<()> {
+    pub fn record(&mut self, segments: &[u64], synced: u64) -> io::Result<()> {
         let manifest = Manifest {
             segments: segments.to_vec(),
             synced,
@@ -130,7 +130,7 @@ impl<F: Files> Keeper<F> {
         Ok(())
     }
 
-    /// Returns true if [`note`](Self::note) would change the manifest.
+    /// Returns true if [`record`](Self::record) would change the manifest.
     pub fn is_outdated(&self, segments: &[u64], synced: u64) -> bool {
         self.manifest.synced != synced || self.manifest.segments != segments
     }

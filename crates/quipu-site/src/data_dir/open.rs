@@ -33,7 +33,7 @@ pub enum OpenError {
     /// A file is missing.
     Missing(String),
     /// A file is corrupt or too short, from this byte on.
-    Damaged(String, u64),
+    Corrupt(String, u64),
     /// Another version of Quipu wrote the file, or a frame in it is invalid.
     Unreadable(String, FrameError),
 }
@@ -43,7 +43,7 @@ impl fmt::Display for OpenError {
         match self {
             Self::File(name, error) => write!(f, "cannot read `{name}`: {error}"),
             Self::Missing(name) => write!(f, "`{name}` is missing"),
-            Self::Damaged(name, at) => write!(f, "`{name}` is damaged or truncated at byte {at}"),
+            Self::Corrupt(name, at) => write!(f, "`{name}` is damaged or truncated at byte {at}"),
             Self::Unreadable(name, error) => write!(f, "cannot read `{name}`: {error}"),
         }
     }
@@ -93,13 +93,13 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
 }
 
 impl Found {
-    /// Applies the WAL, which must be complete up to the position `least`.
-    fn replay_wal(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
+    /// Applies the WAL, which must be complete up to the position `min_end`.
+    fn replay_wal(&mut self, files: &impl Files, min_end: u64) -> Result<(), OpenError> {
         self.drop_stale_segments(files)?;
         let segments = self.tail.segments.clone();
         let lacks_beginning = match segments.first() {
             Some(first) => *first > self.content.last_snapshot.0,
-            None => least > 0,
+            None => min_end > 0,
         };
         if lacks_beginning {
             return Err(OpenError::Missing(file_name(
@@ -113,7 +113,7 @@ impl Found {
             if next.is_some_and(|next| next <= self.content.last_snapshot.0) {
                 continue;
             }
-            self.replay_segment(files, base, next, least)?;
+            self.replay_segment(files, base, next, min_end)?;
         }
         Ok(())
     }
@@ -158,7 +158,7 @@ impl Found {
             Vec::new()
         };
         if end < next.unwrap_or(synced) || is_corrupt(files, &rest, distance(base, end)) {
-            return Err(OpenError::Damaged(name, end - base));
+            return Err(OpenError::Corrupt(name, end - base));
         }
 
         self.tail.synced = synced.max(base);
@@ -197,7 +197,7 @@ impl Found {
 /// True if the bytes after the last valid record of the WAL, at an `offset` of their file, are not an incomplete
 /// write. A power cut can also lose parts from the middle of what was not synced. They read as zeros.
 fn is_corrupt<F: Files>(_: &F, bytes: &[u8], offset: usize) -> bool {
-    if rest(bytes) != Rest::Damaged {
+    if rest(bytes) != Rest::Corrupt {
         return false;
     }
 
@@ -229,19 +229,19 @@ fn load_snapshot(
     let mut at = 0;
     loop {
         let bytes = read_record(&file, at).map_err(failed)?;
-        let damaged = || OpenError::Damaged(name.to_owned(), at);
+        let corrupt = || OpenError::Corrupt(name.to_owned(), at);
         let part = match records(&bytes).0[..] {
             [part] => part,
-            _ if bytes.is_empty() => return store.ok_or_else(damaged),
-            _ => return Err(damaged()),
+            _ if bytes.is_empty() => return store.ok_or_else(corrupt),
+            _ => return Err(corrupt()),
         };
 
         if let Some(store) = &mut store {
-            store.add_chunk(part).map_err(|_| damaged())?;
+            store.add_chunk(part).map_err(|_| corrupt())?;
         } else {
             store = Some(Store::restore(me, seed, part).map_err(|error| match error {
                 FrameError::Version(_) => OpenError::Unreadable(name.to_owned(), error),
-                FrameError::Malformed { .. } => damaged(),
+                FrameError::Malformed { .. } => corrupt(),
             })?);
         }
         at += bytes.len() as u64;

@@ -16,7 +16,7 @@ pub enum Rest {
     /// A write was cut short. Nothing after it was confirmed as durable.
     Incomplete,
     /// A valid record follows after corrupt bytes.
-    Damaged,
+    Corrupt,
 }
 
 /// Encodes a record.
@@ -58,7 +58,7 @@ pub fn rest(bytes: &[u8]) -> Rest {
             continue;
         };
         if crc32fast::hash(record) == sum {
-            return Rest::Damaged;
+            return Rest::Corrupt;
         }
         let Some(remaining) = limit.checked_sub(record.len()) else {
             break;
@@ -129,6 +129,6 @@ mod tests {
             Rest::Incomplete
         );
         bytes[HEAD] ^= 1;
-        assert_eq!(rest(&bytes), Rest::Damaged);
+        assert_eq!(rest(&bytes), Rest::Corrupt);
     }
 }

@@ -27,7 +27,7 @@ pub struct Repaired {
     pub lacks_snapshot: bool,
     /// True if the list of files is missing or corrupt, so that a lost end of the WAL cannot be noticed.
     pub lacks_manifest: bool,
-    /// The keys that may be wrong, as far as they are known. Only for a site that goes on alone.
+    /// The keys that may be wrong, as far as they are known. Only for a site that continues alone.
     pub keys: BTreeSet<Vec<u8>>,
 }
 
@@ -44,7 +44,7 @@ pub struct Lost {
 
 /// Writes what is valid in a corrupt directory into an empty one, and calls `progress` with each file's name.
 ///
-/// A member of a cluster gets what is missing from the other sites. With `alone`, the site goes on without
+/// A member of a cluster gets what is missing from the other sites. With `alone`, the site continues without
 /// them: it writes as this new incarnation, and creates a new cluster.
 pub fn repair<F: Files>(
     from: &F,
@@ -150,7 +150,7 @@ impl<F: Files> Repair<'_, F> {
             keeper.lose_snapshot();
         }
         to.sync()?;
-        keeper.note(&segments, end)
+        keeper.record(&segments, end)
     }
 
     /// Applies all valid records, and skips what is lost.
@@ -263,9 +263,9 @@ impl<F: Files> Repair<'_, F> {
         }
 
         // The newest file has at least what was synced.
-        let least = distance(base, next.unwrap_or(self.must.synced).max(base));
-        if at < least {
-            self.done.lost.push(lost(at, least));
+        let min_length = distance(base, next.unwrap_or(self.must.synced).max(base));
+        if at < min_length {
+            self.done.lost.push(lost(at, min_length));
         }
         Ok(salvaged)
     }
@@ -292,7 +292,7 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
     keeper
         .end_snapshot(0)
         .ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;
-    keeper.note(&[], 0)
+    keeper.record(&[], 0)
 }
 
 /// The content of a corrupt file of the WAL.
@@ -308,7 +308,7 @@ struct Salvaged {
 }
 
 /// Returns the beginning of the next valid record after a corrupt one, or the end of the bytes.
-fn next_record(bytes: &[u8], damaged: usize) -> usize {
+fn next_record(bytes: &[u8], corrupt: usize) -> usize {
     let is_valid = |at: &usize| {
         // A frame begins with its format and its author's name length, so few checksums are needed.
         matches!(
@@ -316,7 +316,7 @@ fn next_record(bytes: &[u8], damaged: usize) -> usize {
             Some([4..=FORMAT, 1..=16])
         ) && first(&bytes[*at..]).is_some()
     };
-    (damaged + 1..bytes.len())
+    (corrupt + 1..bytes.len())
         .find(is_valid)
         .unwrap_or(bytes.len())
 }

@@ -184,7 +184,7 @@ impl<F: Files> WalWriter<F> {
         self.tail.unsynced.remove_front(size);
         // The next syncs probably need as much memory. Allocating it again costs a page fault for each page.
         if size < self.tail.unsynced.memory() / 16 {
-            self.tail.unsynced.shrink_to(LEAST);
+            self.tail.unsynced.shrink_to(MIN_CAPACITY);
         }
         self.tail.synced = until;
         Ok(())
@@ -251,4 +251,4 @@ impl<F: Files> WalWriter<F> {
 const UNFINISHED: &str = "log-unfinished";
 
 /// Memory for unsynced records that is kept in any case, in bytes.
-const LEAST: usize = 1 << 20;
+const MIN_CAPACITY: usize = 1 << 20;

@@ -73,15 +73,9 @@ impl RaftHost for Host<'_, '_> {
     fn send(&mut self, to: NodeName, message: RaftMessage<'_>) {
         let group = self.group;
         let message = if message.is_entries() {
-            Message::Entries {
-                chain: group,
-                message,
-            }
+            Message::Entries { group, message }
         } else {
-            Message::Raft {
-                chain: group,
-                message,
-            }
+            Message::Raft { group, message }
         };
         self.cx.send(to, &message);
     }
@@ -95,5 +89,5 @@ impl RaftHost for Host<'_, '_> {
 pub(super) fn append(record: &Rope, cx: &mut Cx<'_>) {
     cx.commit();
     cx.wal
-        .append(Frame::local(cx.store.id(), record), cx.now.steady);
+        .append(Frame::local(cx.store.id(), record), cx.now.monotonic);
 }

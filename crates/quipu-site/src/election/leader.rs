@@ -2,8 +2,8 @@
 
 use quipu_crdt::{NodeName, wire};
 use quipu_store::{
-    AwaitedElection, ChainReport, ELECTED, Frame, FrameError, Position, Store, Term, Voter,
-    continue_chain, draft,
+    AwaitedElection, ELECTED, Frame, FrameError, Position, RaftGroupReport, Store, Term, Voter,
+    continue_raft_group, draft,
 };
 
 use super::host::Host;
@@ -11,7 +11,7 @@ use super::session::{Arrival, Sessions};
 use crate::consensus::{Raft, RaftEntry};
 use crate::home::Homes;
 use crate::home::readiness::{CATCH_UP_INTERVAL, Handover, MAX_LAG};
-use crate::protocol::{Effect, Envelope, Message, Now, Reason, SteadyTime, WallTime};
+use crate::protocol::{Effect, Envelope, Message, MonotonicTime, Now, Reason, WallTime};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
@@ -28,13 +28,13 @@ pub(super) struct Leader {
     /// The effects of the tasks that have run, with the position of their entry.
     effects: Vec<(Position, Vec<Effect>)>,
     /// The monotonic clock at the latest proposal.
-    proposed: SteadyTime,
+    proposed: MonotonicTime,
     /// The site that an operator wants as the leader, after the entry at this position.
     successor: Option<(NodeName, Position)>,
     /// The position after whose commit the group's clock jumps to this site's. No task runs until then.
     catching_up: Option<Position>,
     /// The monotonic time before which the leader does not try to catch up.
-    next_catch_up: SteadyTime,
+    next_catch_up: MonotonicTime,
 }
 
 impl Leader {
@@ -54,10 +54,10 @@ impl Leader {
             homes: Homes::for_draft(),
             sessions: Sessions::default(),
             effects: Vec::new(),
-            proposed: SteadyTime::ZERO,
+            proposed: MonotonicTime::ZERO,
             successor: None,
             catching_up: None,
-            next_catch_up: SteadyTime::ZERO,
+            next_catch_up: MonotonicTime::ZERO,
         };
         leader.propose_empty(None, raft, host);
         Ok(leader)
@@ -91,7 +91,7 @@ impl Leader {
     pub(super) fn has_work(&self, raft: &Raft, store: &Store) -> bool {
         (self.homes.has_requests()
             || self.draft.watches.has_ready()
-            || draft::has_news(&self.draft, store))
+            || draft::has_changes(&self.draft, store))
             && raft.accepts_proposals()
             && self.catching_up.is_none()
     }
@@ -251,20 +251,20 @@ impl Leader {
         self.homes.readiness.reduce_lag(&mut self.draft, now);
         raft.set_lag(self.draft.lag());
         self.enter(host.cx);
-        draft::trim(&mut self.draft, host.cx.store, now.steady.0);
+        draft::trim(&mut self.draft, host.cx.store, now.monotonic.0);
         self.suspend_without_quorum(host.cx);
         self.leave(None, raft, host);
 
         if let Some(voters) = raft.next_voters() {
             self.propose_empty(Some(voters), raft, host);
-        } else if now.steady >= self.proposed + REPORT_INTERVAL
+        } else if now.monotonic >= self.proposed + REPORT_INTERVAL
             && raft.unapplied().len() == 0
-            && ChainReport::is_awaited(host.cx.store)
+            && RaftGroupReport::is_awaited(host.cx.store)
         {
             self.propose_empty(None, raft, host);
         }
 
-        if self.draft.lag() > MAX_LAG && now.steady >= self.next_catch_up {
+        if self.draft.lag() > MAX_LAG && now.monotonic >= self.next_catch_up {
             self.catch_up(raft, host);
         }
     }
@@ -275,11 +275,11 @@ impl Leader {
     /// between would end early.
     fn catch_up(&mut self, raft: &mut Raft, host: &mut Host<'_, '_>) {
         self.enter(host.cx);
-        let is_prolonged = draft::prolong_locks(&mut self.draft, host.cx.store);
+        let is_prolonged = draft::extend_locks(&mut self.draft, host.cx.store);
         self.leave(None, raft, host);
 
         if !is_prolonged {
-            self.next_catch_up = host.cx.now.steady + CATCH_UP_INTERVAL;
+            self.next_catch_up = host.cx.now.monotonic + CATCH_UP_INTERVAL;
         } else if raft.unapplied().len() == 0 {
             self.end_lag(raft);
         } else {
@@ -337,7 +337,7 @@ impl Leader {
         host: &mut Host<'_, '_>,
     ) {
         self.enter(host.cx);
-        continue_chain(&mut self.draft, self.term, voters.clone());
+        continue_raft_group(&mut self.draft, self.term, voters.clone());
         self.leave(voters, raft, host);
     }
 
@@ -388,7 +388,7 @@ impl Leader {
             if !raft.propose(entry, host) {
                 return;
             }
-            self.proposed = host.cx.now.steady;
+            self.proposed = host.cx.now.monotonic;
         }
     }
 }

@@ -18,7 +18,7 @@ pub(crate) mod start;
 mod tests;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{ChainReport, ELECTED, Position, Store, Term, Voter, draft};
+use quipu_store::{ELECTED, Position, RaftGroupReport, Store, Term, Voter, draft};
 
 use crate::consensus::{Raft, RaftLog, RaftOptions, RaftStatus};
 use crate::home::Homes;
@@ -111,7 +111,7 @@ impl Election {
     /// Does everything that new frames, messages, requests or a sync have made possible.
     #[inline]
     pub(crate) fn poll(&mut self, homes: &mut Homes, peers: &mut Peers, cx: &mut Cx<'_>) {
-        if self.is_active || cx.store.homes.chain().is_some() {
+        if self.is_active || cx.store.homes.raft_group().is_some() {
             self.poll_group(homes, peers, cx);
         }
     }
@@ -122,7 +122,7 @@ impl Election {
         self.active().is_some_and(|Joined { raft, leader, .. }| {
             leader.as_ref().is_some_and(|leader| {
                 homes.requests.has_unsent(NodeName::new(ELECTED))
-                    || draft::has_news(leader.draft(), store) && leader.has_work(raft, store)
+                    || draft::has_changes(leader.draft(), store) && leader.has_work(raft, store)
             })
         })
     }
@@ -131,7 +131,7 @@ impl Election {
     pub(crate) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if cx.replica.is_witness()
             && self.joined.is_none()
-            && let Some(group) = self.recovered.chain()
+            && let Some(group) = self.recovered.raft_group()
         {
             self.join(group, peers, cx);
         }
@@ -164,7 +164,7 @@ impl Election {
             .joined
             .as_ref()
             .map(|joined| joined.group)
-            .or_else(|| self.recovered.chain());
+            .or_else(|| self.recovered.raft_group());
         if cx.replica.is_witness() && known < Some(group) {
             self.join(group, peers, cx);
         }
@@ -223,11 +223,11 @@ impl Election {
         self.host.linked.insert(name);
     }
 
-    pub(crate) fn note_alive(&mut self, name: NodeName) {
+    pub(crate) fn mark_alive(&mut self, name: NodeName) {
         self.host.alive.insert(name);
     }
 
-    pub(crate) const fn note_unwritable(&mut self, is_unwritable: bool) {
+    pub(crate) const fn set_unwritable(&mut self, is_unwritable: bool) {
         self.host.is_unwritable = is_unwritable;
     }
 
@@ -326,8 +326,8 @@ impl Election {
         }) = self.active()
         else {
             // A read replica knows only the committed entries.
-            let group = store.homes.chain()?;
-            let report = ChainReport::of(store)?;
+            let group = store.homes.raft_group()?;
+            let report = RaftGroupReport::of(store)?;
             let term = group.term;
             let voters = group.voters.clone();
             let applied = report.position;
@@ -393,7 +393,7 @@ impl Election {
             joined.raft.link(name, &mut host);
         }
         while let Some(name) = host.state.alive.pop_first() {
-            joined.raft.note_alive(name, &mut host);
+            joined.raft.mark_alive(name, &mut host);
         }
         Some(work(joined, &mut host))
     }
@@ -448,7 +448,7 @@ impl Election {
         if cx.replica.is_witness() {
             return;
         }
-        match cx.store.homes.chain().map(|group| group.id) {
+        match cx.store.homes.raft_group().map(|group| group.id) {
             Some(group)
                 if self
                     .joined
@@ -488,11 +488,11 @@ impl Election {
         };
 
         let applied =
-            ChainReport::of(cx.store).map_or_else(Position::default, |report| report.position);
+            RaftGroupReport::of(cx.store).map_or_else(Position::default, |report| report.position);
         let voters = cx
             .store
             .homes
-            .chain()
+            .raft_group()
             .map(|group| group.voters.clone())
             .unwrap_or_default();
         // The site that creates a group lists itself first.
@@ -554,7 +554,7 @@ impl Joined {
     fn on_applied(&mut self, host: &mut Host<'_, '_>) -> bool {
         let store = &*host.cx.store;
         let Some((group, position)) =
-            ChainReport::latest(store, self.group).filter(|(_, at)| *at > self.applied)
+            RaftGroupReport::latest(store, self.group).filter(|(_, at)| *at > self.applied)
         else {
             return false;
         };

@@ -10,7 +10,7 @@ use quipu_crdt::NodeName;
 use quipu_store::Term;
 use serde_bytes::Bytes;
 
-use crate::protocol::{Envelope, Message, Now, SteadyTime};
+use crate::protocol::{Envelope, Message, MonotonicTime, Now};
 use crate::replication::{MAX_SILENCE, Peers};
 
 /// The route to the leader.
@@ -87,7 +87,7 @@ pub(super) struct Session {
     /// The sequence number of the next envelope, or `None` once the session has ended.
     next: Option<u64>,
     /// The monotonic clock at the latest envelope.
-    received_at: SteadyTime,
+    received_at: MonotonicTime,
 }
 
 /// The meaning of an envelope for its session.
@@ -130,7 +130,7 @@ impl Sessions {
                 number,
                 via,
                 next: sequence.checked_add(1),
-                received_at: now.steady,
+                received_at: now.monotonic,
             },
         );
         arrival
@@ -146,7 +146,7 @@ impl Sessions {
         self.end_where(&|site, session| {
             let has_keepalives = session.via != site;
             !peers.is_reachable(session.via.as_str(), store)
-                || has_keepalives && now.steady.since(session.received_at) >= MAX_SILENCE
+                || has_keepalives && now.monotonic.since(session.received_at) >= MAX_SILENCE
         })
     }
 

@@ -19,7 +19,7 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
     }
 
     let candidates = candidates(links, peers, cx);
-    cx.store.peers.note_candidates(candidates);
+    cx.store.peers.set_candidates(candidates);
 
     let decides = homes.readiness.decides(cx.store, cx.replica);
     for (prefix, _) in cx.store.awaited_elections() {
@@ -43,7 +43,7 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
 /// Hands a prefix of this site to the elected home, and returns true. Only the home of all keys can create a
 /// Raft group, so the prefix may have to move there first.
 fn elect(prefix: &[u8], store: &mut Store) -> bool {
-    if store.homes.chain().is_none() && !has_first_voters(store) {
+    if store.homes.raft_group().is_none() && !has_first_voters(store) {
         return false;
     }
     if elect_home(store, prefix) {

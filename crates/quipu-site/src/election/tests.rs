@@ -2,9 +2,9 @@
 
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
-use crate::protocol::{SteadyTime, WalOffset, WallTime};
+use crate::protocol::{MonotonicTime, WalOffset, WallTime};
 use crate::testing::{Host, store, task};
-use crate::{Effect, Input, Now, Outcome, Place, Presence, Role, Settings, Task, Wal};
+use crate::{Effect, Input, Now, Outcome, Placement, Presence, Role, Settings, Task, Wal};
 
 /// Sites whose messages arrive at once, unless a site is isolated.
 struct Cluster {
@@ -436,8 +436,8 @@ fn a_command_on_all_keys_runs_at_the_home_of_strong_ones() {
         .map(|args| {
             let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
             let command = CommandSpec::find(&args).unwrap();
-            cluster.hosts[2].place(Database::STORED, command, &args[1..], false)
-                != Place::Everywhere
+            cluster.hosts[2].placement(Database::STORED, command, &args[1..], false)
+                != Placement::Everywhere
         })
     };
     for (line, expected) in [
@@ -462,7 +462,7 @@ fn a_voter_whose_disk_hangs_is_no_spare_for_any_site() {
         .find(|voter| voter.name == "oslo".into())
         .unwrap();
     for (hangs, presence) in [(true, Presence::Stalled), (false, Presence::Reachable)] {
-        cluster.hosts[2].note_unwritable(hangs);
+        cluster.hosts[2].set_unwritable(hangs);
         cluster.run(200);
         assert!(
             cluster
@@ -638,7 +638,7 @@ fn the_time_of_a_witness_runs_without_clock_readings() {
     for millis in [1_000_000, 1_000_500] {
         witness.set_time(Now {
             wall: WallTime(millis),
-            steady: SteadyTime(millis),
+            monotonic: MonotonicTime(millis),
         });
         assert_eq!(
             (witness.store.now(), witness.is_clock_unverified()),

@@ -57,7 +57,7 @@ use quipu_store::host_commands::{PING, SCRIPT, SELECT, is_stateless, run_script_
 use quipu_store::{CommandSpec, Replies, Script, ScriptSource, flag};
 use serde_bytes::ByteBuf;
 
-use crate::home::routing::Place;
+use crate::home::routing::Placement;
 use crate::protocol::{Now, Outcome, Task};
 use crate::site::Site;
 pub use batch::{BatchResult, Cleanup, Delivery, SentRequest, Step};
@@ -203,12 +203,12 @@ impl Forwarder {
 
         let can_be_passed =
             command.is_portable() || command.has(flag::BESIDE_FORWARDED | flag::RUNS_QUEUE);
-        match cx.place(site, command, args) {
-            Place::Home { key, .. } if self.can_follow(site, cx, &key) => {
+        match cx.placement(site, command, args) {
+            Placement::Home { key, .. } if self.can_follow(site, cx, &key) => {
                 self.state = State::Carrying;
                 Lookahead::Carries
             }
-            Place::Everywhere if can_be_passed => Lookahead::Undecided,
+            Placement::Everywhere if can_be_passed => Lookahead::Undecided,
             _ => Lookahead::Waits,
         }
     }
@@ -343,7 +343,7 @@ impl Forwarder {
                 || runs_session_commands && (is_select || is_load || is_stateless(&args))
                 || changes_functions(command, cx.has_several_ranges)
                 || command.publishes()
-                || cx.place(site, command, &args) != Place::Everywhere;
+                || cx.placement(site, command, &args) != Placement::Everywhere;
 
             if runs_at_both || runs_at_home {
                 self.batches.push(command, &args);

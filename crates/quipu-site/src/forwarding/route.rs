@@ -4,7 +4,7 @@ use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT};
 use quipu_store::{CommandSpec, ELECTED, Mode, Routing, flag};
 
 use super::ForwardError;
-use crate::home::routing::Place;
+use crate::home::routing::Placement;
 use crate::protocol::TopicKind;
 use crate::site::Site;
 
@@ -59,37 +59,37 @@ pub enum Destination {
 }
 
 impl Destination {
-    /// Returns the destination of commands with a place, or `None` if they run at this site.
+    /// Returns the destination of commands with a placement, or `None` if they run at this site.
     #[inline]
-    pub fn of(place: Place, site: &Site) -> Option<Self> {
-        match place {
-            Place::Everywhere => None,
-            _ if site.is_here(&place) || !site.may_forward() => None,
-            Place::Home { key, .. } => Some(Self::Home(key)),
-            Place::Several => Some(Self::Nowhere(ForwardError::SeveralHomes)),
+    pub fn of(placement: Placement, site: &Site) -> Option<Self> {
+        match placement {
+            Placement::Everywhere => None,
+            _ if site.is_here(&placement) || !site.may_forward() => None,
+            Placement::Home { key, .. } => Some(Self::Home(key)),
+            Placement::Several => Some(Self::Nowhere(ForwardError::SeveralHomes)),
         }
     }
 }
 
 impl Context<'_> {
-    /// Returns the place of a command outside a transaction. `args` begins with its name.
+    /// Returns the placement of a command outside a transaction. `args` begins with its name.
     #[inline]
-    pub fn place(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> Place {
+    pub fn placement(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> Placement {
         if !command.is_store() {
             return if uses_script_cache(command) {
-                site.place_of(b"", Mode::Strong)
+                site.placement_of(b"", Mode::Strong)
             } else if command.has(flag::PUBSUB) {
-                site.place_of_pubsub(args)
+                site.placement_of_pubsub(args)
             } else {
-                Place::Everywhere
+                Placement::Everywhere
             };
         }
 
         // Without the database, the command fails here.
         let Ok(database) = site.store.database(self.database) else {
-            return Place::Everywhere;
+            return Placement::Everywhere;
         };
-        site.place(
+        site.placement(
             database,
             command,
             &args[1..],
@@ -107,10 +107,10 @@ impl Context<'_> {
         let is_ordinary =
             command.is_store() && command.blocking.is_none() && !self.has_several_ranges;
         if is_ordinary {
-            return Destination::of(self.place(site, command, args), site);
+            return Destination::of(self.placement(site, command, args), site);
         }
         if command.has(flag::RUNS_QUEUE) {
-            return Destination::of(self.place_of_transaction(site), site);
+            return Destination::of(self.placement_of_transaction(site), site);
         }
 
         // A blocked client has a request of its own, and the homes of several ranges have no common reply.
@@ -121,18 +121,25 @@ impl Context<'_> {
 
         // `WATCH` follows the changes at this site, which must first have those of the home.
         if command.has(flag::WATCHES) {
-            let places = args[1..].iter().map(|key| site.place_of(key, Mode::Strong));
-            return match Destination::of(places.fold(Place::Everywhere, Place::and), site) {
+            let placements = args[1..]
+                .iter()
+                .map(|key| site.placement_of(key, Mode::Strong));
+            return match Destination::of(
+                placements.fold(Placement::Everywhere, Placement::and),
+                site,
+            ) {
                 Some(Destination::Home(key)) => Some(Destination::Barrier(key)),
                 destination => destination,
             };
         }
 
-        let place = match self.place(site, command, args) {
-            Place::Everywhere if command.has(flag::PUBSUB) => self.place_of_count(site, args),
-            place => place,
+        let placement = match self.placement(site, command, args) {
+            Placement::Everywhere if command.has(flag::PUBSUB) => {
+                self.placement_of_count(site, args)
+            }
+            placement => placement,
         };
-        Destination::of(place, site)
+        Destination::of(placement, site)
     }
 
     /// Returns true if a command is local, and would have the same effect at a home.
@@ -140,12 +147,12 @@ impl Context<'_> {
         if command.has(flag::RUNS_QUEUE) {
             let queue = self.queue.unwrap_or_default();
             return queue.iter().all(|(command, _)| command.is_portable())
-                && self.place_of_transaction(site) == Place::Everywhere;
+                && self.placement_of_transaction(site) == Placement::Everywhere;
         }
 
         command.is_portable()
             && !command.waits(&args[1..])
-            && self.place(site, command, args) == Place::Everywhere
+            && self.placement(site, command, args) == Placement::Everywhere
             && expected_reply_size(site, self.database, command, args) <= MAX_CARRIED_REPLY
     }
 
@@ -166,13 +173,13 @@ impl Context<'_> {
             .any(|name| site.homes_of_topic(kind, name).required == Some(ELECTED.into()))
     }
 
-    /// Returns the common place of the queued commands and the watched keys.
-    fn place_of_transaction(&self, site: &Site) -> Place {
+    /// Returns the common placement of the queued commands and the watched keys.
+    fn placement_of_transaction(&self, site: &Site) -> Placement {
         let queue = self.queue.unwrap_or_default();
         let coordinated_keys = self.watched.iter().copied().chain(popped_keys(queue));
-        let mut place = coordinated_keys
-            .map(|name| site.place_of(name, Mode::Decisions))
-            .fold(Place::Everywhere, Place::and);
+        let mut placement = coordinated_keys
+            .map(|name| site.placement_of(name, Mode::Decisions))
+            .fold(Placement::Everywhere, Placement::and);
 
         let mut cx = *self;
         for (command, args) in queue {
@@ -184,24 +191,24 @@ impl Context<'_> {
                 cx.database = database;
             }
             if changes_functions(command, self.has_several_ranges) {
-                place = place.and(site.place_of(b"", Mode::Decisions));
+                placement = placement.and(site.placement_of(b"", Mode::Decisions));
             }
-            place = place.and(cx.place(site, command, &args));
+            placement = placement.and(cx.placement(site, command, &args));
         }
-        place
+        placement
     }
 
-    /// Returns the place of `PUBSUB NUMSUB` on an ordinary channel. A home without a link cannot count this site's
+    /// Returns the placement of `PUBSUB NUMSUB` on an ordinary channel. A home without a link cannot count this site's
     /// subscribers, so the site then answers itself.
-    fn place_of_count(&self, site: &Site, args: &[&[u8]]) -> Place {
+    fn placement_of_count(&self, site: &Site, args: &[&[u8]]) -> Placement {
         let is_linked = |home: &str| match home {
             ELECTED => self.leader == LeaderStatus::Linked,
             fixed => site.is_reachable(fixed),
         };
 
-        match site.place_of_count(args) {
-            Place::Home { site: home, .. } if !is_linked(&home) => Place::Everywhere,
-            place => place,
+        match site.placement_of_count(args) {
+            Placement::Home { site: home, .. } if !is_linked(&home) => Placement::Everywhere,
+            placement => placement,
         }
     }
 }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{Store, Wanted, with_places};
+use quipu_store::{Store, Wanted, with_positions};
 use serde_bytes::ByteBuf;
 
 use super::ReplyTo;
@@ -53,7 +53,7 @@ impl Blocked {
             return;
         };
 
-        if let Some(args) = with_places(store, database, command, &task.arguments()) {
+        if let Some(args) = with_positions(store, database, command, &task.arguments()) {
             // The client waits for what comes after the present entries.
             task.commands[0].splice(1.., args.into_iter().map(ByteBuf::from));
         }
@@ -121,7 +121,7 @@ impl Blocked {
             }
             self.insert(ticket, client, escrow, store);
             for (name, _) in &self.clients[&ticket].wanted {
-                store.watches.note_ready(name);
+                store.watches.mark_ready(name);
             }
         }
     }
@@ -134,7 +134,7 @@ impl Blocked {
     /// Marks the stalled keys as ready again.
     pub(super) fn resume(&mut self, store: &mut Store) {
         for name in std::mem::take(&mut self.stalled) {
-            store.watches.note_ready(&name);
+            store.watches.mark_ready(&name);
         }
     }
 

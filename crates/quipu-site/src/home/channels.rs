@@ -11,7 +11,7 @@
 use quipu_crdt::NodeName;
 use quipu_store::{MODES, Mode, Output, Store, fits};
 
-use super::routing::{self, Place, WrongHome};
+use super::routing::{self, Placement, WrongHome};
 use crate::protocol::{Publication, TopicKind};
 use crate::replication::Audience;
 
@@ -58,31 +58,31 @@ impl<'a> Inquiry<'a> {
     }
 }
 
-/// Returns the place of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
-pub(crate) fn place(store: &Store, call: &[&[u8]]) -> Place {
+/// Returns the placement of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
+pub(crate) fn placement(store: &Store, call: &[&[u8]]) -> Placement {
     if let Some(message) = Publication::of_call(call) {
-        return place_of(store, message.channel);
+        return placement_of(store, message.channel);
     }
     match Inquiry::parse(call) {
-        Some(Inquiry::Channels(_, pattern)) => place_of(store, literal_prefix(pattern)),
+        Some(Inquiry::Channels(_, pattern)) => placement_of(store, literal_prefix(pattern)),
         Some(Inquiry::Subscribers(_, channels)) => channels
             .iter()
-            .map(|channel| place_of(store, channel))
-            .fold(Place::Everywhere, Place::and),
-        Some(Inquiry::Patterns) => place_of(store, b""),
-        None => Place::Everywhere,
+            .map(|channel| placement_of(store, channel))
+            .fold(Placement::Everywhere, Placement::and),
+        Some(Inquiry::Patterns) => placement_of(store, b""),
+        None => Placement::Everywhere,
     }
 }
 
-/// Returns the place of a call that counts the subscribers of one channel, if some are at this site.
-pub(crate) fn place_of_count(store: &Store, audience: &Audience, call: &[&[u8]]) -> Place {
+/// Returns the placement of a call that counts the subscribers of one channel, if some are at this site.
+pub(crate) fn placement_of_count(store: &Store, audience: &Audience, call: &[&[u8]]) -> Placement {
     match Inquiry::parse(call) {
         Some(Inquiry::Subscribers(kind, [channel]))
             if audience.is_subscribed_here(kind, channel) =>
         {
-            place_from(store, channel, Mode::Decisions)
+            placement_from(store, channel, Mode::Decisions)
         }
-        _ => Place::Everywhere,
+        _ => Placement::Everywhere,
     }
 }
 
@@ -98,8 +98,10 @@ pub(crate) fn has_strong_mode(store: &Store, kind: TopicKind, name: &[u8]) -> bo
 
 /// Returns the other sites that are homes of a topic's channels.
 pub(crate) fn homes_of(store: &Store, kind: TopicKind, name: &[u8]) -> TopicHomes {
-    let home = |name: &[u8]| match place_of(store, name) {
-        Place::Home { site, .. } if site != store.id().node.as_str() => Some(NodeName::new(&site)),
+    let home = |name: &[u8]| match placement_of(store, name) {
+        Placement::Home { site, .. } if site != store.id().node.as_str() => {
+            Some(NodeName::new(&site))
+        }
         _ => None,
     };
     if kind != TopicKind::Pattern {
@@ -144,7 +146,7 @@ pub(crate) fn check_publication(store: &Store, call: &[&[u8]]) -> Result<(), Wro
 
 /// Writes the reply to a call of `PUBSUB`.
 pub(crate) fn answer(store: &Store, audience: &Audience, call: &[&[u8]], out: &mut dyn Output) {
-    let is_strong = |name: &[u8]| place_of(store, name) != Place::Everywhere;
+    let is_strong = |name: &[u8]| placement_of(store, name) != Placement::Everywhere;
     match Inquiry::parse(call) {
         None => out.error("ERR syntax error"),
         Some(Inquiry::Channels(kind, pattern)) => {
@@ -185,16 +187,16 @@ fn write_count(count: u64, out: &mut dyn Output) {
     out.integer(i64::try_from(count).unwrap_or(i64::MAX));
 }
 
-fn place_of(store: &Store, channel: &[u8]) -> Place {
-    place_from(store, channel, Mode::Strong)
+fn placement_of(store: &Store, channel: &[u8]) -> Placement {
+    placement_from(store, channel, Mode::Strong)
 }
 
-/// Returns the place of a call that runs at the home of a channel in the mode `from`, and in stronger ones.
-fn place_from(store: &Store, channel: &[u8], from: Mode) -> Place {
+/// Returns the placement of a call that runs at the home of a channel in the mode `from`, and in stronger ones.
+fn placement_from(store: &Store, channel: &[u8], from: Mode) -> Placement {
     if store.format() < MODES || store.is_range() || SENTINEL_CHANNELS.contains(&channel) {
-        return Place::Everywhere;
+        return Placement::Everywhere;
     }
-    routing::place_of(store, key_of(channel), from)
+    routing::placement_of(store, key_of(channel), from)
 }
 
 /// Returns the name that decides the mode of a channel: its own, or the key whose notifications it carries.

@@ -15,7 +15,7 @@ use quipu_crdt::{NodeName, VersionVector, wire};
 use quipu_store::{SaleError, Store, give_stock, own_stocks, stock_of};
 use serde_bytes::Bytes;
 
-use crate::protocol::{EXTENDED_MESSAGES, Message, SteadyTime, Task};
+use crate::protocol::{EXTENDED_MESSAGES, Message, MonotonicTime, Task};
 use crate::replica::Cx;
 use crate::replication::{MAX_SILENCE, Peer, Peers};
 
@@ -54,7 +54,7 @@ pub(crate) struct Buyers {
 struct Round {
     demand: Demand,
     /// The time of the request.
-    since: SteadyTime,
+    since: MonotonicTime,
     /// The ticket of the newest buyer at that time.
     newest: u64,
     asked: BTreeMap<NodeName, Grant>,
@@ -83,7 +83,7 @@ impl Escrow {
     }
 
     /// Forgets a stock without buyers, unless it has sold much.
-    pub(super) fn expire(&mut self, stock: &[u8], now: SteadyTime) {
+    pub(super) fn expire(&mut self, stock: &[u8], now: MonotonicTime) {
         if self
             .rounds
             .get(stock)
@@ -114,15 +114,15 @@ impl Escrow {
         let mut wanted: i64 = 0;
         for &(ticket, units) in &buyers.all {
             // Only a round that began after the buyer's arrival can refuse it.
-            let refusal = if ticket <= round.newest {
+            let rejection = if ticket <= round.newest {
                 let has_answered = |site: &str| round.has_answered(NodeName::new(site), cx.store);
                 let error = stock.check_sale(units, has_answered).err();
                 error.map(|error| error.to_string())
             } else {
                 None
             };
-            match refusal {
-                Some(refusal) => verdict.refused.push((ticket, refusal)),
+            match rejection {
+                Some(rejection) => verdict.refused.push((ticket, rejection)),
                 None => wanted = wanted.saturating_add(units),
             }
             verdict.can_sell |= units <= stock.here;
@@ -131,7 +131,7 @@ impl Escrow {
         if wanted > 0 {
             self.last += 1;
             let needed = (wanted - stock.here).max(0);
-            let is_busy = round.demand.number > 0 && cx.now.steady.since(round.since) < BUSY;
+            let is_busy = round.demand.number > 0 && cx.now.monotonic.since(round.since) < BUSY;
             let more = if is_busy {
                 round.demand.more.saturating_mul(2).max(needed)
             } else {
@@ -148,7 +148,7 @@ impl Escrow {
             };
             *round = Round {
                 demand,
-                since: cx.now.steady,
+                since: cx.now.monotonic,
                 newest: buyers.newest,
                 asked,
             };
@@ -212,7 +212,7 @@ impl Round {
     fn is_over(&self, peers: &Peers, cx: &Cx<'_>) -> bool {
         let has_ended =
             |site: &NodeName| !peers.is_linked(*site) || self.has_answered(*site, cx.store);
-        cx.now.steady.since(self.since) >= MAX_SILENCE || self.asked.keys().all(has_ended)
+        cx.now.monotonic.since(self.since) >= MAX_SILENCE || self.asked.keys().all(has_ended)
     }
 
     /// Returns true if this site knows what another one has kept.

@@ -160,7 +160,7 @@ impl Executor {
             } else if let Some(batch) = &mut batch
                 && let [Reply::Error(error)] = &decode(own)[..]
             {
-                batch.note(&args, task.commands.len() - 1 - index, error);
+                batch.record(&args, task.commands.len() - 1 - index, error);
             }
         }
 
@@ -423,7 +423,7 @@ impl Caller for TaskCaller<'_> {
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
         let grows = command.grows && !self.scope.store.scripts.allows_oom();
-        if self.scope.replica.refusal(grows).is_some() {
+        if self.scope.replica.rejection(grows).is_some() {
             return out
                 .error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
@@ -488,7 +488,7 @@ impl Caller for TaskCaller<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.scope.replica.refusal(true).is_some()
+        self.scope.replica.rejection(true).is_some()
     }
 
     fn is_remote(&self) -> bool {

@@ -10,7 +10,7 @@ use serde_bytes::ByteBuf;
 use super::ReplyTo;
 use super::previews::PreviewDigests;
 use super::scripts::LinkScripts;
-use crate::protocol::{SteadyTime, Task, WalOffset};
+use crate::protocol::{MonotonicTime, Task, WalOffset};
 use crate::replication::MAX_SILENCE;
 
 /// The time without a heartbeat after which a site may have given up its requests, in milliseconds.
@@ -33,8 +33,8 @@ pub(super) struct Inbox {
     /// The keys of the requests that belonged to another home, by serial number, until they have a result.
     skipped: BTreeMap<u64, ByteBuf>,
     /// The time of the latest heartbeat on the present link, and the time before which no request runs.
-    last_heartbeat: Option<SteadyTime>,
-    paused_until: SteadyTime,
+    last_heartbeat: Option<MonotonicTime>,
+    paused_until: MonotonicTime,
     /// The scripts that have arrived over the present link.
     pub(super) scripts: LinkScripts,
     /// The size of the results that are not in the WAL yet.
@@ -86,7 +86,7 @@ impl Inbox {
         }
     }
 
-    pub(super) fn record_heartbeat(&mut self, now: SteadyTime) {
+    pub(super) fn record_heartbeat(&mut self, now: MonotonicTime) {
         let earlier = self.last_heartbeat.replace(now);
         if earlier.is_some_and(|earlier| now.since(earlier) >= STALL) {
             self.paused_until = now + PAUSE_AFTER_STALL;
@@ -100,7 +100,7 @@ impl Inbox {
     }
 
     /// Takes the oldest request, if the store has its version, and no cancellation is expected.
-    pub(super) fn pop(&mut self, store: &Store, now: SteadyTime) -> Option<ReceivedRequest> {
+    pub(super) fn pop(&mut self, store: &Store, now: MonotonicTime) -> Option<ReceivedRequest> {
         if now < self.paused_until {
             return None;
         }

@@ -179,8 +179,8 @@ impl Homes {
             if !is_null(&reply) {
                 return Ok(reply);
             }
-            if decides && let Some(refusal) = escrow::refuse_at_once(&task, store, peers) {
-                return Ok(error(&refusal.to_string()));
+            if decides && let Some(rejection) = escrow::refuse_at_once(&task, store, peers) {
+                return Ok(error(&rejection.to_string()));
             }
         }
 
@@ -319,7 +319,7 @@ impl Homes {
         self.inboxes
             .entry(name)
             .or_default()
-            .record_heartbeat(now.steady);
+            .record_heartbeat(now.monotonic);
     }
 
     /// Receives a script that a peer's requests call by its hash, or its removal.
@@ -346,7 +346,7 @@ impl Homes {
     pub(crate) fn serve(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         self.requests.take_results(&mut self.blocked, cx);
         self.orphans.settle(peers, cx);
-        self.positions.note(cx.wal.end(), cx.now);
+        self.positions.record(cx.wal.end(), cx.now);
         self.follow_moves(cx);
 
         let has_work =
@@ -376,17 +376,17 @@ impl Homes {
         for stock in self.escrow.stocks() {
             let buyers = self.blocked.buyers(&stock);
             if buyers.all.is_empty() {
-                self.escrow.expire(&stock, cx.now.steady);
+                self.escrow.expire(&stock, cx.now.monotonic);
             } else if self.decides(cx) {
                 // A site that does not have what the linked ones know may not even know all members.
                 let verdict = self.escrow.check_buyers(&stock, &buyers, peers, cx);
-                for (ticket, refusal) in verdict.refused {
+                for (ticket, rejection) in verdict.refused {
                     if let Some(buyer) = self.blocked.take(ticket, cx.store) {
-                        self.reply(buyer.to, error(&refusal), cx);
+                        self.reply(buyer.to, error(&rejection), cx);
                     }
                 }
                 if verdict.can_sell {
-                    cx.store.watches.note_ready(&stock);
+                    cx.store.watches.mark_ready(&stock);
                 }
             }
         }
@@ -496,7 +496,7 @@ impl Homes {
                 && let Some(request) = self
                     .inboxes
                     .get_mut(&name)
-                    .and_then(|inbox| inbox.pop(cx.store, cx.now.steady))
+                    .and_then(|inbox| inbox.pop(cx.store, cx.now.monotonic))
             {
                 self.serve_request(request, peers, cx);
                 // The request can have added elements.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{ChainReport, ELECTED, FORMAT, results_of};
+use quipu_store::{ELECTED, FORMAT, RaftGroupReport, results_of};
 
 use super::executor::put_back;
 use super::requests::Requests;
@@ -77,12 +77,12 @@ impl Orphans {
         let mut awaited = members::others(cx.store);
         awaited.retain(|name| !peers.was_in_sync(*name));
         // An entry from after this start follows all that an elected home had proposed before.
-        let is_open = |report: ChainReport| {
+        let is_open = |report: RaftGroupReport| {
             peers
                 .started()
                 .is_none_or(|started| report.time < started + OPEN_FOR)
         };
-        if ChainReport::of(cx.store).is_some_and(is_open) {
+        if RaftGroupReport::of(cx.store).is_some_and(is_open) {
             awaited.push(NodeName::new(ELECTED));
         }
         self.requests

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Forced, SLEW_INTERVAL, Store};
 
-use super::routing::{self, CommandCall, Place, WrongHome};
-use crate::protocol::{MAX_CLOCK_SKEW, Now, SteadyTime, WallTime};
+use super::routing::{self, CommandCall, Placement, WrongHome};
+use crate::protocol::{MAX_CLOCK_SKEW, MonotonicTime, Now, WallTime};
 use crate::replica::{Replica, members};
 use crate::replication::{Heartbeat, Peer, Peers};
 
@@ -43,7 +43,7 @@ pub(crate) struct Readiness {
     /// True if an operator has decided not to wait for sites without a link.
     is_forced: bool,
     /// The time of the first tick.
-    begun: Option<SteadyTime>,
+    begun: Option<MonotonicTime>,
     /// The incarnation of each site that has reported, and the changes that this site must get from it.
     awaited: BTreeMap<NodeName, (ReplicaId, Vec<(ReplicaId, u64)>)>,
     /// Whether the site was loading, and its shared log open, at the latest check.
@@ -53,9 +53,9 @@ pub(crate) struct Readiness {
     /// True while the site's clock stands still, because that of the previous home was behind.
     follows: bool,
     /// The time at which the clock can catch up by a millisecond.
-    next_millisecond: SteadyTime,
+    next_millisecond: MonotonicTime,
     /// The time before which the clock does not try to jump.
-    next_catch_up: SteadyTime,
+    next_catch_up: MonotonicTime,
 }
 
 /// The state of a home, as one site sees it.
@@ -146,11 +146,11 @@ impl Readiness {
         }
     }
 
-    pub(crate) fn note_behind(&mut self, store: &mut Store) {
+    pub(crate) fn mark_behind(&mut self, store: &mut Store) {
         self.is_behind = true;
         self.is_ready = false;
         store.homes.take_forced();
-        store.homes.note_restored();
+        store.homes.mark_restored();
     }
 
     /// Lets a read-only site serve its blocked clients. It decides nothing else.
@@ -205,7 +205,9 @@ impl Readiness {
             self.await_linked(forced, sources.peers);
         }
 
-        let waited = now.steady.since(*self.begun.get_or_insert(now.steady));
+        let waited = now
+            .monotonic
+            .since(*self.begun.get_or_insert(now.monotonic));
         self.checked = (sources.replica.is_loading(), sources.is_shared_log_open);
         if self.is_ready || sources.replica.is_loading() {
             return;
@@ -264,13 +266,13 @@ impl Readiness {
     /// The locks are extended by as much. A site that lacks decisions would miss some of them, and waits.
     fn catch_up(&mut self, store: &mut Store, replica: &Replica, now: Now) {
         if store.lag() <= MAX_LAG
-            || now.steady < self.next_catch_up
+            || now.monotonic < self.next_catch_up
             || !self.decides(store, replica)
         {
             return;
         }
         if !store.end_lag() {
-            self.next_catch_up = now.steady + CATCH_UP_INTERVAL;
+            self.next_catch_up = now.monotonic + CATCH_UP_INTERVAL;
             return;
         }
 
@@ -284,9 +286,9 @@ impl Readiness {
 
     /// Lets a clock that follows that of an earlier home catch up, as slowly as clocks are usually corrected.
     pub(crate) fn reduce_lag(&mut self, store: &mut Store, now: Now) {
-        if store.lag() > 0 && now.steady >= self.next_millisecond {
+        if store.lag() > 0 && now.monotonic >= self.next_millisecond {
             store.set_lag(store.lag() - 1);
-            self.next_millisecond = now.steady + SLEW_INTERVAL;
+            self.next_millisecond = now.monotonic + SLEW_INTERVAL;
         }
     }
 
@@ -333,13 +335,13 @@ impl Readiness {
             && !replica.only_reads()
     }
 
-    pub(crate) fn is_here(&self, place: &Place, store: &Store, replica: &Replica) -> bool {
-        match place {
-            Place::Everywhere => true,
-            Place::Home { site, .. } => {
+    pub(crate) fn is_here(&self, placement: &Placement, store: &Store, replica: &Replica) -> bool {
+        match placement {
+            Placement::Everywhere => true,
+            Placement::Home { site, .. } => {
                 site == store.id().node.as_str() && self.decides(store, replica)
             }
-            Place::Several => false,
+            Placement::Several => false,
         }
     }
 
@@ -354,9 +356,9 @@ impl Readiness {
             return Ok(());
         }
 
-        match routing::place(store, call, true) {
-            place if self.is_here(&place, store, replica) => Ok(()),
-            Place::Home { site, .. } => Err(WrongHome::Key(site)),
+        match routing::placement(store, call, true) {
+            placement if self.is_here(&placement, store, replica) => Ok(()),
+            Placement::Home { site, .. } => Err(WrongHome::Key(site)),
             _ => Err(WrongHome::Several),
         }
     }

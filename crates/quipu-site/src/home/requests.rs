@@ -14,7 +14,7 @@ use super::previews::Previews;
 use super::routing::home_of;
 use super::scripts::LinkScripts;
 use super::watch::{self, versioned_keys};
-use crate::protocol::{Effect, Message, Now, Outcome, SteadyTime, Task};
+use crate::protocol::{Effect, Message, MonotonicTime, Now, Outcome, Task};
 use crate::replica::{Cx, Replica};
 use crate::replication::{Peers, max_silence};
 
@@ -72,15 +72,15 @@ struct Request {
     task: Arc<Task>,
     /// The size of the task, in bytes.
     size: usize,
-    since: SteadyTime,
+    since: MonotonicTime,
     /// The latest time at which the home was there.
-    present: SteadyTime,
+    present: MonotonicTime,
     /// The site in whose outbox the request is.
     home: NodeName,
     /// The number by which homes know the request, once it was sent.
     serial: Option<u64>,
     /// The time at which it is sent again.
-    repeat: SteadyTime,
+    repeat: MonotonicTime,
     /// True if the client waits for an element. It does not give up.
     waits: bool,
     /// `None` while the home should execute the request.
@@ -140,11 +140,11 @@ impl Requests {
         self.bytes += size;
         let request = Request {
             size,
-            since: now.steady,
-            present: now.steady,
+            since: now.monotonic,
+            present: now.monotonic,
             home: store.id().node,
             serial: None,
-            repeat: SteadyTime::ZERO,
+            repeat: MonotonicTime::ZERO,
             waits: task.waits().is_some(),
             withdrawal: None,
             previews: Previews::default(),
@@ -229,7 +229,7 @@ impl Requests {
         let Some(outbox) = self.outboxes.get_mut(&home) else {
             return;
         };
-        if !outbox.prepare(incarnation, cx.now.steady) {
+        if !outbox.prepare(incarnation, cx.now.monotonic) {
             return;
         }
 
@@ -310,7 +310,7 @@ impl Requests {
 
         for (serial, reply) in cx.store.answers.take_results() {
             if let Some(number) = self.sent.get(&serial) {
-                cx.store.tracking.note_request(serial, *number);
+                cx.store.tracking.record_request(serial, *number);
                 self.end(*number, reply, blocked, cx);
             }
         }
@@ -333,7 +333,7 @@ impl Requests {
 
     /// Ends the requests whose home is silent. One that was sent stays open until the home has cancelled it.
     pub(super) fn time_out(&mut self, blocked: &mut Blocked, peers: &Peers, cx: &mut Cx<'_>) {
-        let now = cx.now.steady;
+        let now = cx.now.monotonic;
         for number in self.timed.iter().copied().collect::<Vec<_>>() {
             let Some(request) = self.open.get_mut(&number) else {
                 continue;
@@ -342,7 +342,7 @@ impl Requests {
             let silence = peers.silence_of(request.home.as_str(), cx.store);
             request.present = request
                 .present
-                .max(silence.map_or(SteadyTime::ZERO, |silence| now.before(silence)));
+                .max(silence.map_or(MonotonicTime::ZERO, |silence| now.before(silence)));
             if let Some(outbox) = self.outboxes.get(&request.home) {
                 let (answered, time) = outbox.answered;
                 // The home is working through a pipeline, so the timeout starts at its latest result.
@@ -459,7 +459,7 @@ impl Requests {
             self.last_serial
         });
         let waits = request.waits && request.withdrawal.is_none();
-        request.repeat = outbox.record_sent(number, task.size(), waits, cx.now.steady);
+        request.repeat = outbox.record_sent(number, task.size(), waits, cx.now.monotonic);
         Some((serial, task))
     }
 
@@ -470,7 +470,7 @@ impl Requests {
         if !request.waits {
             self.outboxes
                 .entry(request.home)
-                .and_modify(|outbox| outbox.answered = (number, cx.now.steady));
+                .and_modify(|outbox| outbox.answered = (number, cx.now.monotonic));
         }
 
         match request.withdrawal {
@@ -512,10 +512,10 @@ struct RequestQueue {
     /// The requests to send at once, oldest first.
     unsent: BTreeSet<u64>,
     /// The sent ones by the time at which they are sent again, divided as in [`MAX_REPEATS`].
-    repeats: [BTreeSet<(SteadyTime, u64)>; 2],
-    next_repeat: SteadyTime,
+    repeats: [BTreeSet<(MonotonicTime, u64)>; 2],
+    next_repeat: MonotonicTime,
     /// The number and the time of the latest result that the home had no reason to delay.
-    answered: (u64, SteadyTime),
+    answered: (u64, MonotonicTime),
     /// The scripts that the home has received over the present link.
     scripts: LinkScripts,
     /// The incarnation that has last sent requests to this home.
@@ -524,7 +524,7 @@ struct RequestQueue {
 
 impl RequestQueue {
     /// Removes a request that would be sent again at the time `repeat`.
-    fn remove(&mut self, number: u64, repeat: SteadyTime) {
+    fn remove(&mut self, number: u64, repeat: MonotonicTime) {
         self.unsent.remove(&number);
         for repeats in &mut self.repeats {
             repeats.remove(&(repeat, number));
@@ -537,8 +537,8 @@ impl RequestQueue {
         number: u64,
         size: usize,
         waits: bool,
-        now: SteadyTime,
-    ) -> SteadyTime {
+        now: MonotonicTime,
+    ) -> MonotonicTime {
         let repeat =
             now + if waits { AGAIN_WAITING } else { AGAIN } + (size / BYTES_PER_MILLISECOND) as u64;
         self.repeats[usize::from(waits)].insert((repeat, number));
@@ -546,7 +546,7 @@ impl RequestQueue {
     }
 
     /// Repeats some due requests. Returns true if this incarnation has to send a message now.
-    fn prepare(&mut self, incarnation: ReplicaId, now: SteadyTime) -> bool {
+    fn prepare(&mut self, incarnation: ReplicaId, now: MonotonicTime) -> bool {
         if now >= self.next_repeat {
             self.next_repeat = now + REPEAT_INTERVAL;
             for (repeats, max) in self.repeats.iter_mut().zip(MAX_REPEATS) {

@@ -1,4 +1,4 @@
-//! The place at which a command runs.
+//! Where a command runs.
 
 use std::fmt;
 
@@ -38,9 +38,9 @@ impl fmt::Display for WrongHome {
 
 impl std::error::Error for WrongHome {}
 
-/// The place at which commands run.
+/// Where commands run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Placement {
     /// Every site.
     Everywhere,
     /// The home of a key.
@@ -54,12 +54,12 @@ pub enum Place {
     Several,
 }
 
-impl Place {
-    /// Returns the place of two commands that run together.
+impl Placement {
+    /// Returns the placement of two commands that run together.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         match (self, other) {
-            (Self::Everywhere, place) | (place, Self::Everywhere) => place,
+            (Self::Everywhere, placement) | (placement, Self::Everywhere) => placement,
             (Self::Home { site, key }, Self::Home { site: other, .. }) if site == other => {
                 Self::Home { site, key }
             }
@@ -88,8 +88,8 @@ pub(crate) struct CommandCall<'a> {
     pub(crate) arguments: &'a [&'a [u8]],
 }
 
-/// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
-pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> Place {
+/// Returns where a command runs. With `reads_here`, reading commands run everywhere.
+pub(crate) fn placement(store: &Store, call: CommandCall<'_>, reads_here: bool) -> Placement {
     let CommandCall {
         database,
         command,
@@ -100,24 +100,24 @@ pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> P
         true if command.has(flag::CONFIGURES) => Mode::Local,
         true => Mode::Decisions,
         false if command.has(flag::CONFIGURES) || reads_here && !command.writes => {
-            return Place::Everywhere;
+            return Placement::Everywhere;
         }
         false => Mode::Strong,
     };
 
     match command.only_key(arguments) {
-        Some(key) => place_of(store, key, from),
+        Some(key) => placement_of(store, key, from),
         None if matches!(command.name, "flushall" | "flushdb" | "swapdb") => {
-            place_of_all_keys(store)
+            placement_of_all_keys(store)
         }
-        None => place_of_keys(store, call, from),
+        None => placement_of_keys(store, call, from),
     }
 }
 
-/// Returns the place of a command that changes all keys: the home of the first strong prefix. The prefixes that
+/// Returns the placement of a command that changes all keys: the home of the first strong prefix. The prefixes that
 /// every cluster has count only if they are in use, so that a flush needs no home without strong keys.
 #[cold]
-fn place_of_all_keys(store: &Store) -> Place {
+fn placement_of_all_keys(store: &Store) -> Placement {
     let is_default = |prefix: &[u8]| {
         presets().any(|preset| preset.is_default && preset.prefix.as_bytes() == prefix)
     };
@@ -129,14 +129,14 @@ fn place_of_all_keys(store: &Store) -> Place {
         .map(|(prefix, _)| prefix)
         .peekable();
     if strong.peek().is_none() {
-        return Place::Everywhere;
+        return Placement::Everywhere;
     }
     let mut chosen = strong.filter(|prefix| !is_default(prefix));
     let Some(key) = chosen.next().or_else(|| store.any_strong_key()) else {
-        return Place::Everywhere;
+        return Placement::Everywhere;
     };
 
-    // A home that is cut off would go on deciding about keys that seem to be gone.
+    // A home that is cut off would keep deciding about keys that seem to be gone.
     let first = site_of(store, key);
     let is_absent = |prefix: &[u8]| {
         if store.homes.mode_of(prefix) != Mode::Strong {
@@ -152,33 +152,33 @@ fn place_of_all_keys(store: &Store) -> Place {
             .iter()
             .any(|(prefix, _)| is_absent(prefix))
     {
-        return Place::Several;
+        return Placement::Several;
     }
-    place_of(store, key, Mode::Strong)
+    placement_of(store, key, Mode::Strong)
 }
 
-fn place_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Place {
+fn placement_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Placement {
     let keys = call
         .command
         .keys_in(call.arguments)
-        .map(|at| place_of(store, call.arguments[at], from));
-    keys.reduce(Place::and)
-        .unwrap_or_else(|| place_of(store, b"", from))
+        .map(|at| placement_of(store, call.arguments[at], from));
+    keys.reduce(Placement::and)
+        .unwrap_or_else(|| placement_of(store, b"", from))
 }
 
-/// Returns a key's place for a command that runs at the home in the mode `from`, and in stronger ones.
+/// Returns a key's placement for a command that runs at the home in the mode `from`, and in stronger ones.
 #[inline]
-pub(crate) fn place_of(store: &Store, key: &[u8], from: Mode) -> Place {
+pub(crate) fn placement_of(store: &Store, key: &[u8], from: Mode) -> Placement {
     if store.homes.mode_of(key) < from {
-        return Place::Everywhere;
+        return Placement::Everywhere;
     }
 
     match site_of(store, key) {
-        Some(site) => Place::Home {
+        Some(site) => Placement::Home {
             site: site.to_owned(),
             key: key.to_vec(),
         },
-        None => Place::Everywhere,
+        None => Placement::Everywhere,
     }
 }
 
@@ -221,14 +221,14 @@ mod tests {
         paris.store.set_mode(b"", Some(Mode::Strong));
         paris.store.set_home(b"jp:", "tokyo", false);
         assert_eq!(
-            place_of_all_keys(&paris.store),
-            place_of(&paris.store, b"", Mode::Strong)
+            placement_of_all_keys(&paris.store),
+            placement_of(&paris.store, b"", Mode::Strong)
         );
 
         paris.step(Input::Unlinked("tokyo".into()));
-        assert_eq!(place_of_all_keys(&paris.store), Place::Several);
+        assert_eq!(placement_of_all_keys(&paris.store), Placement::Several);
 
         paris.store.set_mode(b"jp:", Some(Mode::Decisions));
-        assert_ne!(place_of_all_keys(&paris.store), Place::Several);
+        assert_ne!(placement_of_all_keys(&paris.store), Placement::Several);
     }
 }

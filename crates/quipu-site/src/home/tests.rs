@@ -10,13 +10,13 @@ use std::collections::BTreeMap;
 use quipu_store::{FORMAT, Reply};
 
 use super::executor::decode;
-use crate::protocol::{SteadyTime, WallTime};
+use crate::protocol::{MonotonicTime, WallTime};
 use crate::testing::{Host, call, store, task};
 use crate::{Effect, Input, Now, Outcome, Settings, Task};
 
 const NOW: Now = Now {
     wall: WallTime(10_000),
-    steady: SteadyTime(10_000),
+    monotonic: MonotonicTime(10_000),
 };
 const PARIS: usize = 0;
 const TOKYO: usize = 1;
@@ -122,7 +122,7 @@ impl Pair {
         for _ in 0..millis / 100 {
             self.now = Now {
                 wall: self.now.wall + 100,
-                steady: self.now.steady + 100,
+                monotonic: self.now.monotonic + 100,
             };
             self.step(PARIS, Input::Tick);
             self.step(TOKYO, Input::Tick);

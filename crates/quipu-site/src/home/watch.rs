@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use quipu_crdt::{Lattice, VersionVector};
 use quipu_store::{Frame, Store, affects, draft};
 
-use crate::protocol::{Now, SteadyTime, Task, WalOffset};
+use crate::protocol::{MonotonicTime, Now, Task, WalOffset};
 use crate::replica::{Cx, version_up_to};
 use crate::wal::Entry;
 
@@ -40,13 +40,13 @@ const MAX_POSITIONS: usize = 128;
 #[derive(Default)]
 pub(super) struct Positions {
     ends: VecDeque<WalOffset>,
-    next: SteadyTime,
+    next: MonotonicTime,
 }
 
 impl Positions {
-    pub(super) fn note(&mut self, end: WalOffset, now: Now) {
-        if now.steady >= self.next && self.ends.front() != Some(&end) {
-            self.next = now.steady + POSITION_INTERVAL;
+    pub(super) fn record(&mut self, end: WalOffset, now: Now) {
+        if now.monotonic >= self.next && self.ends.front() != Some(&end) {
+            self.next = now.monotonic + POSITION_INTERVAL;
             self.ends.truncate(MAX_POSITIONS - 1);
             self.ends.push_front(end);
         }

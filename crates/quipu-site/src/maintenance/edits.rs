@@ -1,10 +1,10 @@
 //! Edited strings: the progress up to which their edits are folded, and the end of their conflicts.
 
 use quipu_crdt::NodeName;
-use quipu_store::{ChainReport, CommonProgress, EDITS, Store, fold_edits, rewrite_string};
+use quipu_store::{CommonProgress, EDITS, RaftGroupReport, Store, fold_edits, rewrite_string};
 use serde_bytes::Bytes;
 
-use crate::protocol::{MAX_CLOCK_SKEW, Message, SteadyTime};
+use crate::protocol::{MAX_CLOCK_SKEW, Message, MonotonicTime};
 use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
 use crate::shared_log::SharedLog;
@@ -39,7 +39,7 @@ pub(super) fn fold(
 
 /// Folds edits at a read replica. It gets no heartbeats, so it assumes that all sites know old edits. It cannot
 /// write, so it asks a member to end its conflicts. `asked` is the time of its last requests.
-pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &mut Cx<'_>) {
+pub(super) fn fold_read_only(members: &[NodeName], asked: &mut MonotonicTime, cx: &mut Cx<'_>) {
     if !cx.store.keys.has_edits() || cx.replica.is_loading() {
         return;
     }
@@ -49,8 +49,8 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &
     };
     let conflicts = fold_edits(cx.store, members, &CommonProgress::default(), &old, None);
 
-    if cx.store.format() >= EDITS && cx.now.steady.since(*asked) >= ASK_EVERY {
-        *asked = cx.now.steady;
+    if cx.store.format() >= EDITS && cx.now.monotonic.since(*asked) >= ASK_EVERY {
+        *asked = cx.now.monotonic;
         for (key, site) in conflicts.into_iter().take(MAX_REWRITTEN) {
             let member = if members.contains(&site) {
                 Some(site)
@@ -70,7 +70,7 @@ fn progress(sites: &[NodeName], peers: &Peers, store: &Store) -> CommonProgress 
         .iter()
         .map(|name| peers.get(*name).map_or(0, Peer::time));
     let time = clocks
-        .chain(ChainReport::of(store).map(|report| report.time))
+        .chain(RaftGroupReport::of(store).map(|report| report.time))
         .fold(store.now(), u64::min);
     CommonProgress {
         version: peers.known_by_all(sites, store),

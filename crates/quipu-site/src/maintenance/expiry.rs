@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{ChainReport, Store};
+use quipu_store::{RaftGroupReport, Store};
 
 use crate::protocol::{EXTENDED_MESSAGES, MAX_CLOCK_SKEW, Message, Now};
 use crate::replica::{Cx, Replica, members};
@@ -34,7 +34,7 @@ pub(crate) fn expire(
         .iter()
         .map(|name| peers.get(*name).map_or(0, Peer::time))
         .min();
-    let decided = ChainReport::of(store).map_or(u64::MAX, |report| report.time);
+    let decided = RaftGroupReport::of(store).map_or(u64::MAX, |report| report.time);
     let mut count = store.expire(
         0,
         hidden.unwrap_or(now.wall.0).min(decided),

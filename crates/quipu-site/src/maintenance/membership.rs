@@ -3,7 +3,7 @@
 use quipu_crdt::NodeName;
 use quipu_store::OLDEST;
 
-use crate::protocol::{Effect, SteadyTime};
+use crate::protocol::{Effect, MonotonicTime};
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers, VoteLinks};
 
@@ -18,7 +18,7 @@ pub(crate) struct Membership {
     /// The sites that may be unable to read the newest format.
     outdated: Vec<NodeName>,
     /// The time of the next attempt to link to other sites.
-    next_dial: SteadyTime,
+    next_dial: MonotonicTime,
     /// True once the modes of the settings are set. Later changes by operators stay until the next start.
     has_set_modes: bool,
 }
@@ -51,10 +51,10 @@ impl Membership {
 
     /// Asks for links to the members and witnesses without one, and to the sites to join.
     pub(crate) fn dial(&mut self, peers: &Peers, votes: &VoteLinks, cx: &mut Cx<'_>) {
-        if cx.now.steady < self.next_dial {
+        if cx.now.monotonic < self.next_dial {
             return;
         }
-        self.next_dial = cx.now.steady + cx.random(DIAL_EVERY);
+        self.next_dial = cx.now.monotonic + cx.random(DIAL_EVERY);
 
         let members = members::addresses(cx.store);
         let is_absent = |name| {
@@ -88,7 +88,7 @@ impl Membership {
 
     /// Makes the next [`Membership::dial`] ask for links, however recent the latest attempt is.
     pub(crate) const fn dial_soon(&mut self) {
-        self.next_dial = SteadyTime::ZERO;
+        self.next_dial = MonotonicTime::ZERO;
     }
 
     pub(crate) fn others(&self) -> &[NodeName] {

@@ -101,7 +101,7 @@ mod tests {
         paris.add_member("tokyo");
         paris.at(1000).call("SET k v PX 100");
         let mut expired_after = |version: &VersionVector, wall, time| {
-            paris.at(wall).hear(tokyo, version, time);
+            paris.at(wall).receive_heartbeat(tokyo, version, time);
             paris.step(Input::Tick);
             (
                 paris.store.keys.expired(0, wall).len(),
@@ -127,7 +127,7 @@ mod tests {
         let version = paris.store.version();
         let now = paris.at(60_000).now;
         paris.set_time(now);
-        paris.hear(tokyo, &version, 2000);
+        paris.receive_heartbeat(tokyo, &version, 2000);
         paris.step(Input::Tick);
         paris.expire(now);
         paris.cx().commit();
@@ -156,7 +156,7 @@ mod tests {
                 }
                 .encode()],
             );
-            paris.hear(tokyo, &paris.store.version(), 60_000);
+            paris.receive_heartbeat(tokyo, &paris.store.version(), 60_000);
             paris.step(Input::Tick);
             assert_eq!(paris.store.keys.expiring() > 0, is_kept, "{since:?}");
         }
@@ -200,7 +200,7 @@ mod tests {
         assert!(!is_one_change(&mut paris));
         let tokyo = paris.link_to("tokyo", 1);
         assert!(!is_one_change(&mut paris));
-        paris.hear(tokyo, &paris.store.version(), 0);
+        paris.receive_heartbeat(tokyo, &paris.store.version(), 0);
         assert!(is_one_change(&mut paris));
         paris.step(Input::Unlinked("tokyo".into()));
         assert!(!is_one_change(&mut paris));

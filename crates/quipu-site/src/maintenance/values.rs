@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_bytes::Bytes;
 
-use crate::protocol::{Message, SteadyTime};
+use crate::protocol::{Message, MonotonicTime};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
@@ -26,16 +26,16 @@ const MAX_KEYS: usize = 100;
 pub(crate) struct ValueRequests {
     keys: BTreeMap<Vec<u8>, Asked>,
     /// The time at which a read replica last asked for the strings with conflicts.
-    pub(super) conflicts_asked: SteadyTime,
+    pub(super) conflicts_asked: MonotonicTime,
 }
 
 /// The requests for the values of one key.
 #[derive(Clone, Copy, Debug)]
 struct Asked {
-    since: SteadyTime,
-    next: SteadyTime,
+    since: MonotonicTime,
+    next: MonotonicTime,
     /// The time since which all members could have answered.
-    complete: SteadyTime,
+    complete: MonotonicTime,
 }
 
 impl ValueRequests {
@@ -45,9 +45,9 @@ impl ValueRequests {
             return;
         }
 
-        let now = cx.now.steady;
+        let now = cx.now.monotonic;
         let missing = cx.store.missing();
-        // Two sites that go on patching the same key could otherwise exchange its value all the time.
+        // Two sites that keep patching the same key could otherwise exchange its value all the time.
         let is_missing = |key: &Vec<u8>| {
             missing
                 .binary_search_by(|(missing, _)| missing.cmp(key))
@@ -79,7 +79,7 @@ impl ValueRequests {
         for (key, author) in missing {
             let asked = self.keys.entry(key.clone()).or_insert(Asked {
                 since: now,
-                next: SteadyTime::ZERO,
+                next: MonotonicTime::ZERO,
                 complete: now,
             });
             match &members {
@@ -92,7 +92,7 @@ impl ValueRequests {
                         members.first()
                     };
                     if decider == Some(&cx.name()) {
-                        cx.store.give_up(&key);
+                        cx.store.replace_missing_values(&key);
                     }
                 }
                 Some(_) => {}

@@ -12,7 +12,7 @@ use super::raft::RaftMessage;
 use super::task::Task;
 use super::time::Reading;
 use super::topic::TopicKind;
-use crate::protocol::SteadyTime;
+use crate::protocol::MonotonicTime;
 
 /// The first format whose releases know the messages from [`Message::MissingValue`] to [`Message::ReadKeys`].
 pub(crate) const EXTENDED_MESSAGES: u8 = 5;
@@ -33,9 +33,9 @@ pub enum Message<'a> {
         /// The wall clock, up to which the site has hidden expired keys.
         time: u64,
         /// The monotonic clock.
-        sent: SteadyTime,
+        sent: MonotonicTime,
         /// `sent` of the latest heartbeat that the site has received from the other end.
-        arrived: SteadyTime,
+        arrived: MonotonicTime,
     },
     /// A frame of the WAL.
     Frame(&'a Bytes),
@@ -139,7 +139,7 @@ pub enum Message<'a> {
     /// A heartbeat, a vote or an acknowledgement among the sites of an elected home. Since format 6.
     Raft {
         /// The Raft group that the message is about.
-        chain: ReplicaId,
+        group: ReplicaId,
         /// The message.
         #[serde(borrow)]
         message: RaftMessage<'a>,
@@ -147,7 +147,7 @@ pub enum Message<'a> {
     /// Like [`Message::Raft`], but with entries. They travel behind the frames that they have seen.
     Entries {
         /// The Raft group that the message is about.
-        chain: ReplicaId,
+        group: ReplicaId,
         /// The message.
         #[serde(borrow)]
         message: RaftMessage<'a>,
@@ -184,7 +184,7 @@ pub struct Envelope<'a> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Divergence {
     /// The monotonic clock, as in the heartbeat.
-    pub(crate) sent: SteadyTime,
+    pub(crate) sent: MonotonicTime,
     /// True if no member can supply what the site lacks.
     pub(crate) needs_merge: bool,
     /// True from the beginning of a merge until its result is saved.
@@ -316,7 +316,7 @@ pub struct Hello {
     /// The checksum of the site's list of peers while it could help to bootstrap a cluster, or else 0. It follows
     /// the directory, unless it is 0 and nothing follows. Since format 6.
     #[serde(skip)]
-    pub founding: u32,
+    pub bootstrap: u32,
     /// The site's part in elections. It comes last, unless it is the default. Since format 6.
     #[serde(skip)]
     pub role: Role,
@@ -336,8 +336,8 @@ impl Hello {
             .expect("a hello has no part that cannot be encoded");
         bytes.extend([self.formats.0, self.formats.1]);
         bytes.extend(self.directory.to_le_bytes());
-        if self.founding != 0 || self.role != Role::Voter {
-            bytes.extend(self.founding.to_le_bytes());
+        if self.bootstrap != 0 || self.role != Role::Voter {
+            bytes.extend(self.bootstrap.to_le_bytes());
         }
         if self.role != Role::Voter {
             bytes.push(self.role as u8);
@@ -348,7 +348,7 @@ impl Hello {
     /// Decodes the message.
     ///
     /// # Errors
-    /// [`FrameError`] if the other site begins links in another way, or if this is no such message.
+    /// [`FrameError`] if the other site begins links in another way, or if this is not such a message.
     pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
         let (&first, rest) = bytes.split_first().ok_or(FrameError::Malformed { at: 0 })?;
         if first != Self::BEGIN {
@@ -362,7 +362,7 @@ impl Hello {
             hello.directory = rest
                 .first_chunk()
                 .map_or(0, |directory| u64::from_le_bytes(*directory));
-            hello.founding = rest
+            hello.bootstrap = rest
                 .get(8..)
                 .and_then(<[u8]>::first_chunk)
                 .map_or(0, |list| u32::from_le_bytes(*list));
@@ -399,8 +399,8 @@ mod tests {
             incarnation,
             version: bytes,
             time: 0,
-            sent: SteadyTime::ZERO,
-            arrived: SteadyTime::ZERO,
+            sent: MonotonicTime::ZERO,
+            arrived: MonotonicTime::ZERO,
         };
         let requests = Message::Requests {
             incarnation,

@@ -24,5 +24,5 @@ pub use raft::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use task::{Task, begins_batch};
 pub(crate) use task::{arg_slices, is_list_reads};
 pub(crate) use time::{MAX_CLOCK_SKEW, Trust};
-pub use time::{Now, Reading, SteadyTime, WallTime};
+pub use time::{MonotonicTime, Now, Reading, WallTime};
 pub use topic::{Publication, TopicKind};

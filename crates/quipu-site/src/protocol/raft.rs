@@ -24,7 +24,7 @@ pub enum RaftMessage<'a> {
         /// The end of the sender's log.
         last: Position,
     },
-    /// A candidate asks for a vote. A refusal is not answered.
+    /// A candidate asks for a vote. A rejection is not answered.
     RequestVote(Ballot),
     /// A granted vote. Unless it is a pre-vote, it is on the sender's disk.
     Vote {
@@ -62,7 +62,7 @@ pub struct RaftHeartbeat {
     /// The leader of the term, if the sender is the leader or is in contact with it.
     pub(crate) leader: Option<Voter>,
     /// True if the sender has received a heartbeat of the receiver within the election timeout.
-    pub(crate) hears_receiver: bool,
+    pub(crate) is_receiver_alive: bool,
     pub(crate) may_vote: bool,
     pub(crate) is_loading: bool,
     /// The voters, from a leader to a witness. Otherwise empty.

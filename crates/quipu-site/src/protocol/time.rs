@@ -65,9 +65,9 @@ time! {
     ///
     /// ```compile_fail,E0308
     /// let now = quipu_site::Now::default();
-    /// now.steady.since(now.wall);
+    /// now.monotonic.since(now.wall);
     /// ```
-    SteadyTime
+    MonotonicTime
 }
 
 /// The readings of both clocks.
@@ -76,16 +76,16 @@ pub struct Now {
     /// The wall clock.
     pub wall: WallTime,
     /// The monotonic clock.
-    pub steady: SteadyTime,
+    pub monotonic: MonotonicTime,
 }
 
 /// The clocks of a site, for another one.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Reading {
     /// The sender's monotonic clock.
-    pub(crate) sent: SteadyTime,
+    pub(crate) sent: MonotonicTime,
     /// The least that the receiver's monotonic clock showed at that moment, or 0 if that is unknown.
-    pub(crate) echo: SteadyTime,
+    pub(crate) echo: MonotonicTime,
     /// The time that the sender uses, and its host's wall clock.
     pub(crate) time: WallTime,
     pub(crate) host: WallTime,
@@ -98,7 +98,7 @@ pub struct Reading {
 pub(crate) enum Trust {
     /// The site has no data yet, or data from later than its host clock.
     #[default]
-    Doubtful,
+    Suspect,
     /// The site has only its host clock.
     Unconfirmed,
     /// Another site has had the same time, or there was no other one.

@@ -31,7 +31,7 @@ impl Holdback {
         self.escrow = end;
     }
 
-    pub(super) const fn note_marked(&mut self, is_marked: bool) {
+    pub(super) const fn set_marked(&mut self, is_marked: bool) {
         self.is_marked = is_marked;
     }
 

@@ -132,7 +132,7 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
         remove(store, name.as_str());
     }
     store.write_reserved(b"", number.to_string().as_bytes());
-    store.homes.note_restored();
+    store.homes.mark_restored();
 }
 
 /// Removes a member, and moves its homes here.

@@ -19,7 +19,7 @@ use quipu_store::{Frame, FrameError, Rope, Store};
 use tracing::debug;
 
 use crate::clock::Clock;
-use crate::protocol::{Effect, Message, Now, Role, SteadyTime, WalOffset};
+use crate::protocol::{Effect, Message, MonotonicTime, Now, Role, WalOffset};
 use crate::settings::{ON_SHARED_LOG, Settings};
 use crate::wal::{self, Wal};
 pub use causal_buffer::CausalBuffer;
@@ -31,7 +31,7 @@ const STUCK_INTERVAL: u64 = 2000;
 
 /// The reason for which a command is refused at this site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum Rejection {
     /// The site does not have the content of its cluster yet.
     Loading,
     /// More memory is used than allowed.
@@ -48,11 +48,11 @@ pub(crate) struct Replica {
     buffer: CausalBuffer,
     uses_shared_log: bool,
     only_reads: bool,
-    refusal: Option<Refusal>,
+    rejection: Option<Rejection>,
     /// The version that the content must reach after a snapshot has replaced it.
     target: Option<VersionVector>,
     /// The time from which the site may ask for a snapshot for a stuck frame, or 0 before the first tick.
-    next_request: SteadyTime,
+    next_request: MonotonicTime,
 }
 
 impl Replica {
@@ -71,21 +71,21 @@ impl Replica {
             buffer,
             uses_shared_log: settings.address.starts_with(ON_SHARED_LOG),
             only_reads: settings.address == ON_SHARED_LOG,
-            refusal: None,
+            rejection: None,
             target: None,
-            next_request: SteadyTime::ZERO,
+            next_request: MonotonicTime::ZERO,
             settings,
         };
-        store.races.note_recovered();
+        store.races.mark_recovered();
         // The first tick decides whether a flush can be a single change.
         store.recent.allow_flush(false);
 
         if replica.is_witness() {
-            replica.refusal = Some(Refusal::Loading);
+            replica.rejection = Some(Rejection::Loading);
         } else if members::cluster(store) == 0 {
             match replica.settings.cluster {
                 Some(number) => members::create_cluster(store, number.get(), &replica.settings),
-                None => replica.refusal = Some(Refusal::Loading),
+                None => replica.rejection = Some(Rejection::Loading),
             }
         }
 
@@ -96,10 +96,10 @@ impl Replica {
     /// Appends the store's changes since the last commit to the WAL.
     pub(crate) fn commit(&mut self, store: &mut Store, wal: &mut dyn Wal, now: Now) {
         for frame in store.take_frames() {
-            wal.append(frame, now.steady);
+            wal.append(frame, now.monotonic);
         }
         // Both flags must be reset, so this is `|` and not `||`.
-        if store.directories.take_traded() | store.homes.take_handed_to_chain() {
+        if store.directories.take_traded() | store.homes.take_handed_to_raft_group() {
             self.holdback.record_escrow(wal.end());
         }
     }
@@ -107,13 +107,13 @@ impl Replica {
     /// Lets clients use the content.
     pub(crate) fn open(&mut self, store: &mut Store) {
         self.target = None;
-        self.refusal = None;
+        self.rejection = None;
         self.register(store);
     }
 
     pub(crate) fn set_full(&mut self, is_full: bool) {
         if !self.is_loading() {
-            self.refusal = is_full.then_some(Refusal::Full);
+            self.rejection = is_full.then_some(Rejection::Full);
         }
     }
 
@@ -123,16 +123,16 @@ impl Replica {
             .buffer
             .stuck()
             .is_some_and(|flush| theirs.of(flush.incarnation) >= flush.last);
-        let is_due = is_helpful && now.steady >= self.next_request;
+        let is_due = is_helpful && now.monotonic >= self.next_request;
         if is_due {
-            self.next_request = now.steady + STUCK_INTERVAL;
+            self.next_request = now.monotonic + STUCK_INTERVAL;
         }
         is_due
     }
 
     /// Records whether a start would count the data directory as behind. Results may then be sent unwritten.
-    pub(crate) const fn note_marked(&mut self, is_marked: bool) {
-        self.holdback.note_marked(is_marked);
+    pub(crate) const fn set_marked(&mut self, is_marked: bool) {
+        self.holdback.set_marked(is_marked);
     }
 
     /// Returns true if own frames were held back since the last call.
@@ -156,14 +156,14 @@ impl Replica {
 
     /// Returns the reason for which a command is refused. `grows` is true if it can need more memory.
     #[inline]
-    pub(crate) fn refusal(&self, grows: bool) -> Option<Refusal> {
-        self.refusal
-            .filter(|refusal| *refusal == Refusal::Loading || grows)
+    pub(crate) fn rejection(&self, grows: bool) -> Option<Rejection> {
+        self.rejection
+            .filter(|rejection| *rejection == Rejection::Loading || grows)
     }
 
     #[inline]
     pub(crate) fn is_loading(&self) -> bool {
-        self.refusal == Some(Refusal::Loading)
+        self.rejection == Some(Rejection::Loading)
     }
 
     /// Returns `None` unless a snapshot has replaced the content, and then whether its last frames are here.
@@ -276,9 +276,9 @@ impl Cx<'_> {
 
     /// Applies a flush that has been stuck since the start, if this is the first tick.
     pub(crate) fn free_stuck_at_start(&mut self) {
-        if self.replica.next_request == SteadyTime::ZERO {
+        if self.replica.next_request == MonotonicTime::ZERO {
             self.free_stuck();
-            self.replica.next_request = self.now.steady;
+            self.replica.next_request = self.now.monotonic;
         }
     }
 
@@ -308,11 +308,11 @@ impl Cx<'_> {
         target: VersionVector,
     ) {
         debug!(incarnation = %store.id(), "a snapshot replaces the content");
-        store.take_place_of(self.store);
+        store.take_over_from(self.store);
         *self.store = store;
         self.replica.buffer = buffer;
         self.replica.target = Some(target);
-        self.replica.refusal = Some(Refusal::Loading);
+        self.replica.rejection = Some(Rejection::Loading);
     }
 
     /// Applies flushes for which the store has to apply frames again that it no longer remembers. The WAL has
@@ -348,7 +348,7 @@ impl Cx<'_> {
                 self.store.knows_change(last),
                 "{last:?} is logged, but not applied"
             );
-            self.wal.append(frame, self.now.steady);
+            self.wal.append(frame, self.now.monotonic);
         }
     }
 }

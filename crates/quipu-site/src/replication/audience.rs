@@ -40,7 +40,7 @@ struct RemoteAudience {
 
 impl Audience {
     /// Records that a topic has gained or lost one subscriber at this site.
-    pub fn note(&mut self, kind: TopicKind, name: &[u8], has_grown: bool) {
+    pub fn record(&mut self, kind: TopicKind, name: &[u8], has_grown: bool) {
         let number = self
             .here
             .of(kind, name)
@@ -271,12 +271,12 @@ mod tests {
     #[test]
     fn an_earlier_release_gets_only_what_it_knows() {
         let mut audience = Audience::default();
-        audience.note(Pattern, b"p*", true);
-        audience.note(ShardChannel, b"s", true);
+        audience.record(Pattern, b"p*", true);
+        audience.record(ShardChannel, b"s", true);
         audience.link("four".into(), 4);
         audience.link("five".into(), 5);
-        audience.note(Channel, b"short", true);
-        audience.note(Channel, b"short", false);
+        audience.record(Channel, b"short", true);
+        audience.record(Channel, b"short", false);
         assert_eq!(audience.add_barrier("five".into()), None);
         assert_eq!(next(&mut audience, "four"), []);
         assert_eq!(
@@ -291,8 +291,8 @@ mod tests {
     fn a_barrier_follows_all_numbers() {
         let mut audience = Audience::default();
         audience.link("home".into(), BARRIERS);
-        audience.note(Channel, &vec![b'a'; MAX_MESSAGE], true);
-        audience.note(Channel, b"b", true);
+        audience.record(Channel, &vec![b'a'; MAX_MESSAGE], true);
+        audience.record(Channel, b"b", true);
         let added = audience.add_barrier("home".into());
         let barriers = [(); 2].map(|()| match Message::decode(&next(&mut audience, "home")) {
             Some(Message::Subscriptions { barrier, .. }) => barrier,

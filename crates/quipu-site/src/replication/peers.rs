@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{ChainReport, Cursor, ELECTED, Frame, Store};
+use quipu_store::{Cursor, ELECTED, Frame, RaftGroupReport, Store};
 use serde_bytes::Bytes;
 
 use super::audience::Audience;
 use super::progress::{FrameProgress, Sender};
 use crate::protocol::{
-    CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message, Reason,
-    Role, SteadyTime, WalOffset,
+    CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message,
+    MonotonicTime, Reason, Role, WalOffset,
 };
 use crate::replica::{Cx, Replica, members, version_up_to};
 use crate::settings::ON_SHARED_LOG;
@@ -111,10 +111,8 @@ impl Peers {
 
         self.forgotten.remove(&name);
         store.expect_others(true);
-        store.peers.note_linked(name.as_str(), true);
-        store
-            .directories
-            .note_other(name.as_str(), theirs.directory);
+        store.peers.set_linked(name.as_str(), true);
+        store.directories.set_other(name.as_str(), theirs.directory);
         let is_on_shared_log =
             replica.uses_shared_log() && theirs.address.starts_with(ON_SHARED_LOG);
         self.audience.link(name, newest);
@@ -192,10 +190,10 @@ impl Peers {
         if !self.has_folded
             && !others.is_empty()
             && others.iter().all(|name| self.was_in_sync(*name))
-            && ChainReport::version(store).is_none_or(|seen| seen.includes(&self.at_start))
+            && RaftGroupReport::version(store).is_none_or(|seen| seen.includes(&self.at_start))
         {
             self.has_folded = true;
-            store.fold_earlier_incarnations(&self.at_start);
+            store.fold_previous_incarnations(&self.at_start);
         }
     }
 
@@ -234,7 +232,7 @@ impl Peers {
     pub(crate) fn hasten_snapshots(&mut self) {
         for peer in self.all.values_mut() {
             peer.forget_snapshot();
-            peer.gap = Some(SteadyTime::ZERO);
+            peer.gap = Some(MonotonicTime::ZERO);
         }
     }
 
@@ -340,7 +338,7 @@ impl Peers {
 
     /// Returns the changes that this site and all these others have, and that an elected home has seen.
     pub(crate) fn known_by_all(&self, others: &[NodeName], store: &Store) -> VersionVector {
-        let version = ChainReport::version(store).unwrap_or_else(|| store.version());
+        let version = RaftGroupReport::version(store).unwrap_or_else(|| store.version());
         let mut common = VersionVector::default();
         for (incarnation, number) in version.iter() {
             let known = others.iter().map(|name| {
@@ -374,7 +372,7 @@ pub struct Peer {
     /// A version of the site, and what it then had of the WAL. The rest is needed until this version is here.
     reached: Option<(VersionVector, WalOffset)>,
     heard: u64,
-    arrived: SteadyTime,
+    arrived: MonotonicTime,
     time: u64,
     /// The version of the latest heartbeat of which all changes are known here.
     version: VersionVector,
@@ -389,7 +387,7 @@ pub struct Peer {
     /// The end of the WAL when that snapshot began.
     snapshot_until: Option<WalOffset>,
     /// The time since which the site lacks changes that the WAL no longer has, or 0 if it needs a snapshot.
-    gap: Option<SteadyTime>,
+    gap: Option<MonotonicTime>,
     /// The number of the latest [`Message::ReadKeys`] that the site was sent.
     read_keys: u64,
 }
@@ -408,8 +406,8 @@ pub(crate) struct Heartbeat {
     pub(crate) incarnation: ReplicaId,
     pub(crate) version: VersionVector,
     pub(crate) time: u64,
-    pub(crate) sent: SteadyTime,
-    pub(crate) arrived: SteadyTime,
+    pub(crate) sent: MonotonicTime,
+    pub(crate) arrived: MonotonicTime,
 }
 
 /// The state of the snapshot that a site is sent.
@@ -482,7 +480,7 @@ impl Peer {
     }
 
     /// Returns the site's monotonic clock in the latest heartbeat over this link, or 0.
-    pub(crate) const fn arrived(&self) -> SteadyTime {
+    pub(crate) const fn arrived(&self) -> MonotonicTime {
         self.arrived
     }
 
@@ -518,7 +516,7 @@ impl Peer {
         self.reads = hello.formats.1;
         let can_vote = hello.directory != 0 && hello.role == Role::Voter;
         self.voter = can_vote.then_some(hello.directory);
-        self.arrived = SteadyTime::ZERO;
+        self.arrived = MonotonicTime::ZERO;
         self.progress.rewind();
         if hello.cluster == 0 && !is_on_shared_log {
             self.transfer = Transfer::Wanted;
@@ -534,11 +532,11 @@ impl Peer {
         self.forget_snapshot();
     }
 
-    pub(crate) const fn note_backlog(&mut self, backlog: Backlog) {
+    pub(crate) const fn set_backlog(&mut self, backlog: Backlog) {
         self.backlog = backlog;
     }
 
-    pub(crate) const fn note_alive(&mut self, time: u64) {
+    pub(crate) const fn mark_alive(&mut self, time: u64) {
         self.heard = time;
     }
 
@@ -571,7 +569,7 @@ impl Peer {
             arrived,
         } = heartbeat;
         self.progress
-            .record_version(incarnation, &version, arrived, cx.now.steady);
+            .record_version(incarnation, &version, arrived, cx.now.monotonic);
 
         // A heartbeat can be overtaken by a later one.
         if !self.writes_as(incarnation) || sent >= self.arrived {
@@ -611,7 +609,7 @@ impl Peer {
         let incarnation = cx.store.id();
         let version = Bytes::new(version);
         let time = cx.store.now();
-        let sent = cx.now.steady;
+        let sent = cx.now.monotonic;
         cx.send(
             name,
             &Message::Heartbeat {
@@ -635,7 +633,7 @@ impl Peer {
     ) -> bool {
         let me = cx.name();
         // A voter accepts a proposal only with its causal past.
-        let urgent: Vec<NodeName> = if cx.store.homes.chain().is_some() {
+        let urgent: Vec<NodeName> = if cx.store.homes.raft_group().is_some() {
             self.absent.1.keys().copied().collect()
         } else {
             Vec::new()
@@ -653,7 +651,7 @@ impl Peer {
             return true;
         }
         if self.backlog.has_data {
-            self.progress.on_queued(cx.now.steady);
+            self.progress.on_queued(cx.now.monotonic);
             return true;
         }
 
@@ -663,7 +661,7 @@ impl Peer {
         };
         let Ok(size) = self
             .progress
-            .next(cx.wal, sender, cx.now.steady, room, &mut send)
+            .next(cx.wal, sender, cx.now.monotonic, room, &mut send)
         else {
             if self.has_snapshot() && !cx.replica.is_loading() {
                 let reason =
@@ -773,7 +771,7 @@ impl Peer {
     /// while. This happens if the site was forgotten and returns, or if its directory is an old backup.
     fn has_gap(&mut self, cx: &Cx<'_>) -> bool {
         if cx.replica.is_loading() {
-            self.gap.take_if(|since| *since != SteadyTime::ZERO);
+            self.gap.take_if(|since| *since != MonotonicTime::ZERO);
             return false;
         }
         if !self.has_snapshot() || !self.progress.lacks_forgotten(cx.wal, &cx.store.version()) {
@@ -781,8 +779,8 @@ impl Peer {
             return false;
         }
 
-        let since = *self.gap.get_or_insert(cx.now.steady);
-        cx.now.steady.since(since) >= GAP
+        let since = *self.gap.get_or_insert(cx.now.monotonic);
+        cx.now.monotonic.since(since) >= GAP
     }
 
     /// Advances the position up to which the site has the WAL.
@@ -848,7 +846,7 @@ mod tests {
         let other = paris.link_to("tokyo", 1);
         paris.cx().commit();
         let end = paris.wal.end();
-        paris.hear(
+        paris.receive_heartbeat(
             other,
             &paris.store.version().joined(&tokyo.store.version()),
             1,

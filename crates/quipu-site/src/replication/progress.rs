@@ -16,7 +16,7 @@ use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
 use quipu_store::{ELECTED, Frame};
 use tracing::debug;
 
-use crate::protocol::{SteadyTime, WalOffset};
+use crate::protocol::{MonotonicTime, WalOffset};
 use crate::wal::{Entry, Wal};
 
 /// Time that a peer has to get a frame from its author before others pass it on, in milliseconds.
@@ -66,13 +66,13 @@ pub(crate) struct FrameProgress {
     others: WalOffset,
     in_flight: usize,
     /// The time of the peer's last progress.
-    last_progress: SteadyTime,
+    last_progress: MonotonicTime,
     /// The time at which frames were last sent.
-    sent: SteadyTime,
+    sent: MonotonicTime,
     /// Frames can only be lost if a heartbeat that was sent after this time has arrived.
-    in_transit: SteadyTime,
+    in_transit: MonotonicTime,
     /// The time of the latest heartbeat that has arrived at the peer.
-    arrived: SteadyTime,
+    arrived: MonotonicTime,
     /// The latest call of [`FrameProgress::next`] has read [`STEPS`] frames, and there may be more to send.
     is_reading: bool,
     /// The first frame that the peer lacked at the latest check.
@@ -97,8 +97,8 @@ impl FrameProgress {
         &mut self,
         peer: ReplicaId,
         version: &VersionVector,
-        arrived: SteadyTime,
-        now: SteadyTime,
+        arrived: MonotonicTime,
+        now: MonotonicTime,
     ) {
         if self.incarnation != Some(peer) {
             // After a start the peer may have less than before.
@@ -125,7 +125,7 @@ impl FrameProgress {
     }
 
     /// Records that frames still wait in the link. Heartbeats overtake them, and so do not prove a loss.
-    pub(crate) const fn on_queued(&mut self, now: SteadyTime) {
+    pub(crate) const fn on_queued(&mut self, now: MonotonicTime) {
         self.sent = now;
         self.in_transit = now;
         self.last_progress = now;
@@ -160,7 +160,7 @@ impl FrameProgress {
         &mut self,
         wal: &mut dyn Wal,
         me: Sender<'_>,
-        now: SteadyTime,
+        now: MonotonicTime,
         limit: usize,
         send: &mut impl FnMut(&Frame),
     ) -> Result<usize, Forgotten> {
@@ -241,7 +241,7 @@ impl FrameProgress {
         &mut self,
         wal: &'a mut dyn Wal,
         me: Sender<'_>,
-        now: SteadyTime,
+        now: MonotonicTime,
         steps: &mut usize,
     ) -> Result<Option<&'a Frame>, Forgotten> {
         while self.others < wal.end() && *steps > 0 {
@@ -347,13 +347,13 @@ mod tests {
             let mut store = store("paris", 1);
             for _ in 0..count {
                 link.wal
-                    .append(write(&mut store, "INCR k").remove(0), SteadyTime::ZERO);
+                    .append(write(&mut store, "INCR k").remove(0), MonotonicTime::ZERO);
             }
             link
         }
 
         /// Receives a heartbeat of a peer that has this many frames.
-        fn hear(&mut self, frames: usize, arrived: u64, now: u64) {
+        fn receive_report(&mut self, frames: usize, arrived: u64, now: u64) {
             let last = self.wal.memory.frames[..frames].last();
             let version = last
                 .map(|(frame, _)| version_up_to(frame.incarnation, frame.last))
@@ -361,8 +361,8 @@ mod tests {
             self.peer.record_version(
                 ReplicaId::new("tokyo".into(), 1),
                 &version,
-                SteadyTime(arrived),
-                SteadyTime(now),
+                MonotonicTime(arrived),
+                MonotonicTime(now),
             );
         }
 
@@ -375,9 +375,15 @@ mod tests {
                 urgent: &[],
             };
             self.peer
-                .next(&mut self.wal, own, SteadyTime(now), usize::MAX, &mut |_| {
-                    sent += 1;
-                })
+                .next(
+                    &mut self.wal,
+                    own,
+                    MonotonicTime(now),
+                    usize::MAX,
+                    &mut |_| {
+                        sent += 1;
+                    },
+                )
                 .unwrap();
             sent
         }
@@ -387,7 +393,7 @@ mod tests {
     fn a_frame_is_sent_once_however_long_it_takes_and_again_if_it_was_lost() {
         let mut link = Link::with_frames(1);
         let mut call = |now: u64, arrived: u64| {
-            link.hear(0, arrived, now);
+            link.receive_report(0, arrived, now);
             link.send(now)
         };
         // Heartbeats that were sent after the frame arrive after it.
@@ -401,12 +407,12 @@ mod tests {
     #[test]
     fn a_frame_that_heartbeats_overtake_is_neither_sent_nor_read_again() {
         let mut link = Link::with_frames(1);
-        link.hear(0, 0, 100);
+        link.receive_report(0, 0, 100);
         assert_eq!(link.send(100), 1);
         link.wal.reads = 0;
         for now in (200..=60_000).step_by(100) {
-            link.peer.on_queued(SteadyTime(now));
-            link.hear(0, now, now);
+            link.peer.on_queued(MonotonicTime(now));
+            link.receive_report(0, now, now);
             link.peer.pass_known(&mut link.wal).unwrap();
         }
         assert_eq!((link.send(70_000), link.wal.reads), (0, 0));
@@ -415,7 +421,7 @@ mod tests {
     #[test]
     fn a_long_wal_is_read_in_parts_without_waiting_between_them() {
         let mut link = Link::with_frames(3 * STEPS);
-        link.hear(3 * STEPS, 0, 1);
+        link.receive_report(3 * STEPS, 0, 1);
         let mut calls = 1;
         while link.send(1) > 0 || link.peer.is_reading() {
             calls += 1;
@@ -428,7 +434,7 @@ mod tests {
     fn a_slow_search_of_a_long_wal_does_not_begin_again() {
         let mut link = Link::with_frames(20 * STEPS);
         assert!((1..100).any(|call| {
-            link.hear(0, 200 * call, 200 * call);
+            link.receive_report(0, 200 * call, 200 * call);
             link.send(200 * call) > 0
         }));
     }
@@ -436,11 +442,11 @@ mod tests {
     #[test]
     fn after_a_new_connection_only_frames_that_the_peer_may_lack_are_read() {
         let mut link = Link::with_frames(100);
-        link.hear(90, 0, 1);
+        link.receive_report(90, 0, 1);
         assert_eq!(link.send(1), 10);
         link.wal.reads = 0;
         link.peer.rewind();
-        link.hear(90, 0, 2);
+        link.receive_report(90, 0, 2);
         assert_eq!(link.send(2), 10);
         assert!(link.wal.reads < 50, "{} reads", link.wal.reads);
     }

@@ -52,7 +52,7 @@ impl Syncs {
     }
 
     /// Records that the disk has made progress. Returns true if clients or links have waited for it.
-    pub fn note_progress(&mut self, wal: &impl Wal) -> bool {
+    pub fn record_progress(&mut self, wal: &impl Wal) -> bool {
         let has_waited = self.here > WalOffset::ZERO;
         if !self.is_due(wal) {
             self.here = WalOffset::ZERO;

@@ -86,7 +86,7 @@ impl Loss {
         let Some(since) = self.since else {
             return false;
         };
-        let has_waited = cx.now.steady >= since.steady + DELAY;
+        let has_waited = cx.now.monotonic >= since.monotonic + DELAY;
         if !self.has_missed() {
             return is_first || has_waited;
         }

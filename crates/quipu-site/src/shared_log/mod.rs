@@ -35,8 +35,8 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use crate::protocol::{
-    Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, SteadyTime, StoredMessage,
-    WalOffset,
+    Effect, EngineReply, EngineRequest, IN_SYNC, Message, MonotonicTime, Now, Reason,
+    StoredMessage, WalOffset,
 };
 use crate::replica::{Cx, members, version_up_to};
 use crate::replication::{FrameProgress, JOINS_WITHIN, Peers, Sender};
@@ -66,7 +66,7 @@ pub(crate) struct SharedLog {
     pub(crate) owns_group: bool,
     stage: Stage,
     /// The time at which the next session begins.
-    next_session: SteadyTime,
+    next_session: MonotonicTime,
     /// The position of the message that began the session.
     fence: u64,
     /// The site that sent the very first message. It creates the cluster, unless it has one.
@@ -77,7 +77,7 @@ pub(crate) struct SharedLog {
     progress: FrameProgress,
     incarnation: u64,
     /// The WAL position up to which the shared log is durable, the next such position, and its time.
-    kept: (WalOffset, WalOffset, SteadyTime),
+    kept: (WalOffset, WalOffset, MonotonicTime),
     /// The position of this site's last message.
     own: u64,
     /// The number of messages that the site has made.
@@ -90,7 +90,7 @@ pub(crate) struct SharedLog {
     /// The changes that were read in the shared log. What was only appended can be lost when a session ends.
     seen: VersionVector,
     /// The sites that have begun a session without a cluster and are not members yet, and when that was read.
-    joining: BTreeMap<NodeName, SteadyTime>,
+    joining: BTreeMap<NodeName, MonotonicTime>,
     incoming: Incoming,
     loss: Loss,
     keepalives: Keepalives,
@@ -105,7 +105,7 @@ pub(crate) struct SharedLog {
     /// True if the site lacks changes that only the snapshot has.
     must_load: bool,
     /// The time since which the site has lacked changes of the newest snapshot.
-    behind_since: Option<SteadyTime>,
+    behind_since: Option<MonotonicTime>,
 }
 
 /// The stage of a session.
@@ -162,7 +162,7 @@ impl SharedLog {
         cx: &mut Cx<'_>,
     ) {
         match reply {
-            EngineReply::Failed => self.end_session(cx.now.steady + cx.random(RETRY)),
+            EngineReply::Failed => self.end_session(cx.now.monotonic + cx.random(RETRY)),
             EngineReply::Began { first, last, own } => self.begin_session(first, last, own, cx),
             EngineReply::Appended(position) => self.on_appended(position, cx),
             EngineReply::Read(messages) => self.read_all(messages, snapshots, cx),
@@ -180,18 +180,18 @@ impl SharedLog {
 
     /// Begins a session, appends frames, and loads or saves a snapshot, as far as each is due.
     pub(crate) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
-        if self.stage == Stage::Closed && cx.now.steady >= self.next_session {
+        if self.stage == Stage::Closed && cx.now.monotonic >= self.next_session {
             self.stage = Stage::Beginning;
             request(EngineRequest::Begin, cx);
         }
         if self.is_open() {
-            self.incoming.drop_abandoned(cx.now.steady);
+            self.incoming.drop_abandoned(cx.now.monotonic);
             self.check_gap(cx);
         }
         if !self.joining.is_empty() {
             let members = members::names(cx.store);
             self.joining.retain(|name, since| {
-                !members.contains(name) && cx.now.steady < *since + JOINS_WITHIN
+                !members.contains(name) && cx.now.monotonic < *since + JOINS_WITHIN
             });
         }
 
@@ -221,8 +221,8 @@ impl SharedLog {
             let _ = self.progress.pass_known(cx.wal);
         }
         let (kept, next, since) = self.kept;
-        if cx.now.steady >= since + SYNCED_AFTER {
-            self.kept = (next, self.progress.known(), cx.now.steady);
+        if cx.now.monotonic >= since + SYNCED_AFTER {
+            self.kept = (next, self.progress.known(), cx.now.monotonic);
         }
         kept
     }
@@ -317,7 +317,7 @@ impl SharedLog {
 
         self.own = own;
         self.loss.begin(first, last);
-        self.incoming.refresh(cx.now.steady);
+        self.incoming.refresh(cx.now.monotonic);
         if cx.replica.only_reads() {
             // A snapshot can cover the last message.
             return self.set_fence(last + 1, cx);
@@ -335,7 +335,7 @@ impl SharedLog {
         request(EngineRequest::Load, cx);
     }
 
-    fn end_session(&mut self, next: SteadyTime) {
+    fn end_session(&mut self, next: MonotonicTime) {
         self.stage = Stage::Closed;
         self.next_session = next;
         self.appending = None;
@@ -348,7 +348,7 @@ impl SharedLog {
     fn forget(&mut self, now: Now) {
         self.read = Mark::default();
         self.newest = None;
-        self.kept = (WalOffset::ZERO, WalOffset::ZERO, now.steady);
+        self.kept = (WalOffset::ZERO, WalOffset::ZERO, now.monotonic);
         self.seen = VersionVector::default();
         self.owner = 0;
         self.incoming = Incoming::default();
@@ -365,7 +365,7 @@ impl SharedLog {
     fn record_stored(&mut self, version: &VersionVector, now: Now) {
         let incarnation = ReplicaId::new(NodeName::new(ON_SHARED_LOG), self.incarnation);
         self.progress
-            .record_version(incarnation, version, now.steady, now.steady);
+            .record_version(incarnation, version, now.monotonic, now.monotonic);
     }
 
     /// Records changes that were read in the shared log or in its snapshot.
@@ -384,7 +384,7 @@ impl SharedLog {
             self.loss.on_gap_closed(read, cx);
         } else if self.loss.on_gap(cx) {
             self.forget(cx.now);
-            self.end_session(cx.now.steady);
+            self.end_session(cx.now.monotonic);
         }
     }
 
@@ -410,9 +410,13 @@ impl SharedLog {
                 postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
             last.join(&version_up_to(frame.incarnation, frame.last));
         };
-        let sent = self
-            .progress
-            .next(cx.wal, own, cx.now.steady, self.outgoing.batch(), &mut add);
+        let sent = self.progress.next(
+            cx.wal,
+            own,
+            cx.now.monotonic,
+            self.outgoing.batch(),
+            &mut add,
+        );
         if sent.is_err() || self.progress.lacks_forgotten(cx.wal, &cx.store.version()) {
             self.saver.require();
         }
@@ -421,7 +425,7 @@ impl SharedLog {
             .newest
             .as_ref()
             .is_some_and(|newest| newest.is_unannounced);
-        let idle = cx.now.steady.since(self.outgoing.latest());
+        let idle = cx.now.monotonic.since(self.outgoing.latest());
         if !frames.is_empty() || announces || self.keepalives.is_due(idle) {
             self.append(0, &frames, last, cx);
         }
@@ -455,7 +459,7 @@ impl SharedLog {
 
     /// Appends the next part of the content that is under way. Returns false if there is none.
     fn append_part(&mut self, cx: &mut Cx<'_>) -> bool {
-        let Some(part) = self.outgoing.next(cx.now.steady) else {
+        let Some(part) = self.outgoing.next(cx.now.monotonic) else {
             return false;
         };
         request(EngineRequest::Append(self.own, part), cx);
@@ -464,7 +468,7 @@ impl SharedLog {
 
     fn on_appended(&mut self, position: u64, cx: &mut Cx<'_>) {
         self.own = position;
-        self.outgoing.acknowledge(cx.now.steady);
+        self.outgoing.acknowledge(cx.now.monotonic);
         if self.append_part(cx) {
             return;
         }
@@ -496,7 +500,7 @@ impl SharedLog {
                     .is_some_and(|newest| newest.position == stored.position);
                 self.forget(cx.now);
                 self.loss.forget_read();
-                return self.end_session(cx.now.steady);
+                return self.end_session(cx.now.monotonic);
             }
             if stored.position > self.read.position
                 && let Some(content) = self.assemble(stored, checksum, cx)
@@ -504,7 +508,7 @@ impl SharedLog {
             {
                 show(reason.text, cx);
                 // An operator must act.
-                return self.end_session(cx.now.steady + 10 * RETRY.end);
+                return self.end_session(cx.now.monotonic + 10 * RETRY.end);
             }
         }
 
@@ -534,7 +538,7 @@ impl SharedLog {
         self.keepalives.on_site_read(stored.site, cx.store.now());
         self.saver.count_message(stored.message.len());
 
-        let added = self.incoming.add(stored, cx.now.steady);
+        let added = self.incoming.add(stored, cx.now.monotonic);
         if let Err(Orphan) = added {
             // The first part of this content was removed.
             self.loss.record_removed(stored.position);
@@ -552,7 +556,7 @@ impl SharedLog {
         }
 
         if head.cluster == 0 {
-            self.joining.insert(head.incarnation.node, cx.now.steady);
+            self.joining.insert(head.incarnation.node, cx.now.monotonic);
         }
 
         // The first part of the snapshot has shown what was there when the session began.
@@ -605,7 +609,7 @@ impl SharedLog {
 
     fn record_snapshot(&mut self, position: u64, version: VersionVector, is_own: bool, now: Now) {
         self.record_seen(&version, now);
-        self.saver.record_snapshot(position, now.steady);
+        self.saver.record_snapshot(position, now.monotonic);
         self.newest = Some(Newest {
             position,
             version,
@@ -628,7 +632,7 @@ impl SharedLog {
         };
         if let Err(error) = result {
             show(error.to_string(), cx);
-            self.end_session(cx.now.steady + GAP);
+            self.end_session(cx.now.monotonic + GAP);
         }
     }
 
@@ -638,7 +642,7 @@ impl SharedLog {
             self.behind_since = None;
             return false;
         }
-        let is_due = cx.now.steady >= *self.behind_since.get_or_insert(cx.now.steady) + GAP;
+        let is_due = cx.now.monotonic >= *self.behind_since.get_or_insert(cx.now.monotonic) + GAP;
         if is_due {
             self.reload(cx.now);
         }
@@ -648,7 +652,7 @@ impl SharedLog {
     /// Ends the session. The next one loads the newest snapshot.
     fn reload(&mut self, now: Now) {
         self.must_load = true;
-        self.end_session(now.steady);
+        self.end_session(now.monotonic);
     }
 
     /// Returns true if the newest snapshot has changes that this site lacks.

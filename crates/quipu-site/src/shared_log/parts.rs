@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::{SteadyTime, StoredMessage};
+use crate::protocol::{MonotonicTime, StoredMessage};
 
 /// Approximate size of the frames in one message, in bytes.
 const BATCH: usize = 256 << 10;
@@ -36,7 +36,7 @@ pub(super) struct OutgoingContent {
     /// The size of the part that is not acknowledged yet.
     in_flight: usize,
     /// The time of the latest append.
-    latest: SteadyTime,
+    latest: MonotonicTime,
 }
 
 impl Default for OutgoingContent {
@@ -46,13 +46,13 @@ impl Default for OutgoingContent {
             sent: 0,
             limit: 2 * BATCH,
             in_flight: 0,
-            latest: SteadyTime::ZERO,
+            latest: MonotonicTime::ZERO,
         }
     }
 }
 
 impl OutgoingContent {
-    pub(super) const fn latest(&self) -> SteadyTime {
+    pub(super) const fn latest(&self) -> MonotonicTime {
         self.latest
     }
 
@@ -67,7 +67,7 @@ impl OutgoingContent {
     }
 
     /// Returns the next message, unless the content is complete.
-    pub(super) fn next(&mut self, now: SteadyTime) -> Option<Vec<u8>> {
+    pub(super) fn next(&mut self, now: MonotonicTime) -> Option<Vec<u8>> {
         let part = self.content[self.sent..].chunks(self.limit).next()?;
         let is_last = self.sent + part.len() == self.content.len();
         let flags = if self.sent == 0 { FIRST } else { 0 } | if is_last { LAST } else { 0 };
@@ -83,7 +83,7 @@ impl OutgoingContent {
     }
 
     /// Records that the latest message is stored, and adapts the part size to the time that this took.
-    pub(super) fn acknowledge(&mut self, now: SteadyTime) {
+    pub(super) fn acknowledge(&mut self, now: MonotonicTime) {
         let size = std::mem::take(&mut self.in_flight);
         let time = now.since(self.latest);
         if time < FAST && size >= self.batch() {
@@ -105,7 +105,7 @@ impl OutgoingContent {
 
 /// The incomplete contents: at most one of each site, with the time of its latest part.
 #[derive(Default)]
-pub(super) struct Incoming(BTreeMap<NodeName, (SteadyTime, Vec<u8>)>);
+pub(super) struct Incoming(BTreeMap<NodeName, (MonotonicTime, Vec<u8>)>);
 
 /// The error for a part of a content whose beginning is missing.
 pub(super) struct Orphan;
@@ -119,7 +119,7 @@ impl Incoming {
     pub(super) fn add(
         &mut self,
         stored: &StoredMessage,
-        now: SteadyTime,
+        now: MonotonicTime,
     ) -> Result<Option<Vec<u8>>, Orphan> {
         let Some((flags, part)) = stored.message.split_first() else {
             return Ok(None);
@@ -139,14 +139,14 @@ impl Incoming {
     }
 
     /// Restarts the timeouts, after a time in which nothing could be read.
-    pub(super) fn refresh(&mut self, now: SteadyTime) {
+    pub(super) fn refresh(&mut self, now: MonotonicTime) {
         for (time, _) in self.0.values_mut() {
             *time = now;
         }
     }
 
     /// Drops the contents whose authors have stopped. They would prevent every further snapshot.
-    pub(super) fn drop_abandoned(&mut self, now: SteadyTime) {
+    pub(super) fn drop_abandoned(&mut self, now: MonotonicTime) {
         self.0.retain(|_, (time, _)| now < *time + PART_TIMEOUT);
     }
 }

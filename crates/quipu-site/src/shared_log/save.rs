@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::{Mark, SYNCED_AFTER, request};
-use crate::protocol::{EngineRequest, Message, SnapshotStep, SteadyTime, WalOffset};
+use crate::protocol::{EngineRequest, Message, MonotonicTime, SnapshotStep, WalOffset};
 use crate::replica::{Cx, members};
 
 /// The first part of a snapshot.
@@ -32,7 +32,7 @@ pub(super) struct Saver {
     /// The size of the latest snapshot that this site has made.
     size: u64,
     /// An earlier snapshot: its position and the time at which it was found.
-    covered: Option<(u64, SteadyTime)>,
+    covered: Option<(u64, MonotonicTime)>,
 }
 
 /// An unfinished snapshot.
@@ -71,7 +71,7 @@ impl Saver {
     }
 
     /// Records a complete snapshot of any site.
-    pub(super) fn record_snapshot(&mut self, position: u64, now: SteadyTime) {
+    pub(super) fn record_snapshot(&mut self, position: u64, now: MonotonicTime) {
         self.covered.get_or_insert((position, now));
         self.grown = 0;
     }
@@ -182,7 +182,7 @@ impl Saver {
 
         if let Some((before, _)) = self
             .covered
-            .take_if(|(_, since)| cx.now.steady >= *since + SYNCED_AFTER)
+            .take_if(|(_, since)| cx.now.monotonic >= *since + SYNCED_AFTER)
         {
             request(EngineRequest::Trim(before + 1), cx);
         }

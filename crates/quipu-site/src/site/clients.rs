@@ -13,19 +13,19 @@ use crate::home::channels::{self, TopicHomes};
 use crate::home::executor::{self, Guard, TaskScope};
 use crate::home::readiness::{HomeState, Sources};
 use crate::home::requests::Withdrawal;
-use crate::home::routing::{self, CommandCall, Place, WrongHome};
+use crate::home::routing::{self, CommandCall, Placement, WrongHome};
 use crate::home::script_reads::{self, UndeclaredRead};
 use crate::home::{Homes, escrow, watch};
 use crate::protocol::{Effect, Now, Task, TopicKind};
-use crate::replica::{Cx, Refusal, members};
+use crate::replica::{Cx, Rejection, members};
 use crate::replication::Audience;
 use crate::wal::Wal;
 
 impl Site {
     /// Returns why a command is refused, if it is. `grows` is true if it can need more memory.
     #[inline]
-    pub fn refusal(&self, grows: bool) -> Option<Refusal> {
-        self.replica.refusal(grows)
+    pub fn rejection(&self, grows: bool) -> Option<Rejection> {
+        self.replica.rejection(grows)
     }
 
     /// Returns true if some commands may have to run at another site, or later.
@@ -62,7 +62,7 @@ impl Site {
     }
 
     /// Returns true if a command on one key runs at every site. It is a quick test for most calls:
-    /// [`Site::place`] decides about the others.
+    /// [`Site::placement`] decides about the others.
     #[inline]
     pub fn is_plainly_local(
         &self,
@@ -82,15 +82,15 @@ impl Site {
             && !(command.may_need_home(arguments.len()) && decides())
     }
 
-    /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
-    pub fn place(
+    /// Returns where a command runs. With `reads_here`, reading commands run everywhere.
+    pub fn placement(
         &self,
         database: Database,
         command: &CommandSpec,
         arguments: &[&[u8]],
         reads_here: bool,
-    ) -> Place {
-        routing::place(
+    ) -> Placement {
+        routing::placement(
             &self.store,
             CommandCall {
                 database,
@@ -101,26 +101,26 @@ impl Site {
         )
     }
 
-    /// Returns a key's place for a command that runs at the home in the mode `from`, and in stronger ones.
-    pub fn place_of(&self, key: &[u8], from: Mode) -> Place {
-        routing::place_of(&self.store, key, from)
+    /// Returns a key's placement for a command that runs at the home in the mode `from`, and in stronger ones.
+    pub fn placement_of(&self, key: &[u8], from: Mode) -> Placement {
+        routing::placement_of(&self.store, key, from)
     }
 
-    /// Returns the place of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
-    pub fn place_of_pubsub(&self, call: &[&[u8]]) -> Place {
+    /// Returns the placement of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
+    pub fn placement_of_pubsub(&self, call: &[&[u8]]) -> Placement {
         if self.only_reads() {
-            Place::Everywhere
+            Placement::Everywhere
         } else {
-            channels::place(&self.store, call)
+            channels::placement(&self.store, call)
         }
     }
 
-    /// Returns the place of a call of `PUBSUB NUMSUB` on an ordinary channel, while its home is linked.
-    pub fn place_of_count(&self, call: &[&[u8]]) -> Place {
+    /// Returns the placement of a call of `PUBSUB NUMSUB` on an ordinary channel, while its home is linked.
+    pub fn placement_of_count(&self, call: &[&[u8]]) -> Placement {
         if self.only_reads() {
-            Place::Everywhere
+            Placement::Everywhere
         } else {
-            channels::place_of_count(&self.store, &self.peers.audience, call)
+            channels::placement_of_count(&self.store, &self.peers.audience, call)
         }
     }
 
@@ -172,11 +172,11 @@ impl Site {
         &mut self.peers.audience
     }
 
-    /// Returns true if commands with this place can run here and now.
-    pub fn is_here(&self, place: &Place) -> bool {
+    /// Returns true if commands with this placement can run here and now.
+    pub fn is_here(&self, placement: &Placement) -> bool {
         self.homes
             .readiness
-            .is_here(place, &self.store, &self.replica)
+            .is_here(placement, &self.store, &self.replica)
     }
 
     /// Checks that a command of a script may run at this site.
@@ -366,20 +366,20 @@ impl Site {
 
     /// Records that the data directory may lack changes that other sites have. Call it before the first tick.
     /// As a home, the site then decides nothing until it has caught up with every member.
-    pub fn note_behind(&mut self) {
+    pub fn mark_behind(&mut self) {
         if !self.only_reads() {
-            self.homes.readiness.note_behind(&mut self.store);
+            self.homes.readiness.mark_behind(&mut self.store);
         }
     }
 
-    /// Returns true from [`Site::note_behind`] until the site has caught up.
+    /// Returns true from [`Site::mark_behind`] until the site has caught up.
     pub const fn is_behind(&self) -> bool {
         self.homes.readiness.is_behind()
     }
 
-    /// Records whether a start would call [`Site::note_behind`]. Meanwhile, peers may have unlogged results.
-    pub const fn note_marked(&mut self, is_marked: bool) {
-        self.replica.note_marked(is_marked);
+    /// Records whether a start would call [`Site::mark_behind`]. Meanwhile, peers may have unlogged results.
+    pub const fn set_marked(&mut self, is_marked: bool) {
+        self.replica.set_marked(is_marked);
     }
 
     /// Returns true if the site can pass its homes on despite an unwritable WAL: it may send all its frames.
@@ -506,8 +506,8 @@ impl Site {
     }
 
     /// Records whether the WAL cannot be written, or its fsync hangs. The site neither leads nor campaigns meanwhile.
-    pub const fn note_unwritable(&mut self, is_unwritable: bool) {
-        self.election.note_unwritable(is_unwritable);
+    pub const fn set_unwritable(&mut self, is_unwritable: bool) {
+        self.election.set_unwritable(is_unwritable);
     }
 
     /// Returns true if this site only votes. It counts as [loading](Site::is_loading) forever.

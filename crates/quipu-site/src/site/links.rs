@@ -1,7 +1,9 @@
 //! Links: their beginning and end, what they send, and the part that each received message goes to.
 
 use quipu_crdt::{NodeName, wire};
-use quipu_store::{AwaitedElection, OLDEST, Store, Voter, doubt_string, has_first_voters};
+use quipu_store::{
+    AwaitedElection, OLDEST, Store, Voter, has_first_voters, mark_string_conflicting,
+};
 use tracing::debug;
 
 use super::{Io, Site};
@@ -27,7 +29,7 @@ impl Site {
             proof: proof.into(),
             formats: (OLDEST, self.replica.settings().format),
             directory: self.store.directories.own(),
-            founding: if self.is_unattached() {
+            bootstrap: if self.is_unattached() {
                 self.bootstrap.offer()
             } else {
                 0
@@ -37,14 +39,14 @@ impl Site {
     }
 
     /// Records the first message of another site as soon as it arrives, before that site is authenticated.
-    pub fn note_hello(&mut self, theirs: &Hello, now: Now) {
-        self.bootstrap.note_hello(theirs, now.steady);
+    pub fn on_hello(&mut self, theirs: &Hello, now: Now) {
+        self.bootstrap.on_hello(theirs, now.monotonic);
     }
 
     /// Records the first message of the authenticated site at `address`, which was dialled at the time `asked`.
-    pub fn note_answer(&mut self, address: &str, theirs: &Hello, asked: Now, now: Now) {
+    pub fn on_answer(&mut self, address: &str, theirs: &Hello, asked: Now, now: Now) {
         self.bootstrap
-            .note_answer(address, theirs, asked.steady, now.steady);
+            .on_answer(address, theirs, asked.monotonic, now.monotonic);
     }
 
     /// Begins a link to the site that sent this message. Returns false if the sites are already linked.
@@ -77,20 +79,20 @@ impl Site {
     }
 
     /// Sets the backlog of a link for the next [`Room`](crate::Input::Room). A runtime with one queue has none.
-    pub fn note_backlog(&mut self, name: NodeName, backlog: Backlog) {
-        self.peers.update(name, |peer| peer.note_backlog(backlog));
+    pub fn set_backlog(&mut self, name: NodeName, backlog: Backlog) {
+        self.peers.update(name, |peer| peer.set_backlog(backlog));
     }
 
     /// Records that a site counts as alive now, although a script at either end holds up its heartbeats.
-    pub fn note_alive(&mut self, name: NodeName) {
+    pub fn mark_alive(&mut self, name: NodeName) {
         self.peers
-            .update(name, |peer| peer.note_alive(self.store.now()));
-        self.election.note_alive(name);
+            .update(name, |peer| peer.mark_alive(self.store.now()));
+        self.election.mark_alive(name);
     }
 
     /// Records that data arrives from a site. Its heartbeats for elections can be queued behind that data.
-    pub fn note_traffic(&mut self, name: NodeName) {
-        self.election.note_alive(name);
+    pub fn record_traffic(&mut self, name: NodeName) {
+        self.election.mark_alive(name);
     }
 
     /// Returns whether a voter can take part in elections, as far as this site can tell.
@@ -117,7 +119,7 @@ impl Site {
 
     /// Returns true if the home is fixed, and this site has links to enough voters for an elected one.
     pub fn can_elect(&self) -> bool {
-        self.store.homes.chain().is_none() && has_first_voters(&self.store)
+        self.store.homes.raft_group().is_none() && has_first_voters(&self.store)
     }
 
     /// Returns the reason for which a fixed home becomes an elected one as soon as there are enough voters.
@@ -188,7 +190,7 @@ impl Site {
         debug!(site = %name, "the link has ended");
         // The next tick knows whether the site is still a member.
         self.store.recent.allow_flush(false);
-        self.store.peers.note_linked(name.as_str(), false);
+        self.store.peers.set_linked(name.as_str(), false);
         self.homes.unlink(name, &mut self.store);
         self.replica.unlink(name);
         self.snapshots.unlink(name);
@@ -292,8 +294,8 @@ impl Site {
 
         let message = Message::decode(message).ok_or_else(|| Reason::corrupt(()))?;
         match message {
-            Message::Raft { chain, message } | Message::Entries { chain, message } => {
-                election.receive(name, chain, message, peers, cx);
+            Message::Raft { group, message } | Message::Entries { group, message } => {
+                election.receive(name, group, message, peers, cx);
             }
             // A link with a witness carries nothing else.
             _ if election.links.get(name).is_some() => {}
@@ -346,10 +348,10 @@ impl Site {
             }
             Message::Clock(reading) => self.receive_reading(name, reading),
             Message::Diverged(state) => snapshots.rejoin.receive(name, state, peers),
-            Message::ReadKeys(keys) => cx.store.keys.note_read_elsewhere(&keys),
+            Message::ReadKeys(keys) => cx.store.keys.record_remote_reads(&keys),
             Message::MissingValue(_) | Message::EditConflict(_) if cx.replica.is_loading() => {}
             Message::MissingValue(key) => cx.store.write_out(key),
-            Message::EditConflict(key) => doubt_string(cx.store, key),
+            Message::EditConflict(key) => mark_string_conflicting(cx.store, key),
             // The host delivers published messages.
             Message::Published { .. } | Message::ShardPublished { .. } => {}
             Message::Requests {

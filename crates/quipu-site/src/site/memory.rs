@@ -3,7 +3,7 @@
 use quipu_store::{LazyFree, Policy};
 
 use super::Site;
-use crate::protocol::SteadyTime;
+use crate::protocol::MonotonicTime;
 use crate::wal::Wal;
 
 /// The settings that choose the keys to evict.
@@ -112,7 +112,7 @@ impl Site {
     }
 
     /// Appends the complete frames of a running transaction or script to the WAL, and leaves the open one.
-    pub fn spill(&mut self, wal: &mut impl Wal, now: SteadyTime) {
+    pub fn spill(&mut self, wal: &mut impl Wal, now: MonotonicTime) {
         for frame in self.store.outbox.take_sealed() {
             wal.append(frame, now);
         }

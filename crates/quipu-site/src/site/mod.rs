@@ -23,7 +23,7 @@ mod transactions;
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
-use quipu_store::{ChainReport, Frame, FrameError, Store};
+use quipu_store::{Frame, FrameError, RaftGroupReport, Store};
 
 use crate::bootstrap::Bootstrap;
 use crate::clock::{ClockState, Due};
@@ -101,8 +101,8 @@ impl Opened {
 
         let applied = self
             .log
-            .chain()
-            .and_then(|chain| ChainReport::latest(&self.store, chain));
+            .raft_group()
+            .and_then(|group| RaftGroupReport::latest(&self.store, group));
         let applied = applied.map(|(_, position)| position).unwrap_or_default();
         self.log
             .replay(record, applied)
@@ -346,7 +346,7 @@ impl Site {
 
     /// Sets the time for which an increment with an id counts only once, in milliseconds.
     pub const fn set_id_retention(&mut self, millis: u64) {
-        self.store.remember_ids(millis);
+        self.store.set_id_retention(millis);
     }
 
     /// Returns true while the site lacks its cluster's content: at first, and after a snapshot replaced it.
@@ -357,7 +357,7 @@ impl Site {
 
     /// Returns true while the site is new, and waits for other new sites to create a cluster with them.
     pub fn is_bootstrapping(&self) -> bool {
-        self.hello(0, Vec::new()).founding != 0
+        self.hello(0, Vec::new()).bootstrap != 0
     }
 
     /// Returns true if the site only reads the shared log. Its runtime must refuse all writes of clients.
@@ -461,7 +461,7 @@ impl Site {
 
     /// Creates the cluster if the bootstrap has chosen this site.
     fn bootstrap_if_agreed(&mut self, io: &mut Io<'_>) {
-        if self.is_unattached() && self.bootstrap.tick(self.store.id(), io.now.steady) {
+        if self.is_unattached() && self.bootstrap.tick(self.store.id(), io.now.monotonic) {
             let number = io.cx(&mut self.store, &mut self.replica).random(1..);
             members::create_cluster(&mut self.store, number, self.replica.settings());
             self.replica.open(&mut self.store);
@@ -667,6 +667,6 @@ impl Site {
         let wrong = peers
             .linked_names()
             .filter(|name| !replica.clock().is_right(*name));
-        store.peers.note_wrong_clocks(wrong.chain(own).collect());
+        store.peers.set_wrong_clocks(wrong.chain(own).collect());
     }
 }

@@ -73,7 +73,7 @@ impl Site {
             let name = database.name_of(key);
             self.store
                 .tracking
-                .note_reader(&name, client, limits.max_keys, limits.max_bytes);
+                .add_reader(&name, client, limits.max_keys, limits.max_bytes);
         }
     }
 
@@ -85,13 +85,13 @@ impl Site {
     /// Invalidates the keys that have expired after `since`, in milliseconds since 1970.
     pub fn invalidate_expired(&mut self, since: u64) {
         for name in self.store.keys.expired(since, self.store.now()) {
-            self.store.tracking.note(&name);
+            self.store.tracking.on_change(&name);
         }
     }
 
     /// Invalidates all keys.
     pub fn invalidate_all(&mut self) {
-        self.store.tracking.note_all();
+        self.store.tracking.on_all_changed();
     }
 
     /// Takes the invalidations since the last call, if there are any.

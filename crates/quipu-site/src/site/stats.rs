@@ -49,7 +49,7 @@ impl Site {
         let keys = self.store.len();
         KeyspaceStats {
             keys,
-            tombstones: self.store.keys.remembered().saturating_sub(keys),
+            tombstones: self.store.keys.stored_len().saturating_sub(keys),
             tracked_keys: self.store.tracking.read_keys(),
             lookups: self.store.lookups(),
             starts: self.store.starts(),
@@ -91,7 +91,7 @@ impl Site {
 
     /// Sets the counts of hits, misses and removals to 0.
     pub fn reset_lookups(&mut self) {
-        self.store.forget_lookups();
+        self.store.reset_lookups();
     }
 
     /// Returns the races between writes of this site and of others.

@@ -3,7 +3,7 @@
 use quipu_store::{BatchErrors, Mode};
 
 use super::Site;
-use crate::home::routing::Place;
+use crate::home::routing::Placement;
 
 /// A key with its state at the time of `WATCH`. Each one must be passed to [`Site::unwatch`].
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Site {
     /// their concurrent writes as races. Does nothing for a key without a home.
     pub fn announce_watched(&mut self, name: &[u8]) {
         if quipu_store::can_race(&self.store)
-            && self.place_of(name, Mode::Decisions) != Place::Everywhere
+            && self.placement_of(name, Mode::Decisions) != Placement::Everywhere
         {
             quipu_store::announce_watched(&mut self.store, name);
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::{Lattice, NodeName, VersionVector};
 use quipu_store::{Cursor, Store};
 
-use crate::protocol::{Effect, Reason, SnapshotStep, SteadyTime, WalOffset};
+use crate::protocol::{Effect, MonotonicTime, Reason, SnapshotStep, WalOffset};
 use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
 use rejoin::Rejoin;
@@ -33,7 +33,7 @@ pub(crate) struct Snapshots {
     /// True if a snapshot must begin although the WAL is short.
     is_requested: bool,
     /// The time from which the next snapshot may begin.
-    next: SteadyTime,
+    next: MonotonicTime,
     /// [`Store::flushes`] when the latest snapshot began.
     flushes: u64,
 }
@@ -59,7 +59,7 @@ impl Snapshots {
         let is_needed =
             self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
         let is_free =
-            self.unfinished.is_none() && self.ended >= self.begun && cx.now.steady >= self.next;
+            self.unfinished.is_none() && self.ended >= self.begun && cx.now.monotonic >= self.next;
         // Content from another site has changes that this one has not received yet. A start could not tell
         // them from others, so that content is saved once they have arrived.
         if (is_long || is_needed)
@@ -195,14 +195,14 @@ impl Snapshots {
     fn save_replacement(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         self.unfinished = None;
         self.begun = self.ended;
-        self.next = SteadyTime::ZERO;
+        self.next = MonotonicTime::ZERO;
         self.awaited = Some(WalOffset::MAX);
         self.save_if_due(peers, cx);
     }
 
     fn begin(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         if !self.rejoin.merge(peers, cx) {
-            self.next = SteadyTime::MAX;
+            self.next = MonotonicTime::MAX;
             return;
         }
 
@@ -220,7 +220,7 @@ impl Snapshots {
         self.unfinished = Some((cx.wal.end(), Cursor::default()));
         self.begun = Some(cx.wal.end());
         self.awaited = self.awaited.and(self.begun);
-        self.next = cx.now.steady + cx.replica.settings().snapshot_every;
+        self.next = cx.now.monotonic + cx.replica.settings().snapshot_every;
         self.flushes = cx.store.flushes();
         self.is_requested = false;
     }
@@ -305,7 +305,7 @@ mod tests {
     fn a_site_whose_wal_cannot_be_read_sends_all_content_once_and_goes_on() {
         for has_all in [false, true] {
             let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
-            paris.wal.damaged = Some(0);
+            paris.wal.corrupt = Some(0);
             if has_all {
                 paris.cx().commit();
                 tokyo.learn(
@@ -324,7 +324,7 @@ mod tests {
                     paris.call("INCR rounds");
                 }
                 tokyo.at(1000 * round);
-                // A site can have room again before it hears from the other one.
+                // A site can have room again before it receives a message from the other one.
                 messages.extend(paris.at(1000 * round).tick_towards(&mut tokyo));
                 messages.extend(paris.tick_towards(&mut tokyo));
                 messages.extend(tokyo.tick_towards(&mut paris));

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::{Lattice, NodeName, VersionVector};
 use quipu_store::LoadedSnapshot;
 
-use crate::protocol::{Divergence, Message, Reason, SteadyTime};
+use crate::protocol::{Divergence, Message, MonotonicTime, Reason};
 use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
 
@@ -27,19 +27,19 @@ const MERGE_DELAY: u64 = 1000;
 /// Time for which a [`Divergence`] is valid, in milliseconds of the heartbeats of its sender.
 const DIVERGENCE_TTL: u64 = 1000;
 
-/// The refusals of snapshots, and the state of a merge.
+/// The rejections of snapshots, and the state of a merge.
 #[derive(Default)]
 pub(crate) struct Rejoin {
     links: BTreeMap<NodeName, Negotiation>,
     /// The time since which only a merge can supply what this site lacks.
-    needs_merge: Option<SteadyTime>,
+    needs_merge: Option<MonotonicTime>,
     /// The content from before a snapshot that lacked a part of it, until the two are merged.
     unmerged: Option<LoadedSnapshot>,
     /// True from the beginning of a merge until the site serves clients again.
     is_merging: bool,
 }
 
-/// The refusals of snapshots on the latest link to a site.
+/// The rejections of snapshots on the latest link to a site.
 #[derive(Default)]
 struct Negotiation {
     /// True if the next snapshot comes because this site was empty, whatever the WAL of the sender has.
@@ -56,7 +56,7 @@ struct Refused {
     target: VersionVector,
     /// The number of its changes that this site lacked at the latest tick.
     lacked: u64,
-    /// This site's version at the refusal, or `None` once another snapshot is worth a try.
+    /// This site's version at the rejection, or `None` once another snapshot is worth a try.
     ours: Option<VersionVector>,
 }
 
@@ -125,7 +125,7 @@ impl Rejoin {
                 ..Negotiation::default()
             };
         }
-        // The earlier refusals were about other content.
+        // The earlier rejections were about other content.
         for refused in self
             .links
             .values_mut()
@@ -171,7 +171,7 @@ impl Rejoin {
     /// Checks if only a merge can supply what the refused snapshots have. `others` are the other members.
     pub(crate) fn tick(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         let since = self.needs_merge.take();
-        if self.refusals(peers).next().is_none() {
+        if self.rejections(peers).next().is_none() {
             return;
         }
 
@@ -210,7 +210,7 @@ impl Rejoin {
             );
             cx.show(name, text);
         } else {
-            self.needs_merge = since.or(Some(cx.now.steady));
+            self.needs_merge = since.or(Some(cx.now.monotonic));
         }
     }
 
@@ -230,9 +230,9 @@ impl Rejoin {
 
     /// Sends a peer this site's state, if a flag is set. `is_receiving` is true while a snapshot arrives.
     pub(crate) fn send(&self, name: NodeName, is_receiving: bool, peers: &Peers, cx: &mut Cx<'_>) {
-        let has_refused = self.refusals(peers).any(|(other, _)| other == name);
+        let has_refused = self.rejections(peers).any(|(other, _)| other == name);
         let state = Divergence {
-            sent: cx.now.steady,
+            sent: cx.now.monotonic,
             needs_merge: self.needs_merge.is_some(),
             is_merging: self.is_merging,
             wants_snapshot: has_refused
@@ -253,17 +253,17 @@ impl Rejoin {
     }
 
     /// Returns the refused snapshots of linked sites.
-    fn refusals<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = (NodeName, &'a Refused)> {
-        let refusals = self
+    fn rejections<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = (NodeName, &'a Refused)> {
+        let rejections = self
             .links
             .iter()
             .filter_map(|(name, link)| Some((*name, link.refused.as_ref()?)));
-        refusals.filter(|(name, _)| peers.is_linked(*name))
+        rejections.filter(|(name, _)| peers.is_linked(*name))
     }
 
     /// Returns the linked sites of which neither the WAL nor the snapshot has what this site needs.
     fn diverged<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = NodeName> {
-        self.refusals(peers)
+        self.rejections(peers)
             .filter(|(_, refused)| refused.ours.is_some())
             .map(|(name, _)| name)
     }
@@ -275,11 +275,11 @@ impl Rejoin {
             .filter(|(name, _)| self.diverged(peers).all(|other| other != *name));
         sources.any(|(_, peer)| {
             let mut changes = self
-                .refusals(peers)
+                .rejections(peers)
                 .flat_map(|(_, refused)| refused.target.iter());
             let has_more =
                 |(author, last)| peer.reported().of(author).min(last) > version.of(author);
-            peer.arrived() == SteadyTime::ZERO || changes.any(has_more)
+            peer.arrived() == MonotonicTime::ZERO || changes.any(has_more)
         })
     }
 
@@ -287,7 +287,7 @@ impl Rejoin {
     /// results of two merges would have to be merged again.
     fn merge_partner(&self, peers: &Peers, cx: &Cx<'_>) -> Option<NodeName> {
         let since = self.needs_merge?;
-        if cx.now.steady < since + MERGE_DELAY {
+        if cx.now.monotonic < since + MERGE_DELAY {
             return None;
         }
 

@@ -160,7 +160,7 @@ fn run(seed: u64) -> Result<usize, String> {
             87..90 => {
                 _ = process
                     .keeper
-                    .note(process.writer.segments(), process.writer.synced());
+                    .record(process.writer.segments(), process.writer.synced());
             }
             90..93 => disk.set_room(if rng.bool() {
                 rng.usize(..300)
@@ -251,7 +251,7 @@ fn a_missing_emptied_or_shortened_file_is_named() {
     }
     process
         .keeper
-        .note(process.writer.segments(), process.writer.synced())
+        .record(process.writer.segments(), process.writer.synced())
         .unwrap();
 
     let names = disk
@@ -297,7 +297,7 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
     let middle = commit(&mut process);
     process
         .keeper
-        .note(process.writer.segments(), middle)
+        .record(process.writer.segments(), middle)
         .unwrap();
     let other = disk.copy();
     commit(&mut process);
@@ -346,14 +346,14 @@ fn a_full_disk_does_not_look_like_a_deleted_manifest() {
 
     let logs = process.writer.segments();
     let synced = process.writer.synced();
-    process.keeper.note(logs, synced).unwrap();
+    process.keeper.record(logs, synced).unwrap();
 
     disk.set_room(0);
-    assert!(process.keeper.note(&logs[1..], synced).is_err());
+    assert!(process.keeper.record(&logs[1..], synced).is_err());
     assert!(disk.open("folder").is_err() && has_manifest(&disk).unwrap());
 
     disk.set_room(usize::MAX);
-    process.keeper.note(&logs[1..], synced).unwrap();
+    process.keeper.record(&logs[1..], synced).unwrap();
     disk.remove("folder").unwrap();
     assert!(!has_manifest(&disk).unwrap());
 }

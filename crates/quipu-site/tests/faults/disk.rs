@@ -7,7 +7,7 @@ use quipu_site::data_dir::{
     Files, HEAD, Keeper, OpenError, PendingSync, Tail, WalWriter, append_record, file_name,
     identify, is_behind, mark_behind, open, record, records,
 };
-use quipu_site::{Entry, Opened, SnapshotStep, SteadyTime, Wal, WalOffset};
+use quipu_site::{Entry, MonotonicTime, Opened, SnapshotStep, Wal, WalOffset};
 use quipu_store::{Frame, Rope};
 
 use crate::sabotage::Sabotage;
@@ -44,7 +44,7 @@ pub(crate) struct StoredFrame {
     frame: Frame,
     at: u64,
     next: u64,
-    since: SteadyTime,
+    since: MonotonicTime,
 }
 
 impl<const SEGMENT: u64> Default for Directory<SEGMENT> {
@@ -144,7 +144,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         {}
         let _ = self
             .keeper
-            .note(self.wal.writer.segments(), self.wal.writer.synced());
+            .record(self.wal.writer.segments(), self.wal.writer.synced());
     }
 
     /// Begins a sync that takes time. Returns false if one is running, or if everything is on disk.
@@ -214,7 +214,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         self.wal.writer.drop_before(position);
         let _ = self
             .keeper
-            .note(self.wal.writer.segments(), self.wal.writer.synced());
+            .record(self.wal.writer.segments(), self.wal.writer.synced());
         let WalOffset(begin) = self.wal.begin();
         self.wal.frames.retain(|stored| stored.at >= begin);
     }
@@ -268,7 +268,7 @@ impl<const SEGMENT: u64> DirectoryWal<SEGMENT> {
                     frame,
                     at,
                     next,
-                    since: SteadyTime::ZERO,
+                    since: MonotonicTime::ZERO,
                 });
                 at = next;
             }
@@ -313,7 +313,7 @@ impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
     }
 
     /// Appends a frame, which a killed process does not lose.
-    fn append(&mut self, frame: Frame, now: SteadyTime) {
+    fn append(&mut self, frame: Frame, now: MonotonicTime) {
         let mut record = Rope::default();
         let at = self.writer.end();
         append_record(&mut record, &frame.bytes);

@@ -3,7 +3,7 @@
 //! The rules of the state machine itself are removed by patches in `museum/`.
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{Message, SteadyTime};
+use quipu_site::{Message, MonotonicTime};
 use serde_bytes::Bytes;
 
 use crate::classes::{CLASSES, run};
@@ -79,7 +79,7 @@ impl Sabotage {
                     version,
                     time,
                     sent,
-                    arrived: SteadyTime(0),
+                    arrived: MonotonicTime(0),
                 }
                 .encode(),
             ),

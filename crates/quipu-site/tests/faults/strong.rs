@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::forwarding::ForwardError;
-use quipu_site::{Outcome, Place};
+use quipu_site::{Outcome, Placement};
 use quipu_store::{CommandSpec, Database, Reply};
 
 use crate::clients::{parts, text};
@@ -154,10 +154,10 @@ impl World {
 
         let now = self.clocks(at);
         self.set_time(at);
-        let place = self
+        let placement = self
             .site(at)
-            .place(Database::STORED, command, &args[1..], false);
-        self.logs.history[index].is_at_home = place != Place::Everywhere;
+            .placement(Database::STORED, command, &args[1..], false);
+        self.logs.history[index].is_at_home = placement != Placement::Everywhere;
 
         let mut connection = Connection::default();
         match connection.send(self.site(at), now, &[&line], &[]) {
@@ -176,7 +176,7 @@ impl World {
         }
     }
 
-    /// Ends the access of a request. Returns false if the request is no access.
+    /// Ends the access of a request. Returns false if the request is not an access.
     pub(crate) fn end_access(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
         let incarnation = self.site(at).id();
         let Some((index, mut connection)) = self.logs.open.remove(&(incarnation, number)) else {

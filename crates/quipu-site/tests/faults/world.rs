@@ -7,7 +7,7 @@ use std::num::NonZeroU64;
 
 use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
 use quipu_site::{
-    Effect, Input, Now, ON_SHARED_LOG, Settings, Site, SteadyTime, Wal as _, WalOffset, WallTime,
+    Effect, Input, MonotonicTime, Now, ON_SHARED_LOG, Settings, Site, Wal as _, WalOffset, WallTime,
 };
 use quipu_store::{FORMAT, Frame, OLDEST, Replies, Reply};
 
@@ -234,7 +234,7 @@ impl World {
                 self.now
                     .saturating_add_signed(self.machines[at].clock_offset),
             ),
-            steady: SteadyTime(self.now),
+            monotonic: MonotonicTime(self.now),
         }
     }
 
@@ -258,7 +258,7 @@ impl World {
         }
         // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the engine.
         if self.class.event == Event::Cut && !self.class.cuts_power && !self.class.shared_log {
-            opened.store.remember_ids(IDS);
+            opened.store.set_id_retention(IDS);
         }
 
         let is_on_shared_log = self.machines[at].is_on_shared_log;
@@ -289,7 +289,7 @@ impl World {
 
         let mut site = Site::open(opened, settings, incarnation);
         if self.machines[at].directory.is_behind() {
-            site.note_behind();
+            site.mark_behind();
         }
         self.trace(|| {
             format!(

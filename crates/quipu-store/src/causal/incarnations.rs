@@ -377,7 +377,7 @@ impl History {
     }
 
     /// Records a frame of `by` that begins with `first`, and what `by` has seen since its previous frame.
-    pub(crate) fn note_frame(&mut self, by: Incarnation, first: u64, seen: &[(ReplicaId, u64)]) {
+    pub(crate) fn record_frame(&mut self, by: Incarnation, first: u64, seen: &[(ReplicaId, u64)]) {
         for (id, number) in seen {
             let incarnation = self.index_of(*id);
             self.record_seen(by, incarnation, *number);

@@ -45,7 +45,7 @@ pub(crate) const fn interval(time: u64) -> u64 {
 
 impl Times {
     /// Records that the changes of an incarnation from `first` on were made at a time or later.
-    pub(crate) fn note(&mut self, incarnation: Incarnation, first: u64, time: u64) {
+    pub(crate) fn record(&mut self, incarnation: Incarnation, first: u64, time: u64) {
         let at = usize::from(incarnation);
         let time = interval(time);
         self.rows.resize(self.rows.len().max(at + 1), Vec::new());
@@ -177,7 +177,7 @@ mod tests {
         let mut times = Times::default();
         // Nothing was changed in the second interval.
         for (first, time) in [(5, 500), (9, 650), (9, 850), (12, 900), (20, 1_050)] {
-            times.note(1, first, time);
+            times.record(1, first, time);
         }
 
         let of = |times: &Times, number| times.of(Dot::new(1, number));

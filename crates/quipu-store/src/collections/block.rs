@@ -19,10 +19,10 @@ use crate::varint::{self, take, unzigzag, write, zigzag};
 pub(crate) const OVERHEAD: usize = 16;
 
 /// Maximum number of entries of a block or a chunk.
-pub(crate) const ENTRIES: usize = 64;
+pub(crate) const MAX_PACKED_ENTRIES: usize = 64;
 
 /// Maximum size of a block or a chunk, in bytes.
-pub(crate) const BYTES: usize = 4096;
+pub(crate) const MAX_PACKED_BYTES: usize = 4096;
 
 /// Size of a buffer that holds most encoded values, in bytes.
 const SCRATCH_CAPACITY: usize = 64;
@@ -94,7 +94,7 @@ impl<V: Packed> Block<V> {
         mut entries: impl Iterator<Item = (&'a [u8], V)>,
     ) -> Option<Self> {
         let mut block = Self::default();
-        let fits = count <= ENTRIES
+        let fits = count <= MAX_PACKED_ENTRIES
             && entries.all(|(name, value)| block.put(block.size()..block.size(), name, &value));
         fits.then_some(block)
     }
@@ -249,7 +249,7 @@ impl<V: Packed> Block<V> {
             Err(count) => (V::default(), self.size()..self.size(), count),
         };
         change(&mut value);
-        let fits = count < ENTRIES && self.put(span, name, &value);
+        let fits = count < MAX_PACKED_ENTRIES && self.put(span, name, &value);
         if fits { Ok(()) } else { Err(value) }
     }
 
@@ -299,7 +299,7 @@ impl<V: Packed> Block<V> {
             .clone()
             .map(|(name, value)| entry_size(name, 1 + value.len()));
         let size = origin.size() + sizes.sum::<usize>();
-        if entries.len() > ENTRIES || size > BYTES {
+        if entries.len() > MAX_PACKED_ENTRIES || size > MAX_PACKED_BYTES {
             return false;
         }
 
@@ -324,7 +324,7 @@ impl<V: Packed> Block<V> {
             self.replace(span, [&[]; 3]);
             return true;
         }
-        self.put_within(span, name, value, BYTES)
+        self.put_within(span, name, value, MAX_PACKED_BYTES)
     }
 
     /// Puts a value that is not vacant, unless the block would exceed `max` bytes.

@@ -8,14 +8,14 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::block::{BYTES, ENTRIES};
+use super::block::{MAX_PACKED_BYTES, MAX_PACKED_ENTRIES};
 use super::chunk::{ChunkCursor, Element, Elements, Encoder, SimplePosition, splice};
 use super::chunk_bytes::ChunkBytes;
 use super::slab::Slab;
 
 /// The number of pops after which the last chunk is decoded again for a new bookmark. It is the square root
 /// of a chunk's length, which balances that work against the decoding from the bookmark on.
-const STRIDE: usize = ENTRIES.isqrt();
+const STRIDE: usize = MAX_PACKED_ENTRIES.isqrt();
 
 /// The number of chunks in a block. Changing a [shared](ChunkList::share) list copies one block.
 const BLOCK: usize = 32;
@@ -41,7 +41,8 @@ pub(super) fn has_room<S: SimplePosition>(
     new: &[Element<'_, S>],
 ) -> bool {
     let size = chunk.len() + new.iter().map(Element::size).sum::<usize>();
-    new.len() <= usize::from(left == 0) || left + new.len() <= ENTRIES && size <= BYTES
+    new.len() <= usize::from(left == 0)
+        || left + new.len() <= MAX_PACKED_ENTRIES && size <= MAX_PACKED_BYTES
 }
 
 /// Reading.
@@ -207,12 +208,12 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Takes the only chunk, if there is just one and it is small enough. Drop the list afterwards.
     pub(super) fn take_only_chunk(&mut self) -> Option<Vec<u8>> {
         let &(cell, count) = self.order.front()?;
-        if count != self.len || count > ENTRIES {
+        if count != self.len || count > MAX_PACKED_ENTRIES {
             return None;
         }
 
         let chunk = self.cells.get_mut(cell)?;
-        if chunk.len() > BYTES {
+        if chunk.len() > MAX_PACKED_BYTES {
             return None;
         }
         Some(std::mem::take(chunk.to_mut()))

@@ -24,7 +24,9 @@ mod sequence;
 mod slab;
 mod table;
 
-pub(crate) use block::{BYTES, Block, BlockEntry, ENTRIES, OVERHEAD, Origin, Packed};
+pub(crate) use block::{
+    Block, BlockEntry, MAX_PACKED_BYTES, MAX_PACKED_ENTRIES, OVERHEAD, Origin, Packed,
+};
 pub(crate) use cells::Cells;
 pub(crate) use chunk::{Element, SimplePosition, Write};
 pub(crate) use container::Container;

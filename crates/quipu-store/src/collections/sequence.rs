@@ -12,7 +12,7 @@ use std::ops::Range;
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::block::{BYTES, ENTRIES, OVERHEAD};
+use super::block::{MAX_PACKED_BYTES, MAX_PACKED_ENTRIES, OVERHEAD};
 use super::chunk::{ChunkCursor, Element, Elements, Filtered, SimplePosition, Write, splice};
 use super::chunk_list::{ChunkList, has_room};
 use super::container::Container;
@@ -171,7 +171,7 @@ impl<S: SimplePosition> Sequence<S> {
 
     fn back_from_chunk(&self, last: usize) -> impl Iterator<Item = Element<'_, S>> {
         (0..=last).rev().flat_map(|chunk| {
-            let mut elements = Vec::with_capacity(ENTRIES);
+            let mut elements = Vec::with_capacity(MAX_PACKED_ENTRIES);
             elements.extend(Elements::new(self.chunk(chunk)));
             elements.into_iter().rev()
         })
@@ -289,7 +289,7 @@ impl<S: SimplePosition> Sequence<S> {
         self.retain(Some((at, at)), &mut |_, _| false);
         // This placeholder is just long enough to get a chunk of its own.
         let placeholder = Write {
-            value: Bytes::new(&write.value[..=BYTES]),
+            value: Bytes::new(&write.value[..=MAX_PACKED_BYTES]),
             ..write
         };
         self.add(&[Element::of(at.clone(), placeholder)]);
@@ -471,7 +471,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
     }
 
     fn is_large(&self) -> bool {
-        self.end() >= LARGE / ENTRIES
+        self.end() >= LARGE / MAX_PACKED_ENTRIES
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
@@ -507,7 +507,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
         let mut batch = Vec::new();
         while elements.peek().is_some() {
             batch.clear();
-            batch.extend(elements.by_ref().take(ENTRIES));
+            batch.extend(elements.by_ref().take(MAX_PACKED_ENTRIES));
             self.add(&batch);
         }
     }

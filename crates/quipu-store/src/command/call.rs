@@ -94,7 +94,7 @@ impl CommandSpec {
     /// Returns true if the command changes the idle times or frequencies of its keys.
     #[inline]
     pub(crate) fn counts_as_use(&self, keys: &Keyspace) -> bool {
-        keys.notes_uses()
+        keys.records_uses()
             && !self.has(flag::NO_TOUCH)
             && (!keys.is_no_touch() || self.has(flag::TOUCH))
     }
@@ -104,9 +104,9 @@ impl CommandSpec {
     fn record_uses(&self, keys: &mut Keyspace, args: Args<'_>) {
         // Other sites receive the change that a command has made.
         let record = if self.writes {
-            Keyspace::note_use
+            Keyspace::record_use
         } else {
-            Keyspace::note_read
+            Keyspace::record_read
         };
         if self.key_range == KeyRange::FIRST
             && let Some(key) = args.first()

@@ -22,8 +22,8 @@ use smallvec::SmallVec;
 use crate::command::CommandSpec;
 use crate::database::Database;
 pub use crate::draft::state::{
-    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames,
-    prolong_locks, release, trim,
+    copied_bytes, end, enter, extend_locks, has_changes, leave, load, measure_copies, memory, new,
+    open_frames, release, trim,
 };
 use crate::draft::state::{holds, load_swapped};
 use crate::execute;
@@ -80,7 +80,7 @@ pub fn run(
     if !command.writes && command.counts_as_use(&source.keys) {
         // A write counts as a use once the source applies it.
         for name in &names {
-            source.keys.note_read(name);
+            source.keys.record_read(name);
         }
     }
 }

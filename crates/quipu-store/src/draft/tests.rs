@@ -144,7 +144,7 @@ fn frames_that_do_not_continue_the_raft_log_are_not_inherited() {
     cluster.plain(0, "SET unseen 1");
     cluster.task("INCR n");
 
-    let group = cluster.chain();
+    let group = cluster.raft_group();
     let open = cluster.open();
     let mut is_inherited = |frames| draft::new(&mut cluster.sites[1], group, frames, 1).is_ok();
     assert_eq!(
@@ -207,11 +207,11 @@ fn only_changes_of_held_keys_wake_the_draft() {
     cluster.plain(0, "SET k v; INCR n");
     cluster.plain(1, "SET k v; INCR n");
     cluster.sync();
-    assert!(!draft::has_news(&cluster.draft, &cluster.sites[0]));
+    assert!(!draft::has_changes(&cluster.draft, &cluster.sites[0]));
 
     cluster.plain(1, "RPUSH jobs a");
     cluster.sync();
-    assert!(draft::has_news(&cluster.draft, &cluster.sites[0]));
+    assert!(draft::has_changes(&cluster.draft, &cluster.sites[0]));
     assert_eq!(
         cluster.decide(|draft, _| (draft.watches.take_ready(), draft.has(b"jobs"))),
         (vec![b"jobs".into()], true)
@@ -468,7 +468,7 @@ fn the_raft_group_drops_its_leftovers_although_another_site_led_when_they_arose(
     cluster.elect(2, 0, 0);
     cluster.rest();
     assert_eq!(
-        cluster.sites.each_ref().map(|site| site.keys.remembered()),
+        cluster.sites.each_ref().map(|site| site.keys.stored_len()),
         [1; 3]
     );
 }
@@ -494,7 +494,7 @@ fn a_rate_limiter_leaves_nothing_behind() {
     assert_eq!(
         (
             cluster.copies(),
-            cluster.sites.each_ref().map(|site| site.keys.remembered())
+            cluster.sites.each_ref().map(|site| site.keys.stored_len())
         ),
         (0, [1; 3])
     );
@@ -637,7 +637,7 @@ fn changes_settle_once_the_raft_group_has_seen_them_or_has_ended_by_consent() {
 #[test]
 fn ids_are_forgotten_once_the_raft_group_has_seen_them() {
     let mut cluster = cluster_with("QUIPU.INCRBY n 1 ID a");
-    cluster.sites[0].remember_ids(1000);
+    cluster.sites[0].set_id_retention(1000);
     let has_ids = |cluster: &mut Cluster| {
         let paris = &mut cluster.sites[0];
         paris.forget_ids(&["tokyo".into(), "oslo".into()], &paris.version());
@@ -654,7 +654,7 @@ fn ids_are_forgotten_once_the_raft_group_has_seen_them() {
 #[test]
 fn a_busy_counter_forgets_ids_as_its_source_does() {
     let mut cluster = Cluster::new();
-    cluster.sites[0].remember_ids(1000);
+    cluster.sites[0].set_id_retention(1000);
     for second in 0..70 {
         cluster.task(&format!("QUIPU.INCRBY n 1 ID {second}"));
         cluster.tick(1000);
@@ -704,7 +704,7 @@ fn a_draft_is_rebuilt_after_a_merge_and_after_frames_of_another_leader() {
     cluster.sites[0].merge(other.snapshot()).unwrap();
     assert_eq!(cluster.task("GET n"), bulk("11"));
 
-    let group = cluster.chain();
+    let group = cluster.raft_group();
     let mut rival = draft::new(&mut cluster.sites[2], group, &[], 1).unwrap();
     run(&mut rival, &mut cluster.sites[2], 0, "MSET a 1 b 1");
     crate::testing::apply(&mut cluster.sites[0], &frames_of(&mut rival));

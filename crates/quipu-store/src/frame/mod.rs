@@ -300,7 +300,7 @@ pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
         | Change::Event { .. }
         | Change::Watched { .. }
         | Change::Series { .. }
-        | Change::Chain(_) => false,
+        | Change::RaftGroup(_) => false,
         Change::Flush => true,
         // The reserved key says which names belong to which database.
         change => change.key() == RESERVED || names.contains(&change.key()),

@@ -67,7 +67,7 @@ fn flush(
             store.clear(&key);
         }
     }
-    store.tracking.note_all();
+    store.tracking.on_all_changed();
     reply(out, OK)
 }
 

@@ -3,7 +3,7 @@
 //! `RESTORE` reads dumps of Redis 6.2 or later and of Valkey. `DUMP` writes the simplest encodings of Redis 7.0,
 //! and a hash with expiries of fields as Redis 7.4 does.
 
-use quipu_rdb::{REDIS_7_0, REDIS_7_4, Value, mark, open_dump, seal_dump};
+use quipu_rdb::{REDIS_7_0, REDIS_7_4, Value, open_dump, seal_dump, type_byte};
 
 use crate::protocol::{Args, ErrorReply, Null, OK, OptionParser, Output, Result, reply, unsigned};
 use crate::store::class::{GENERIC, NEW};
@@ -23,7 +23,7 @@ pub(crate) fn dump(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
     let mut bytes = Vec::new();
     content.put_rdb(&mut bytes, None, &store.history);
-    let version = if bytes[0] == mark::HASH_WITH_EXPIRIES {
+    let version = if bytes[0] == type_byte::HASH_WITH_EXPIRIES {
         REDIS_7_4
     } else {
         REDIS_7_0
@@ -370,7 +370,7 @@ mod tests {
 
         // A number of elements that the payload does not have.
         let huge = seal_dump(
-            vec![mark::HASH, 0x80, 0xff, 0xff, 0xff, 0xff, 1, b'a'],
+            vec![type_byte::HASH, 0x80, 0xff, 0xff, 0xff, 0xff, 1, b'a'],
             REDIS_7_0,
         );
         let malformed = Reply::Error("ERR Bad data format".into());

@@ -8,7 +8,7 @@ use crate::mode::{Mode, prefix_of};
 use crate::protocol::{Args, ErrorReply, OK, OLDER_SITES, Output, Result, is, reply};
 use crate::store::raft_group::bootstrap_raft_group;
 use crate::store::{SiteNames, Store};
-use crate::types::chain::ELECTED;
+use crate::types::raft_group::ELECTED;
 
 const NO_MODE: &str =
     "ERR no mode was chosen for this prefix: QUIPU.HOME lists those that have a home of their own";
@@ -115,7 +115,7 @@ fn elect(store: &mut Store, prefix: &[u8]) -> Result {
 fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
     let name = member(store, site)?;
     let site = name.as_str();
-    let group = match store.homes.chain() {
+    let group = match store.homes.raft_group() {
         Some(group) if is_elected(store, prefix) => group,
         _ => return Err(ErrorReply::new(NOT_ELECTED)),
     };

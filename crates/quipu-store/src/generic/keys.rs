@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::databases::{SAME, name_in};
 use super::dump::copy_part;
 use crate::causal::real_expiry;
-use crate::collections::ENTRIES;
+use crate::collections::MAX_PACKED_ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{
@@ -173,10 +173,10 @@ pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
 /// values. With `SAMPLES 0`, and in a small key, all of them count.
 pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, samples) = match args {
-        [key] => (key, ENTRIES),
+        [key] => (key, MAX_PACKED_ENTRIES),
         [key, option, count] if is(option, "samples") => match usize::try_from(integer(count)?) {
             Ok(0) => (key, usize::MAX),
-            Ok(samples) => (key, samples.max(ENTRIES)),
+            Ok(samples) => (key, samples.max(MAX_PACKED_ENTRIES)),
             Err(_) => return Err(ErrorReply::SYNTAX),
         },
         _ => return Err(ErrorReply::SYNTAX),

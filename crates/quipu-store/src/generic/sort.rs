@@ -12,11 +12,11 @@ use crate::protocol::{
 use crate::store::Store;
 use crate::store::class::LIST;
 use crate::types::list::commands::{push_elements, require_format};
-use crate::types::string::value::LONGEST;
+use crate::types::string::value::MAX_STRING_LEN;
 use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 
-/// Maximum bytes that `SORT` copies from other keys. Patterns can repeat a key, so the data is no bound.
-const MAX_COPIED_BYTES: usize = LONGEST;
+/// Maximum bytes that `SORT` copies from other keys. Patterns can repeat a key, so the size of the data is not a bound.
+const MAX_COPIED_BYTES: usize = MAX_STRING_LEN;
 
 const TOO_LARGE: ErrorReply = ErrorReply::new(
     "ERR Insufficient memory, the values that SORT looks up exceed proto-max-bulk-len",

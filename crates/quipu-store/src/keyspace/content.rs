@@ -16,7 +16,7 @@ use std::any::Any;
 use std::borrow::Cow;
 use std::ops::Range;
 
-use quipu_rdb::{mark, put_text};
+use quipu_rdb::{put_text, type_byte};
 
 use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of};
 use crate::causal::{History, Incarnation, NEVER};
@@ -329,7 +329,7 @@ impl<'a> Content<'a> {
     pub(crate) fn put_rdb(self, bytes: &mut Vec<u8>, key: Option<&[u8]>, history: &History) {
         // The type byte is corrected once the type is known.
         let start = bytes.len();
-        bytes.push(mark::STRING);
+        bytes.push(type_byte::STRING);
         if let Some(key) = key {
             put_text(bytes, key);
         }

@@ -320,6 +320,6 @@ mod tests {
             searched <= 2 * MANY,
             "{searched} pending increments were looked at for {MANY} counters"
         );
-        assert_eq!(store.keys.remembered(), 0);
+        assert_eq!(store.keys.stored_len(), 0);
     }
 }

@@ -27,7 +27,7 @@ use smallvec::SmallVec;
 pub(crate) use crate::causal::NEVER;
 use crate::causal::{Author, History, INTERVAL, Incarnation};
 use crate::collections::{Cells, Container, Garbage, LARGE_BLOCK, LazyFree, Table};
-use crate::database::{DATABASES, RESERVED, place_of};
+use crate::database::{DATABASES, RESERVED, namespace_of};
 use crate::number::Number;
 pub(crate) use crate::types::expiries::Expiry;
 use crate::types::{
@@ -164,7 +164,7 @@ impl Keyspace {
 
     /// Returns the key counts of the namespace that a stored name belongs to.
     fn count_of(&mut self, name: &[u8]) -> &mut Count {
-        &mut self.counts[usize::from(place_of(name))]
+        &mut self.counts[usize::from(namespace_of(name))]
     }
 
     /// Hides the keys and the fields whose expiry has passed.
@@ -175,7 +175,7 @@ impl Keyspace {
             self.count_hidden(usize::MAX);
             let mut counts = self.counts;
             for name in self.due(now, self.now) {
-                counts[usize::from(place_of(name))].hidden -= 1;
+                counts[usize::from(namespace_of(name))].hidden -= 1;
             }
             self.counts = counts;
             self.counted = (now, u32::MAX);
@@ -232,7 +232,7 @@ impl Keyspace {
         let mut expired = 0;
         for next in self.prefetching(due.by_ref().take(max)) {
             if let Some((name, _)) = self.at(next.1).filter(|(_, content)| content.is_alive()) {
-                counts[usize::from(place_of(name))].hidden += 1;
+                counts[usize::from(namespace_of(name))].hidden += 1;
                 expired += 1;
             }
             last = next;
@@ -377,7 +377,7 @@ impl Keyspace {
 
     fn insert(&mut self, name: &[u8], content: Short) -> u32 {
         let cell = self.table.insert(name, content);
-        self.cells[usize::from(place_of(name))].insert(cell);
+        self.cells[usize::from(namespace_of(name))].insert(cell);
         self.expected = cell;
         cell
     }
@@ -410,7 +410,7 @@ impl Keyspace {
         let applied = match self.contents.object_mut(short) {
             Some(object) => plain::apply(object, change, author, history).map(|changed| {
                 let before = (true, changed.old_expiry);
-                self.recount(cell, place_of(key), before, changed.visibility());
+                self.recount(cell, namespace_of(key), before, changed.visibility());
                 if changed.new_expiry.is_none() {
                     self.remove(cell);
                 }
@@ -610,7 +610,7 @@ impl Keyspace {
         let Some((name, short)) = self.table.entry_mut(cell) else {
             return;
         };
-        let namespace = place_of(name);
+        let namespace = namespace_of(name);
         let Some(object) = self.contents.expand(short) else {
             return;
         };
@@ -687,7 +687,7 @@ impl Keyspace {
     /// Removes a key. Another key will get its cell.
     fn remove(&mut self, cell: u32) {
         if let Some((name, short)) = self.table.at(cell) {
-            self.cells[usize::from(place_of(name))].remove(cell);
+            self.cells[usize::from(namespace_of(name))].remove(cell);
             self.contents.free(*short);
         }
         self.table.remove(cell);
@@ -753,7 +753,7 @@ impl Keyspace {
             && let Some(expiry) = plain::expiry_of(object)
         {
             let before = (object.kind().is_some(), expiry);
-            self.recount(cell, place_of(key), before, (false, NEVER));
+            self.recount(cell, namespace_of(key), before, (false, NEVER));
             return self.remove(cell);
         }
 
@@ -852,7 +852,7 @@ impl Keyspace {
     }
 
     /// Returns the number of keys in memory, with removed ones whose removal is not known everywhere yet.
-    pub fn remembered(&self) -> usize {
+    pub fn stored_len(&self) -> usize {
         self.table.len()
     }
 
@@ -900,7 +900,7 @@ impl Keyspace {
     }
 
     /// Takes over the settings of a keyspace that this one replaces, and frees its content later.
-    pub(crate) fn take_place_of(&mut self, old: &mut Self) {
+    pub(crate) fn take_over_from(&mut self, old: &mut Self) {
         self.set_counting(old.counting());
         if let Some(keys) = old.replace() {
             old.free_later(keys);

@@ -212,7 +212,7 @@ mod tests {
                 let dot = Dot::new(rng.u16(..2), number);
                 history
                     .times
-                    .note(dot.incarnation(), number, number * rng.u64(..500));
+                    .record(dot.incarnation(), number, number * rng.u64(..500));
                 let author = Author {
                     dot,
                     seen: &[number - rng.u64(1..=number.min(2)); 2],

@@ -169,7 +169,7 @@ impl Uses {
 impl Keyspace {
     /// Returns true if uses of keys are recorded.
     #[inline]
-    pub(crate) fn notes_uses(&self) -> bool {
+    pub(crate) fn records_uses(&self) -> bool {
         self.uses.measure != Measure::Nothing
     }
 
@@ -187,7 +187,7 @@ impl Keyspace {
         }
     }
 
-    pub(crate) fn note_use(&mut self, key: &[u8]) {
+    pub(crate) fn record_use(&mut self, key: &[u8]) {
         if let Some(cell) = self.find(key) {
             self.uses.record(cell, self.now);
         }
@@ -210,7 +210,7 @@ impl Keyspace {
     }
 
     /// Records a read of a key, and queues the key for the next report to other sites.
-    pub(crate) fn note_read(&mut self, key: &[u8]) {
+    pub(crate) fn record_read(&mut self, key: &[u8]) {
         let Some(cell) = self.find(key) else { return };
         let before = self.uses.stamp(cell);
         self.uses.record(cell, self.now);
@@ -229,7 +229,7 @@ impl Keyspace {
     }
 
     /// Records that keys were read at another site, which has [taken](Self::take_read) them with these counts.
-    pub fn note_read_elsewhere(&mut self, keys: &[(impl AsRef<[u8]>, u8)]) {
+    pub fn record_remote_reads(&mut self, keys: &[(impl AsRef<[u8]>, u8)]) {
         for (key, count) in keys {
             let Some(cell) = self.find(key.as_ref()) else {
                 continue;

@@ -251,7 +251,7 @@ macro_rules! reply_parts {
             })*
         }
 
-        /// Writes the replies of a [`Recording`]. Damaged bytes end it.
+        /// Writes the replies of a [`Recording`]. Corrupt bytes end it.
         pub fn play(mut recording: &[u8], out: &mut dyn Output) {
             while let Ok((part, rest)) = postcard::take_from_bytes(recording) {
                 match part {
@@ -263,7 +263,7 @@ macro_rules! reply_parts {
     };
 }
 
-/// Returns the replies of a [`Recording`] one by one, each as a recording. Damaged bytes end them.
+/// Returns the replies of a [`Recording`] one by one, each as a recording. Corrupt bytes end them.
 pub fn split_replies(mut recording: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let mut rest = recording;

@@ -55,7 +55,7 @@ pub(crate) fn write_entries<'a>(
     }
 }
 
-/// A short text that is no byte string.
+/// A short text that is not a byte string.
 pub(crate) struct Status(pub(crate) &'static str);
 
 pub(crate) const OK: Status = Status("OK");

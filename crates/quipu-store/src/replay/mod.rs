@@ -112,7 +112,7 @@ const TRANSLATORS: &[(&[&str], Translator)] = &[
     (&["xtrim"], streams::xtrim),
     (&["xnack"], streams::xnack),
     (&["xcfgset", "xidmprecord"], |_| {
-        Some(Translation::lacking(PRODUCER_IDS))
+        Some(Translation::diverging(PRODUCER_IDS))
     }),
 ];
 
@@ -193,7 +193,7 @@ pub struct Translation<'a> {
     /// The commands, in order.
     pub calls: Vec<ReplayCall<'a>>,
     /// The reason for which the result differs from the source's.
-    pub lacks: Option<&'static str>,
+    pub divergence: Option<&'static str>,
     /// True if the key is replaced, so that the changes of clients no longer matter.
     replaces: bool,
 }
@@ -253,10 +253,10 @@ impl<'a> Translation<'a> {
         Self::default().and(args, [])
     }
 
-    const fn lacking(reason: &'static str) -> Self {
+    const fn diverging(reason: &'static str) -> Self {
         Self {
             calls: Vec::new(),
-            lacks: Some(reason),
+            divergence: Some(reason),
             replaces: false,
         }
     }
@@ -320,11 +320,13 @@ fn sets<'a>(pairs: &[&'a [u8]], options: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
 pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(), ReplayError> {
     let mut result = Ok(());
     for args in split_by_key(args) {
-        let Translation { calls, lacks, .. } = translate(store, database, &args);
+        let Translation {
+            calls, divergence, ..
+        } = translate(store, database, &args);
         for call in &calls {
             result = result.and(call.run(store, database));
         }
-        if let Some(reason) = lacks {
+        if let Some(reason) = divergence {
             result = result.and(Err(ReplayError::Diverged { reason }));
         }
     }
@@ -355,13 +357,13 @@ pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -
         .is_some_and(|changes| changes.is_reordered)
         && CommandSpec::find(args).is_some_and(|command| command.has(flag::BY_POSITION))
     {
-        translation.lacks = Some(REORDERED);
+        translation.divergence = Some(REORDERED);
     }
     if translation.replaces {
         store.replay.forget(&stored);
     }
-    if translation.lacks.is_none() && store.replay.take_overflow() {
-        translation.lacks = Some(UNRECORDED);
+    if translation.divergence.is_none() && store.replay.take_overflow() {
+        translation.divergence = Some(UNRECORDED);
     }
     translation
 }
@@ -390,7 +392,7 @@ fn expire<'a>(
 ) -> Option<Translation<'a>> {
     let is_gone = call.replaced_expiry().is_some() && !call.store.has(call.stored);
     if is_gone {
-        Some(Translation::lacking(GONE))
+        Some(Translation::diverging(GONE))
     } else {
         unconditional.map(Translation::of)
     }
@@ -398,9 +400,9 @@ fn expire<'a>(
 
 fn move_key<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let [database] = call.rest else { return None };
-    let lacks = Some("ERR DB index is out of range");
+    let divergence = Some("ERR DB index is out of range");
     (number(database)? >= DATABASES).then(|| Translation {
-        lacks,
+        divergence,
         ..call.renamed("DEL", &[])
     })
 }
@@ -427,8 +429,14 @@ fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     if keeps_ttl {
         write = write.and_increment(&[b"INCRBYFLOAT", call.key], increments);
     }
-    let lacks = (sets_ttl && increments.is_some()).then_some(OVERWRITTEN);
-    Some(Translation { lacks, ..write }.replacing(!keeps_ttl))
+    let divergence = (sets_ttl && increments.is_some()).then_some(OVERWRITTEN);
+    Some(
+        Translation {
+            divergence,
+            ..write
+        }
+        .replacing(!keeps_ttl),
+    )
 }
 
 /// Translates `HSETEX` without its conditions. Since Redis 8, `HINCRBYFLOAT` is replicated with `KEEPTTL`.

@@ -94,7 +94,7 @@ pub(super) fn xadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     // Clients may have added newer entries here.
     let mut add = Translation::of(&[&[b"XADD", call.key, b"LATE"], options.rest].concat());
     add.calls[0].entry_id = id(new, 0).ok();
-    add.lacks = options.has_producer.then_some(PRODUCER_IDS);
+    add.divergence = options.has_producer.then_some(PRODUCER_IDS);
     trim(add, call, &options, id(new, 0).ok())
 }
 

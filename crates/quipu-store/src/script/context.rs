@@ -98,7 +98,7 @@ impl Host for Context<'_> {
             (Function::CheckAcl, _) => return self.check_acl(call),
             (Function::Log, _) => return self.log(call),
             (Function::Clock, _) => {
-                call.give(
+                call.push_result(
                     self.gauges
                         .map_or(0.0, |gauges| (gauges.clock)().as_secs_f64()),
                 );
@@ -133,8 +133,8 @@ impl<'a> Context<'a> {
 
     /// Runs `redis.call`, which raises errors, or `redis.pcall`.
     fn call_command(&mut self, call: &mut Call<'_>, raises: bool) -> Result<(), Error> {
-        let mut reply = LuaReply::new(call.maker(), self.state.is_resp3);
-        let execute = |args: &[&[u8]]| self.execute(args, call.maker().limit(), &mut reply);
+        let mut reply = LuaReply::new(call.factory(), self.state.is_resp3);
+        let execute = |args: &[&[u8]]| self.execute(args, call.factory().limit(), &mut reply);
         match with_args(call, execute) {
             Ok(result) => result?,
             Err(error) => reply.error(error.as_str()),
@@ -156,7 +156,7 @@ impl<'a> Context<'a> {
         if is_error && raises {
             return Err(Error::new(value));
         }
-        call.give(value);
+        call.push_result(value);
         Ok(())
     }
 
@@ -184,7 +184,7 @@ impl<'a> Context<'a> {
             .unwrap_or(usize::MAX);
         let max = max.clamp(memory, memory.saturating_mul(MAX_GROWTH));
         if self.state.growth > max && (publishes || command.is_some_and(|command| command.writes)) {
-            return Err(Error::end("the script writes too much and was stopped"));
+            return Err(Error::fatal("the script writes too much and was stopped"));
         }
 
         match command {
@@ -289,7 +289,7 @@ impl<'a> Context<'a> {
             .map_err(|error| coded_error(call, error.as_str()))?;
         let unknown = || coded_error(call, "ERR Invalid command passed to redis.acl_check_cmd()");
         let is_allowed = verdict.ok_or_else(unknown)?;
-        call.give(is_allowed);
+        call.push_result(is_allowed);
         Ok(())
     }
 
@@ -399,7 +399,7 @@ fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, E
     let size = args
         .iter()
         .fold(0_usize, |size, arg| size.saturating_add(arg.len()));
-    if size > call.maker().limit() {
+    if size > call.factory().limit() {
         return Err(
             "ERR the arguments of this command are larger than the memory limit of scripts".into(),
         );

@@ -60,7 +60,7 @@ struct LibraryState {
     /// `None` if the library only runs to be checked.
     key: Option<LibraryKey>,
     launcher: Program,
-    /// The registered functions by their name. The table is fixed once the library has reached its end.
+    /// The registered functions by their name. The table is read-only once the library has reached its end.
     functions: Table,
 }
 
@@ -99,7 +99,7 @@ impl Drop for Lease {
                 key: Some(key),
                 functions,
                 ..
-            }) if functions.is_fixed() => {
+            }) if functions.is_readonly() => {
                 let key = key.clone();
                 inner.machine.stop();
                 LOADED.with_borrow_mut(|loaded| loaded.put(key, inner.machine.memory(), inner));
@@ -225,7 +225,7 @@ impl Interpreter {
         let program = self.compile(text, LIBRARY_CHUNK, "function")?;
         let launcher = self.compile(LAUNCHER, "", "function")?;
 
-        let functions = self.machine.maker().table(0, 1);
+        let functions = self.machine.factory().table(0, 1);
         self.machine.keep(functions.clone().into());
         self.machine.keep_state();
 
@@ -262,7 +262,7 @@ impl Interpreter {
         let args = [
             functions.clone().into(),
             name.map_or(Value::Nil, |name| {
-                self.machine.maker().text(name.as_bytes())
+                self.machine.factory().text(name.as_bytes())
             }),
             self.list_of(args.0),
             self.list_of(args.1),
@@ -284,10 +284,10 @@ impl Interpreter {
     }
 
     fn list_of(&self, args: &[&[u8]]) -> Value {
-        let maker = self.machine.maker();
-        let table = maker.table(args.len(), 0);
+        let factory = self.machine.factory();
+        let table = factory.table(args.len(), 0);
         for arg in args {
-            table.push(maker.text(arg));
+            table.push(factory.text(arg));
         }
         Value::Table(table)
     }

@@ -36,7 +36,7 @@ impl Function {
     };
 
     const fn named(self, name: &'static str) -> Native {
-        Native::of_host(name, self as u8)
+        Native::host(name, self as u8)
     }
 }
 
@@ -58,7 +58,7 @@ static FUNCTIONS: &[Native] = &[
     Function::Log.named("log"),
     // These two do the same in Redis, unless a debugger runs.
     Native::new("breakpoint", |call| {
-        call.give(false);
+        call.push_result(false);
         Ok(())
     }),
     Native::new("debug", |_| Ok(())),
@@ -66,11 +66,11 @@ static FUNCTIONS: &[Native] = &[
         let text = single_string(call)?;
         let text = text.strip_prefix(b"-").unwrap_or(&text);
         let code: &[u8] = if text.contains(&b' ') { b"" } else { b"ERR " };
-        call.give(text_field(&call.maker(), b"err", &[code, text].concat()));
+        call.push_result(text_field(&call.factory(), b"err", &[code, text].concat()));
         Ok(())
     }),
     Native::new("replicate_commands", |call| {
-        call.give(true);
+        call.push_result(true);
         Ok(())
     }),
     Native::new("sha1hex", |call| {
@@ -79,12 +79,12 @@ static FUNCTIONS: &[Native] = &[
         }
         let text = call.get(0).to_bytes().unwrap_or_default();
         call.spend(HASH_COST * (text.len() + 64));
-        call.give(call.maker().text(&hash(&text)));
+        call.push_result(call.factory().text(&hash(&text)));
         Ok(())
     }),
     Native::new("status_reply", |call| {
         let text = single_string(call)?;
-        call.give(text_field(&call.maker(), b"ok", &text));
+        call.push_result(text_field(&call.factory(), b"ok", &text));
         Ok(())
     }),
 ];
@@ -100,9 +100,9 @@ static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
 /// Returns the name `redis`, its value, and its value for libraries.
 pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let globals = machine.globals();
-    let maker = machine.maker();
+    let factory = machine.factory();
 
-    let redis = maker.table(0, FUNCTIONS.len());
+    let redis = factory.table(0, FUNCTIONS.len());
     for function in FUNCTIONS {
         redis.set(&machine.name(function.name), Value::Native(function));
     }
@@ -121,14 +121,14 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     for (name, number) in numbers {
         redis.set(&machine.name(name), Value::from(number));
     }
-    redis.set(&maker.text(b"REDIS_VERSION"), maker.text(b"7.4.0"));
+    redis.set(&factory.text(b"REDIS_VERSION"), factory.text(b"7.4.0"));
 
-    let meta = maker.table(0, 1);
+    let meta = factory.table(0, 1);
     meta.set(&machine.name("__index"), Value::Native(&UNKNOWN_GLOBAL));
     globals.set_meta(Some(meta.clone()));
 
     // While a library loads, it sees only the functions that need no store.
-    let for_libraries = maker.table(0, 8);
+    let for_libraries = factory.table(0, 8);
     for (name, value) in redis.entries() {
         let is_shown = |name: &[u8]| {
             name == b"log" || name.starts_with(b"LOG_") || name.starts_with(b"REDIS_")
@@ -138,14 +138,14 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
         }
     }
     for_libraries.set(
-        &maker.text(REGISTER_FUNCTION.name.as_bytes()),
+        &factory.text(REGISTER_FUNCTION.name.as_bytes()),
         Value::Native(&REGISTER_FUNCTION),
     );
     for_libraries.set_meta(Some(meta.clone()));
 
     let name = machine.name("redis");
     globals.set(&name, Value::Table(redis.clone()));
-    let os = maker.table(0, 1);
+    let os = factory.table(0, 1);
     os.set(&machine.name(CLOCK.name), Value::Native(&CLOCK));
     globals.set(&machine.name("os"), Value::Table(os));
 
@@ -153,7 +153,7 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let own = [&meta, globals, machine.strings(), &for_libraries];
     own.into_iter()
         .chain(libraries.iter().filter_map(Value::table))
-        .for_each(quipu_lua::Table::fix);
+        .for_each(quipu_lua::Table::set_readonly);
 
     // Only one of the two is a global variable at a time.
     machine.keep(Value::Table(redis.clone()));
@@ -163,7 +163,7 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
 
 /// Returns an error with a code, as commands raise it.
 pub(super) fn coded_error(call: &Call<'_>, text: &str) -> Error {
-    Error::new(text_field(&call.maker(), b"err", text.as_bytes()))
+    Error::new(text_field(&call.factory(), b"err", text.as_bytes()))
 }
 
 fn single_string(call: &Call<'_>) -> Result<Vec<u8>, Error> {
@@ -176,7 +176,7 @@ fn single_string(call: &Call<'_>) -> Result<Vec<u8>, Error> {
 /// Returns the error reply for an error that the script with this name has not caught.
 pub(super) fn uncaught_text(error: &Error, name: &str) -> String {
     let location = error
-        .place()
+        .location()
         .map(|(source, line)| format!(", on @{source}:{line}."))
         .unwrap_or_default();
     format!("{} script: {name}{location}", error_text(error))

@@ -328,7 +328,7 @@ impl Script {
 
     /// Ends the script with an error as its reply. Its changes stay.
     pub fn stop(&mut self, reason: &str, out: &mut dyn Output) {
-        let location = self.engine.machine.place();
+        let location = self.engine.machine.location_suffix();
         out.error(&format!("ERR {reason} script: {}{location}", self.name()));
         self.engine.machine.stop();
     }

@@ -18,7 +18,7 @@ pub(super) struct Registry {
     globals: Table,
     /// The name `redis`, and the value that functions see.
     redis: [Value; 2],
-    /// The functions by name. The table is fixed once the library has reached its end.
+    /// The functions by name. The table is read-only once the library has reached its end.
     callbacks: Table,
     pub(super) functions: Vec<LibraryFunction>,
     /// The names of the functions in lowercase.
@@ -50,13 +50,13 @@ impl Registry {
     pub(super) fn close(&self) {
         let [name, redis] = self.redis.clone();
         self.globals.set(&name, redis);
-        self.callbacks.fix();
+        self.callbacks.set_readonly();
     }
 
     /// Runs `redis.register_function`.
     pub(super) fn register(&mut self, call: &Call<'_>) -> Result<(), Error> {
         let fail = |text: &str| coded_error(call, &format!("ERR {text}"));
-        if self.callbacks.is_fixed() {
+        if self.callbacks.is_readonly() {
             return Err(coded_error(call, NOT_LOADING));
         }
 
@@ -102,7 +102,7 @@ impl Registry {
         }
 
         self.callbacks
-            .set(&call.maker().text(function.name.as_bytes()), callback);
+            .set(&call.factory().text(function.name.as_bytes()), callback);
         self.functions.push(function);
         self.bytes += bytes;
         Ok(())

@@ -1,6 +1,6 @@
 //! Replies as values of Lua, and values as replies.
 
-use quipu_lua::{Maker, Table, Text, Value, to_integer};
+use quipu_lua::{Factory, Table, Text, Value, to_integer};
 
 use crate::protocol::Output;
 
@@ -18,7 +18,7 @@ const DOUBLE_COST: usize = 768;
 
 /// Builds the value that a script sees of a command's reply.
 pub(super) struct LuaReply {
-    maker: Maker,
+    factory: Factory,
     /// True if the script has asked for the types of RESP3.
     is_resp3: bool,
     /// Incomplete tables.
@@ -50,9 +50,9 @@ enum TableKind {
 }
 
 impl LuaReply {
-    pub(super) const fn new(maker: Maker, is_resp3: bool) -> Self {
+    pub(super) const fn new(factory: Factory, is_resp3: bool) -> Self {
         Self {
-            maker,
+            factory,
             is_resp3,
             open: Vec::new(),
             done: Value::Nil,
@@ -68,7 +68,7 @@ impl LuaReply {
 
     /// Returns true if this many more bytes are allowed.
     fn reserve(&mut self, bytes: usize) -> bool {
-        self.is_full |= !self.maker.has_room(bytes);
+        self.is_full |= !self.factory.has_room(bytes);
         !self.is_full
     }
 
@@ -109,7 +109,7 @@ impl LuaReply {
             TableKind::Map => b"map",
             TableKind::Set => b"set",
         };
-        field(&self.maker, name, Value::Table(table))
+        field(&self.factory, name, Value::Table(table))
     }
 
     fn begin(&mut self, kind: TableKind, missing: usize) {
@@ -123,7 +123,7 @@ impl LuaReply {
             return;
         }
 
-        let table = self.maker.table(elements, entries);
+        let table = self.factory.table(elements, entries);
         if missing == 0 {
             self.push(self.wrap(table, kind));
         } else {
@@ -138,15 +138,15 @@ impl LuaReply {
     }
 }
 
-fn field(maker: &Maker, name: &[u8], value: Value) -> Value {
-    let table = maker.table(0, 1);
-    table.set(&maker.text(name), value);
+fn field(factory: &Factory, name: &[u8], value: Value) -> Value {
+    let table = factory.table(0, 1);
+    table.set(&factory.text(name), value);
     Value::Table(table)
 }
 
 /// Returns a table with one field that is a text, which is how scripts see errors and statuses.
-pub(super) fn text_field(maker: &Maker, name: &[u8], text: &[u8]) -> Value {
-    field(maker, name, maker.text(text))
+pub(super) fn text_field(factory: &Factory, name: &[u8], text: &[u8]) -> Value {
+    field(factory, name, factory.text(text))
 }
 
 impl Output for LuaReply {
@@ -155,12 +155,12 @@ impl Output for LuaReply {
     }
 
     fn status(&mut self, text: &str) {
-        self.push(text_field(&self.maker, b"ok", text.as_bytes()));
+        self.push(text_field(&self.factory, b"ok", text.as_bytes()));
     }
 
     fn error(&mut self, text: &str) {
         self.is_error = self.open.is_empty();
-        self.push(text_field(&self.maker, b"err", text.as_bytes()));
+        self.push(text_field(&self.factory, b"err", text.as_bytes()));
     }
 
     fn integer(&mut self, value: i64) {
@@ -169,16 +169,16 @@ impl Output for LuaReply {
 
     fn bulk(&mut self, value: &[u8]) {
         if self.reserve(value.len()) {
-            self.push(self.maker.text(value));
+            self.push(self.factory.text(value));
         }
     }
 
     fn number(&mut self, text: &str) {
         let value = if self.is_resp3 {
             let number = Value::from(text.parse().unwrap_or(0.0));
-            field(&self.maker, b"double", number)
+            field(&self.factory, b"double", number)
         } else {
-            self.maker.text(text.as_bytes())
+            self.factory.text(text.as_bytes())
         };
         self.push(value);
     }

@@ -53,7 +53,7 @@ impl BatchErrors {
     }
 
     /// Records the error of a call. `following` is the number of later commands in the transaction.
-    pub fn note(&mut self, call: &[&[u8]], following: usize, error: &str) {
+    pub fn record(&mut self, call: &[&[u8]], following: usize, error: &str) {
         // The commands that maintain the source have no numbers.
         let is_numbered = call
             .get(1)

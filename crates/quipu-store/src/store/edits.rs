@@ -87,8 +87,8 @@ pub fn fold_edits(
 
 /// Marks an edited string as conflicting, because a read replica may show another value. It is then
 /// rewritten.
-pub fn doubt_string(store: &mut Store, key: &[u8]) {
-    store.keys.with_edits(key, &Scalar::doubt_edits);
+pub fn mark_string_conflicting(store: &mut Store, key: &[u8]) {
+    store.keys.with_edits(key, &Scalar::mark_conflicting);
 }
 
 /// Writes a string as this site shows it, so that all sites agree on it again. Any concurrent write wins.

@@ -424,7 +424,7 @@ mod tests {
             store.take_frames().for_each(drop);
             store.expire(0, store.now(), &store.version(), 10);
             evict_all(&mut store, Policy::All(Idle));
-            assert_eq!(store.keys.remembered(), 0, "{removal}");
+            assert_eq!(store.keys.stored_len(), 0, "{removal}");
         }
     }
 

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 
 use crate::causal::History;
 use crate::keyspace::{Expiry, Keyspace, Object};
-use crate::types::hash::Place;
+use crate::types::hash::ScheduleEntry;
 use crate::types::{Fields, Scalar};
 
 /// Maximum number of keys that [`ExpirySweep::find`] examines without result, for each one that it
@@ -70,7 +70,7 @@ impl ExpirySweep {
 #[derive(Default)]
 pub(super) struct FieldSweep {
     /// The cell of the next key and the position of its next field, unless the search is at its beginning.
-    next: Option<(u32, Place)>,
+    next: Option<(u32, ScheduleEntry)>,
 }
 
 /// A field that a [`FieldSweep`] has found.

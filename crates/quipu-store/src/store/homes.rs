@@ -19,7 +19,7 @@ use crate::database::{RESERVED, key_at};
 use crate::format::{SERIES, SUSPENSIONS};
 use crate::keyspace::Content;
 use crate::mode::Mode;
-use crate::types::chain::{Chain, ELECTED};
+use crate::types::raft_group::{ELECTED, RaftGroup};
 use crate::types::string::value::CLOCK_BITS;
 use crate::types::{Change, Home, ModeChoice};
 
@@ -60,7 +60,7 @@ pub struct HomeMap {
     /// True if another site is a home.
     has_others: bool,
     /// The latest Raft group. It is active while a prefix is elected.
-    group: Option<Chain>,
+    group: Option<RaftGroup>,
     has_elected: bool,
     /// The Raft group's clock at its latest entry.
     group_time: u64,
@@ -101,7 +101,7 @@ impl HomeMap {
 
     /// Returns the Raft group of the elected home, if some keys have that home.
     #[inline]
-    pub const fn chain(&self) -> Option<&Chain> {
+    pub const fn raft_group(&self) -> Option<&RaftGroup> {
         if self.has_elected {
             self.group.as_ref()
         } else {
@@ -109,7 +109,7 @@ impl HomeMap {
         }
     }
 
-    pub(super) const fn latest_raft_group(&self) -> Option<&Chain> {
+    pub(super) const fn latest_raft_group(&self) -> Option<&RaftGroup> {
         self.group.as_ref()
     }
 
@@ -174,7 +174,7 @@ impl HomeMap {
 
     /// Returns true if this site has handed keys to the Raft group since the last call. No other site may learn of
     /// that before it is on disk: after a power cut, this site would continue to decide beside the Raft group.
-    pub const fn take_handed_to_chain(&mut self) -> bool {
+    pub const fn take_handed_to_raft_group(&mut self) -> bool {
         std::mem::replace(&mut self.has_handed_to_group, false)
     }
 
@@ -245,7 +245,7 @@ impl HomeMap {
     }
 
     /// Records that the data directory may lack issued tokens, because it comes from a backup or a repair.
-    pub fn note_restored(&mut self) {
+    pub fn mark_restored(&mut self) {
         self.fences.mark_restored();
     }
 
@@ -291,7 +291,7 @@ impl HomeMap {
         )
     }
 
-    /// Reads the homes of a snapshot, with the `rest` of its head. Returns `None` if the bytes are damaged.
+    /// Reads the homes of a snapshot, with the `rest` of its head. Returns `None` if the bytes are corrupt.
     pub(super) fn restore(
         by_prefix: ByPrefix,
         rest: &[u8],
@@ -323,7 +323,7 @@ impl HomeMap {
         match change {
             Change::Home { prefix, home } => self.apply_home(prefix, home, format, me),
             Change::Mode { prefix, choice } => self.apply_mode(prefix, *choice, me),
-            Change::Chain(group) => self.apply_raft_group(group),
+            Change::RaftGroup(group) => self.apply_raft_group(group),
             Change::Series {
                 incarnation,
                 from,
@@ -381,7 +381,7 @@ impl HomeMap {
         }
     }
 
-    fn apply_raft_group(&mut self, group: &Chain) {
+    fn apply_raft_group(&mut self, group: &RaftGroup) {
         if self.group.as_ref() < Some(group) {
             let previous = self.group.replace(group.clone());
             if previous.is_none_or(|previous| previous.id != group.id) {

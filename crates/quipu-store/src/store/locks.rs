@@ -6,7 +6,7 @@ use super::Store;
 use crate::causal::real_expiry;
 use crate::keyspace::{Content, NEVER, Object};
 use crate::mode::Mode;
-use crate::types::chain::ELECTED;
+use crate::types::raft_group::ELECTED;
 
 /// Maximum number of locks that are prolonged at once. No decision runs meanwhile.
 const MAX_PROLONGED: usize = 100_000;

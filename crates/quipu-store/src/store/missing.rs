@@ -121,7 +121,7 @@ mod tests {
         apply(&mut filled, &frames_of(&mut paris));
         assert_eq!(filled.missing(), [(b"k".to_vec(), "paris".into())]);
 
-        filled.take_place_of(&mut paris);
+        filled.take_over_from(&mut paris);
         assert_eq!(
             (
                 filled.missing(),

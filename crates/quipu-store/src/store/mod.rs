@@ -69,7 +69,7 @@ use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Generations, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
-pub use edits::{CommonProgress, doubt_string, fold_edits, rewrite_string};
+pub use edits::{CommonProgress, fold_edits, mark_string_conflicting, rewrite_string};
 pub(crate) use events::class;
 pub use events::{EventFilter, KeyEvent, KeyEvents, raise_expired};
 pub use eviction::{EvictionOrder, EvictionPool, Policy, UnknownPolicy};
@@ -196,7 +196,7 @@ pub enum Ttl {
     Until(u64),
 }
 
-/// Keyspace statistics since the start, or since [`Store::forget_lookups`].
+/// Keyspace statistics since the start, or since [`Store::reset_lookups`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lookups {
     /// Keys that reading commands have found.
@@ -257,7 +257,7 @@ impl Store {
 
     /// Takes over the clock, the format, the settings, the watched keys and missing values of a store that
     /// this one replaces. The watched keys count as changed.
-    pub fn take_place_of(&mut self, old: &mut Self) {
+    pub fn take_over_from(&mut self, old: &mut Self) {
         self.seal();
         self.now = old.now;
         self.lag = old.lag;
@@ -274,7 +274,7 @@ impl Store {
         self.watches = std::mem::take(&mut old.watches);
         self.watches.on_all_replaced();
         self.tracking = std::mem::take(&mut old.tracking);
-        self.tracking.note_all();
+        self.tracking.on_all_changed();
         self.events.take_over_from(&mut old.events);
 
         for (key, _) in self.missing() {
@@ -285,7 +285,7 @@ impl Store {
         self.set_policy(policy, samples);
 
         old.end_save();
-        self.keys.take_place_of(&mut old.keys);
+        self.keys.take_over_from(&mut old.keys);
     }
 
     /// Copies the settings of `source` to its draft, which is this store.
@@ -370,7 +370,7 @@ impl Store {
     }
 
     /// Sets the time for which an id counts once, in milliseconds. It is a day by default.
-    pub const fn remember_ids(&mut self, millis: u64) {
+    pub const fn set_id_retention(&mut self, millis: u64) {
         self.id_retention = millis;
     }
 }
@@ -440,7 +440,7 @@ impl Store {
         if self.format >= TIMED {
             self.history
                 .times
-                .note(self.me, self.last_number() + 1, self.now);
+                .record(self.me, self.last_number() + 1, self.now);
         }
     }
 
@@ -524,7 +524,7 @@ impl Store {
     /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters
     /// grow. Every member must have all changes of `known_by_all`, and this store must have had everything
     /// that the members had by then.
-    pub fn fold_earlier_incarnations(&mut self, known_by_all: &VersionVector) {
+    pub fn fold_previous_incarnations(&mut self, known_by_all: &VersionVector) {
         self.known_by_all = self
             .history
             .ids()
@@ -798,7 +798,7 @@ impl Store {
     }
 
     /// Resets the counts of [`Self::lookups`].
-    pub fn forget_lookups(&mut self) {
+    pub fn reset_lookups(&mut self) {
         self.lookups = Lookups::default();
         self.keys.reset_expired();
     }

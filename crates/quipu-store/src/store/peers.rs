@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quipu_crdt::NodeName;
 
 use crate::protocol::{ErrorReply, Result};
-use crate::types::chain::Voter;
+use crate::types::raft_group::Voter;
 
 /// The other sites.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct PeerStatus {
 
 impl PeerStatus {
     /// Sets whether another site is linked. Only linked ones become homes without force.
-    pub fn note_linked(&mut self, site: &str, is_linked: bool) {
+    pub fn set_linked(&mut self, site: &str, is_linked: bool) {
         if is_linked {
             self.linked.insert(site.to_owned());
         } else {
@@ -28,12 +28,12 @@ impl PeerStatus {
     }
 
     /// Sets the sites that may not become a home because of their clocks.
-    pub fn note_wrong_clocks(&mut self, sites: Vec<NodeName>) {
+    pub fn set_wrong_clocks(&mut self, sites: Vec<NodeName>) {
         self.wrong_clocks = sites;
     }
 
     /// Sets the sites that could be the first voters of an elected home, the best first.
-    pub fn note_candidates(&mut self, candidates: Vec<Voter>) {
+    pub fn set_candidates(&mut self, candidates: Vec<Voter>) {
         self.candidates = candidates;
     }
 

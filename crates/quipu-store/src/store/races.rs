@@ -68,7 +68,7 @@ impl Races {
     }
 
     /// Records that the WAL has been replayed, so that further frames are new to this site.
-    pub const fn note_recovered(&mut self) {
+    pub const fn mark_recovered(&mut self) {
         self.is_recovered = true;
     }
 

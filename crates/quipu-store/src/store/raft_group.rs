@@ -6,7 +6,7 @@ use super::Store;
 use crate::format::ELECTIONS;
 use crate::protocol::Result;
 use crate::types::Change;
-use crate::types::chain::{Chain, ELECTED, Position, Term, Voter};
+use crate::types::raft_group::{ELECTED, Position, RaftGroup, Term, Voter};
 
 /// The number of voters with which a Raft group begins. Its leader adds further ones.
 const FIRST_VOTERS: usize = 3;
@@ -18,7 +18,7 @@ const RANDOM_BITS: u32 = 40;
 /// that two sites cannot start one at the same time.
 pub(crate) fn bootstrap_raft_group(store: &mut Store) -> Result {
     store.require(ELECTIONS, "elected homes")?;
-    if store.homes.chain().is_some() {
+    if store.homes.raft_group().is_some() {
         return Ok(());
     }
 
@@ -57,7 +57,7 @@ pub(crate) fn bootstrap_raft_group(store: &mut Store) -> Result {
 
     let number = store.homes.epoch() << RANDOM_BITS | store.rng.u64(..1 << RANDOM_BITS);
     let id = ReplicaId::new(NodeName::new(ELECTED), number);
-    store.decide(&Change::Chain(Chain {
+    store.decide(&Change::RaftGroup(RaftGroup {
         id,
         revision: 0,
         term: Term::default(),
@@ -87,12 +87,12 @@ pub fn has_first_voters(store: &Store) -> bool {
 }
 
 /// Writes a leader's term, and new voters if there are any. This makes an entry without other changes.
-pub fn continue_chain(draft: &mut Store, term: Term, voters: Option<Vec<Voter>>) {
+pub fn continue_raft_group(draft: &mut Store, term: Term, voters: Option<Vec<Voter>>) {
     let Some(group) = draft.homes.latest_raft_group().cloned() else {
         return;
     };
     let voters = voters.unwrap_or(group.voters);
-    draft.decide(&Change::Chain(Chain {
+    draft.decide(&Change::RaftGroup(RaftGroup {
         revision: group.revision + 1,
         term,
         voters,
@@ -101,17 +101,17 @@ pub fn continue_chain(draft: &mut Store, term: Term, voters: Option<Vec<Voter>>)
 }
 
 /// The latest applied entry of an active Raft group. Later entries have seen all of this, and have later times.
-pub struct ChainReport {
+pub struct RaftGroupReport {
     /// The entry's position.
     pub position: Position,
     /// The Raft group's clock at the entry, rounded down.
     pub time: u64,
 }
 
-impl ChainReport {
+impl RaftGroupReport {
     /// Returns the report of a store's Raft group, if one is active.
     pub fn of(store: &Store) -> Option<Self> {
-        let group = store.homes.chain()?;
+        let group = store.homes.raft_group()?;
         let incarnation = store.history.find(group.id);
         let index = incarnation.map_or(0, |at| store.history.known(at));
         let time = incarnation.map_or(0, |at| store.history.clock(at));
@@ -128,7 +128,7 @@ impl ChainReport {
     pub fn version(store: &Store) -> Option<VersionVector> {
         let history = &store.history;
         let mut version = VersionVector::default();
-        let Some(group) = history.find(store.homes.chain()?.id) else {
+        let Some(group) = history.find(store.homes.raft_group()?.id) else {
             return Some(version);
         };
 
@@ -146,7 +146,7 @@ impl ChainReport {
     }
 
     /// Returns a Raft group with the position of its latest entry, even if it has ended. `None` if a later one exists.
-    pub fn latest(store: &Store, id: ReplicaId) -> Option<(&Chain, Position)> {
+    pub fn latest(store: &Store, id: ReplicaId) -> Option<(&RaftGroup, Position)> {
         let group = store
             .homes
             .latest_raft_group()

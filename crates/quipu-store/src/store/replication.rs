@@ -187,7 +187,7 @@ impl Store {
         self.history.set_known(self.me, known + increments);
         let first = known + increments + 1 - count;
         let seen = self.history.newer_than_seen_by(self.me);
-        self.history.note_frame(self.me, first, &seen);
+        self.history.record_frame(self.me, first, &seen);
         let incarnation = self.id();
         let header = Header {
             version: self.format,
@@ -224,7 +224,7 @@ impl Store {
     #[inline]
     pub(crate) fn notify(&mut self, key: &[u8]) {
         self.watches.on_change(key);
-        self.tracking.note(key);
+        self.tracking.on_change(key);
     }
 
     /// Reads the libraries, the event filters and the namespaces of the databases again from the reserved key.
@@ -251,7 +251,7 @@ impl Store {
             moved.is_some_and(|moved| *moved != *name && (has(name) || has(&moved)))
         });
         self.watches.on_swap();
-        self.tracking.note_all();
+        self.tracking.on_all_changed();
     }
 }
 
@@ -415,11 +415,11 @@ impl Store {
         // The author knows that all sites can read this format.
         self.write_format(header.version);
         self.history
-            .note_frame(incarnation, header.first, &header.seen);
+            .record_frame(incarnation, header.first, &header.seen);
         if header.version >= TIMED {
             self.history
                 .times
-                .note(incarnation, header.first, header.time);
+                .record(incarnation, header.first, header.time);
 
             // A site that did not count as a member can send an expiry that lies among the forgotten times.
             let is_late = header.time.saturating_add(TIME_RETENTION) < self.now;
@@ -569,8 +569,8 @@ impl Store {
     /// eviction.
     fn on_remote_change(&mut self, key: &[u8]) {
         self.notify(key);
-        if self.keys.notes_uses() {
-            self.keys.note_use(key);
+        if self.keys.records_uses() {
+            self.keys.record_use(key);
         }
     }
 }
@@ -710,7 +710,7 @@ impl Store {
     fn remove_all(&mut self) {
         self.watches
             .on_changes_where(|key| self.keys.content(key).is_some_and(Content::is_alive));
-        self.tracking.note_all();
+        self.tracking.on_all_changed();
 
         match (self.keys.replace(), &mut self.save) {
             (Some(old), Some(save)) if save.needs_keys() => save.keep(old),
@@ -755,7 +755,7 @@ impl Store {
     }
 
     /// Replaces the missing values of a key, which nobody has, with the value that readers see.
-    pub fn give_up(&mut self, key: &[u8]) {
+    pub fn replace_missing_values(&mut self, key: &[u8]) {
         let visible = self
             .string(key)
             .ok()

@@ -454,7 +454,7 @@ fn a_site_that_is_filled_keeps_its_own_clock() {
     ahead.set_time(1_030_000);
     old.set_time(1_000_000);
     let mut new = Store::restore(old.id(), 7, &ahead.snapshot_head()).unwrap();
-    new.take_place_of(&mut old);
+    new.take_over_from(&mut old);
     assert_eq!(new.now(), 1_000_000);
 }
 

@@ -58,7 +58,7 @@ pub struct StaleKey {
 }
 
 impl ReadTracker {
-    /// Begins to report the next changes of keys that clients [read](Self::note_reader), or of all keys.
+    /// Begins to report the next changes of keys that clients [read](Self::add_reader), or of all keys.
     pub const fn report_changes(&mut self, of_all: bool) {
         self.is_on = true;
         self.reports_all = of_all;
@@ -109,7 +109,7 @@ impl ReadTracker {
     }
 
     /// Records the host's number of a request whose result has arrived.
-    pub fn note_request(&mut self, serial: u64, number: u64) {
+    pub fn record_request(&mut self, serial: u64, number: u64) {
         if self.reports_requests && !self.stale.keys.is_empty() {
             self.stale.requests.insert(serial, number);
         }
@@ -141,7 +141,7 @@ impl ReadTracker {
 
     /// Records that a client has read the key with a stored name. The next change of the key is reported. If
     /// there are more than `max` keys, or they take more than `max_bytes`, the oldest counts as changed.
-    pub fn note_reader(&mut self, key: &[u8], client: u64, max: usize, max_bytes: u64) {
+    pub fn add_reader(&mut self, key: &[u8], client: u64, max: usize, max_bytes: u64) {
         if let Some((_, clients)) = self.by_key.get_mut(key) {
             if let Err(at) = clients.binary_search(&client) {
                 clients.insert(at, client);
@@ -176,7 +176,7 @@ impl ReadTracker {
 
     /// Records that a key has changed or expired.
     #[inline]
-    pub fn note(&mut self, key: &[u8]) {
+    pub fn on_change(&mut self, key: &[u8]) {
         if self.is_on {
             self.report(key);
         }
@@ -214,7 +214,7 @@ impl ReadTracker {
     }
 
     /// Records that all keys may have changed.
-    pub fn note_all(&mut self) {
+    pub fn on_all_changed(&mut self) {
         if self.is_on {
             self.by_key.clear();
             self.by_age.clear();
@@ -258,7 +258,7 @@ mod tests {
             for (key, client) in [("a", 2), ("a", 1), ("n", 1), ("a", 2), ("s", 1)] {
                 store
                     .tracking
-                    .note_reader(key.as_bytes(), client, 3, u64::MAX);
+                    .add_reader(key.as_bytes(), client, 3, u64::MAX);
             }
         };
         read(&mut tokyo);
@@ -290,7 +290,7 @@ mod tests {
         tokyo.tracking.report_changes(false);
         tokyo.tracking.report_requests(true);
         for key in ["a", "b", "c", "n"] {
-            tokyo.tracking.note_reader(key.as_bytes(), 1, 9, u64::MAX);
+            tokyo.tracking.add_reader(key.as_bytes(), 1, 9, u64::MAX);
         }
         say_all(&mut paris, "SET a 1; INCR n");
         paris.answer(tokyo.id(), 7, 0, b"");
@@ -316,7 +316,7 @@ mod tests {
         let mut store = old_store("paris");
         store.tracking.report_changes(true);
         for key in ["b", "a", "b", "c", "d"] {
-            store.tracking.note_reader(key.as_bytes(), 1, 2, u64::MAX);
+            store.tracking.add_reader(key.as_bytes(), 1, 2, u64::MAX);
         }
         assert_eq!(
             (stale(&mut store), store.tracking.read_keys()),

@@ -75,7 +75,7 @@ impl Watches {
     }
 
     /// Lists an awaited key as if it had changed.
-    pub fn note_ready(&mut self, key: &[u8]) {
+    pub fn mark_ready(&mut self, key: &[u8]) {
         if let Some((_, is_ready @ false)) = self.awaited.get_mut(key) {
             *is_ready = true;
             self.ready.push(key.to_vec());
@@ -125,7 +125,7 @@ impl Watches {
         self.reserved += u64::from(key == RESERVED);
         if let Some((changes, _)) = self.counts.get_mut(key) {
             *changes += 1;
-            self.note_ready(key);
+            self.mark_ready(key);
         }
     }
 

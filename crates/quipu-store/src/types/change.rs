@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::chain::Chain;
 use super::counter::ids::IdChange;
 use super::expiries::NewExpiry;
+use super::raft_group::RaftGroup;
 use super::{AnyChange, Few, Kind};
 use crate::causal::{Dot, History, Incarnation, NEVER};
 use crate::database::RESERVED;
@@ -179,7 +179,7 @@ pub(crate) enum Change<'a> {
         fields: Few<(&'a Bytes, &'a Bytes)>,
     },
     /// Starts the Raft group of an elected home, or records its term and its voters. Since format 6.
-    Chain(Chain),
+    RaftGroup(RaftGroup),
     /// Changes the expiries of a hash field, or its value apart from them. Since format 7.
     Field {
         key: &'a Bytes,
@@ -322,7 +322,7 @@ impl Change<'_> {
             | Self::UntimedExpiry { .. }
             | Self::WriteFields { .. }
             | Self::Retain { .. }
-            | Self::Chain(_)
+            | Self::RaftGroup(_)
             | Self::Part {
                 change: AnyChange::State(_),
                 ..
@@ -497,7 +497,7 @@ impl Change<'_> {
             | Self::Result { .. }
             | Self::Series { .. }
             | Self::Mode { .. }
-            | Self::Chain(_)
+            | Self::RaftGroup(_)
             | Self::Watched { .. }
             | Self::Event { .. } => RESERVED,
         }

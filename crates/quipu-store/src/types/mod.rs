@@ -10,7 +10,6 @@
 //! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
 //! - `scalar_map.rs`: the map from names to scalars that hashes and sorted sets share.
 
-pub(crate) mod chain;
 pub(crate) mod change;
 pub(crate) mod counter;
 pub(crate) mod expiries;
@@ -18,6 +17,7 @@ pub(crate) mod hash;
 pub(crate) mod hll;
 pub(crate) mod list;
 mod parts;
+pub(crate) mod raft_group;
 mod scalar_map;
 pub(crate) mod set;
 pub(crate) mod state;
@@ -31,7 +31,7 @@ pub(crate) mod zset;
 use std::fmt;
 use std::marker::PhantomData;
 
-use quipu_rdb::{mark, put_number, put_text};
+use quipu_rdb::{put_number, put_text, type_byte};
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_bytes::Bytes;
@@ -239,7 +239,7 @@ pub(crate) trait Part: Container {
     /// returns the type byte. The default, for a type that Redis lacks, is an empty string.
     fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
         put_text(bytes, b"");
-        mark::STRING
+        type_byte::STRING
     }
 
     /// Returns the estimated size in memory, from the names and values of at most `samples` entries.

@@ -104,7 +104,7 @@ fn a_new_type_is_replicated_and_removed() {
     heal(&mut sites);
     assert_eq!(say(&mut sites[0], "TYPE k"), Reply::Status("string".into()));
     say(&mut sites[0], "DEL k");
-    assert_eq!(sites[0].keys.remembered(), 0);
+    assert_eq!(sites[0].keys.stored_len(), 0);
 }
 
 #[test]

@@ -547,7 +547,7 @@ fn nothing_is_left_of_what_was_removed_everywhere() {
     sites.call(0, "DEL c s h p k");
     sites.heal();
     assert_eq!(
-        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        sites.stores.each_ref().map(|store| store.keys.stored_len()),
         [0, 0]
     );
 }

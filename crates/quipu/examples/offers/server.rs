@@ -13,7 +13,7 @@ use crate::Lines;
 const VARYING: [&str; 3] = ["dir", "maxclients", "port"];
 
 /// The most words of a command that are listed.
-const WORDS_MAX: i64 = 6;
+const MAX_ARGS: i64 = 6;
 
 /// Starts a server on a free port of this machine, and lists its commands and settings.
 pub(crate) fn offers() -> io::Result<Lines> {
@@ -37,7 +37,7 @@ pub(crate) fn offers() -> io::Result<Lines> {
             .as_i64()
             .unwrap_or_default();
         let most = if arity < 0 {
-            WORDS_MAX.max(-arity)
+            MAX_ARGS.max(-arity)
         } else {
             arity
         };
@@ -56,7 +56,7 @@ pub(crate) fn offers() -> io::Result<Lines> {
     Ok(offers)
 }
 
-/// A running server with a folder of its own. Both end with this value.
+/// A running server with a directory of its own. Both end with this value.
 struct Server {
     process: Child,
     data: PathBuf,
@@ -87,7 +87,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended by itself, and a folder that is left over does no harm.
+        // It may have ended by itself, and a directory that is left over does no harm.
         let _ = self.process.kill();
         let _ = self.process.wait();
         let _ = std::fs::remove_dir_all(&self.data);

@@ -98,7 +98,7 @@ impl AnalyzeCommand {
             has_logs: true,
         };
 
-        let checked = recorded.judge();
+        let checked = recorded.check();
         let options = &recorded.options;
         let run = &recorded.run;
         let style = if self.json {

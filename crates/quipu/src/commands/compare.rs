@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use quipu_harness::report::store::check_folder;
+use quipu_harness::report::store::check_directory;
 use quipu_study::report;
 use quipu_study::sweep::run_all;
 
@@ -66,7 +66,7 @@ impl CompareCommand {
         let is_new = self
             .out
             .as_deref()
-            .map(|dir| check_folder(dir, MARKER_DIR))
+            .map(|dir| check_directory(dir, MARKER_DIR))
             .transpose();
         let is_new = is_new.map_err(|error| Exit::usage(format!("--out: {error}")))?;
         #[cfg(feature = "engines")]

@@ -7,12 +7,12 @@ use clap::Args;
 use quipu_harness::cause;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{MistakeKind, NemesisKind, Options, Plan, Run};
-use quipu_harness::report::store::RunFolder;
-use quipu_harness::run::explore::{Exploration, Judged, explore};
+use quipu_harness::report::store::RunDirectory;
+use quipu_harness::run::explore::{Exploration, SeedResult, explore};
 use quipu_harness::run::shrink::{Effort, Failing, shrink, shrink_program};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::statistics::wilson_interval;
-use quipu_harness::words::counted;
+use quipu_harness::text::counted;
 use quipu_harness::world::MakeNode;
 use serde_json::{Value as Json, json};
 
@@ -78,7 +78,7 @@ impl ExploreCommand {
         self.subject().check(options.workload)?;
         let is_real_time = self.subject().is_real_time();
         if is_real_time || self.shrink_runs() > 0 {
-            RunFolder::check(&self.first_dir(&options)).map_err(Exit::usage)?;
+            RunDirectory::check(&self.first_dir(&options)).map_err(Exit::usage)?;
         }
 
         interrupt::listen();
@@ -183,7 +183,7 @@ impl ExploreCommand {
             print_line(format!(
                 "mistake      in {} a node {}",
                 counted(runs, "run"),
-                kind.words()
+                kind.description()
             ));
         }
         print_line(format!("faults       {}", faults(options, exploration)));
@@ -292,7 +292,7 @@ impl ExploreCommand {
                 self.subject()
                     .run(&options, Some(&self.run_dir(&options)), Repeat::Once)?;
             tested.finished(&options).write()?;
-            Ok(Judged::of(&tested.run, tested.checked))
+            Ok(SeedResult::of(&tested.run, tested.checked))
         };
         explore_with_progress(first, seeds, self.jobs(1), &run_one)
     }
@@ -317,7 +317,7 @@ impl ExploreCommand {
                 },
                 repeat,
             )?;
-            Ok(Judged::of(&run, checked))
+            Ok(SeedResult::of(&run, checked))
         };
 
         let jobs = (MAX_PROCESSES / usize::from(options.node_count)).clamp(1, cores());
@@ -463,7 +463,7 @@ pub(crate) fn explore_virtual(
         };
         let (run, checked) = simulate(&options, &Plan::Random, world_seed(seed), make, false)
             .map_err(Exit::crash)?;
-        Ok(Judged::of(&run, checked))
+        Ok(SeedResult::of(&run, checked))
     };
     explore_with_progress(first, seeds, jobs, &run_one)
 }
@@ -472,7 +472,7 @@ fn explore_with_progress(
     first: u64,
     seeds: u64,
     jobs: usize,
-    run_one: &(dyn Fn(u64) -> Result<Judged, Exit> + Sync),
+    run_one: &(dyn Fn(u64) -> Result<SeedResult, Exit> + Sync),
 ) -> Result<Exploration, Exit> {
     let progress = StepProgress::new(seeds);
     let result = explore(first, seeds, jobs, run_one, &|so_far| {

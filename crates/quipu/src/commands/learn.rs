@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use quipu_harness::report::store::check_folder;
+use quipu_harness::report::store::check_directory;
 use quipu_lessons::site::Site;
 use quipu_lessons::task::{Exercise, Language};
 use quipu_lessons::{LESSONS, Lab, Lesson, Report, find, plain};
@@ -115,7 +115,7 @@ impl LearnCommand {
         let site_is_new = self
             .pages
             .as_deref()
-            .map(|dir| check_folder(dir, MARKER_DIR))
+            .map(|dir| check_directory(dir, MARKER_DIR))
             .transpose();
         let site_is_new = site_is_new.map_err(|error| Exit::usage(format!("--pages: {error}")))?;
 
@@ -132,7 +132,7 @@ impl LearnCommand {
 
         let mut reports = Vec::new();
         for lesson in chosen {
-            let report = lesson.give(&lab);
+            let report = lesson.run(&lab);
             line.lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner)
                 .finish();

@@ -7,7 +7,7 @@ use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::{MistakeKind, Options, Run};
 use quipu_harness::report::catalog::{self, Catalog};
 use quipu_harness::report::page::{self, PageData, RunLabels};
-use quipu_harness::report::store::RunFolder;
+use quipu_harness::report::store::RunDirectory;
 use quipu_harness::report::{edn, results, summary};
 use quipu_harness::run::saved::{self, SavedRun};
 use serde_json::json;
@@ -81,8 +81,8 @@ pub(crate) fn create_run_dir(
     out: Option<&Path>,
     options: &Options,
     node: &str,
-) -> Result<RunFolder, Exit> {
-    let dir = RunFolder::create(&run_dir_path(out, options, node)).map_err(Exit::usage)?;
+) -> Result<RunDirectory, Exit> {
+    let dir = RunDirectory::create(&run_dir_path(out, options, node)).map_err(Exit::usage)?;
     if let Some(catalog) = Catalog::of(dir.path()) {
         catalog.begin(dir.path());
     }
@@ -118,7 +118,7 @@ pub(crate) struct Finished<'a> {
     pub checked: &'a Checked,
     /// The saved run, if it can be repeated.
     pub saved: Option<&'a SavedRun>,
-    pub dir: &'a RunFolder,
+    pub dir: &'a RunDirectory,
 }
 
 impl Finished<'_> {
@@ -191,7 +191,7 @@ impl Finished<'_> {
 
         let has_story = labels.is_virtual && !run.trace.is_empty();
         let sentences = if has_story {
-            story::tell(run, checked)
+            story::narrate(run, checked)
         } else {
             Vec::new()
         };

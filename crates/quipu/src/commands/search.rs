@@ -4,9 +4,9 @@ use std::fmt::Write;
 
 use clap::Args;
 use quipu_harness::run::search::{
-    Bounds, Census, OPERATIONS_MAX, Property, Rule, Searched, Verdict, search, unlucky_seed,
+    Bounds, MAX_OPERATIONS, Property, Rule, SearchStats, Searched, Verdict, search, unlucky_seed,
 };
-use quipu_harness::words::counted;
+use quipu_harness::text::counted;
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 use serde_json::{Value as Json, json};
 
@@ -35,7 +35,7 @@ pub struct SearchCommand {
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3))]
     nodes: u8,
     /// Maximum number of client operations; every combination of adds and reads is tried
-    #[arg(long, default_value_t = 4, value_name = "N", value_parser = clap::value_parser!(u8).range(2..=OPERATIONS_MAX as i64))]
+    #[arg(long, default_value_t = 4, value_name = "N", value_parser = clap::value_parser!(u8).range(2..=MAX_OPERATIONS as i64))]
     operations: u8,
     /// Maximum number of requests to the store that time out in one execution; each may or may not take effect
     #[arg(long, default_value_t = 0, value_name = "N")]
@@ -87,7 +87,7 @@ struct Case {
 struct Outcome {
     case: Case,
     verdict: Verdict,
-    census: Census,
+    stats: SearchStats,
     seconds: f64,
 }
 
@@ -265,12 +265,12 @@ impl SearchCommand {
         });
         line.finish();
 
-        let (verdict, census) =
+        let (verdict, stats) =
             result.map_err(|error| Exit::usage(format!("{}: {error}", case.label)))?;
         Ok(Outcome {
             case,
             verdict,
-            census,
+            stats,
             seconds: started.elapsed().as_secs_f64(),
         })
     }
@@ -289,7 +289,7 @@ impl SearchCommand {
         let Outcome {
             case,
             verdict,
-            census,
+            stats,
             seconds,
         } = outcome;
 
@@ -308,7 +308,7 @@ impl SearchCommand {
         match verdict {
             Verdict::Right => print_line(format!(
                 "right        all {} executions",
-                grouped(census.executions)
+                grouped(stats.executions)
             )),
             Verdict::Wrong(found) => print_line(format!(
                 "wrong        after {}, in {}; nothing shorter is wrong\n\n{found}",
@@ -323,23 +323,23 @@ impl SearchCommand {
             }
         }
 
-        if census.unanswered > 0 {
+        if stats.unanswered > 0 {
             print_line(format!(
                 "UNANSWERED   {} executions end with an unanswered request",
-                grouped(census.unanswered)
+                grouped(stats.unanswered)
             ));
         }
-        if census.cut > 0 {
+        if stats.cut > 0 {
             print_line(format!(
                 "truncated    {} executions ended because no more timers may fire",
-                grouped(census.cut)
+                grouped(stats.cut)
             ));
         }
         print_line(format!(
             "searched     {} programs, {} states, {} sums read; {seconds:.1} s\n",
-            grouped(census.programs.into()),
-            grouped(census.states.into()),
-            grouped(census.reads.into())
+            grouped(stats.programs.into()),
+            grouped(stats.states.into()),
+            grouped(stats.reads.into())
         ));
     }
 
@@ -405,7 +405,7 @@ impl Outcome {
 
     fn summary(&self) -> String {
         match &self.verdict {
-            Verdict::Right => format!("right: all {} executions", grouped(self.census.executions)),
+            Verdict::Right => format!("right: all {} executions", grouped(self.stats.executions)),
             Verdict::Wrong(found) => {
                 format!(
                     "wrong: {}, {}",
@@ -422,7 +422,7 @@ impl Outcome {
         let Self {
             case,
             verdict,
-            census,
+            stats,
             ..
         } = self;
         let found = match verdict {
@@ -431,7 +431,7 @@ impl Outcome {
                 "steps": found.steps,
                 "story": found.story,
                 "order": found.order,
-                "complaint": found.complaint,
+                "complaint": found.violation,
             }),
             Verdict::Right | Verdict::GivenUp => Json::Null,
         };
@@ -446,13 +446,13 @@ impl Outcome {
                 Verdict::Wrong(_) => "wrong",
                 Verdict::GivenUp => "unknown",
             },
-            "programs": census.programs,
-            "states": census.states,
+            "programs": stats.programs,
+            "states": stats.states,
             // These numbers may exceed the exact range of a JSON number.
-            "executions": census.executions.to_string(),
-            "cut": census.cut.to_string(),
-            "unanswered": census.unanswered.to_string(),
-            "sums-read": census.reads,
+            "executions": stats.executions.to_string(),
+            "cut": stats.cut.to_string(),
+            "unanswered": stats.unanswered.to_string(),
+            "sums-read": stats.reads,
             "counterexample": found,
         })
     }

@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 use clap::builder::TypedValueParser;
 use clap::{Arg, Args, Command};
-use quipu_server::{Location, Remote, RemoteErrorKind, ServerUrl, Tls, certificate_problem};
+use quipu_server::{Location, Remote, RemoteErrorKind, ServerUrl, Tls, explain_certificate_error};
 
 use crate::exit::Exit;
 
@@ -112,14 +112,14 @@ impl Access {
     }
 
     /// Sends a command and returns the texts and numbers of its reply in order.
-    pub(super) fn ask(&self, args: &[&str]) -> Result<Vec<String>, Exit> {
+    pub(super) fn execute(&self, args: &[&str]) -> Result<Vec<String>, Exit> {
         self.call(args)
             .map_err(|error| Exit::usage(self.describe_error(&error)))
     }
 
-    /// Like [`Self::ask`], but returns the raw error. Errors of the kind [`ErrorKind::Other`] are replies of the server.
+    /// Like [`Self::execute`], but returns the raw error. Errors of the kind [`ErrorKind::Other`] are replies of the server.
     pub(super) fn call(&self, args: &[&str]) -> io::Result<Vec<String>> {
-        self.remote()?.open()?.ask(args)
+        self.remote()?.open()?.call(args)
     }
 
     /// Describes an error of the connection, or one that the server has replied with.
@@ -129,7 +129,7 @@ impl Access {
             return format!("{server} {hint}");
         }
 
-        match (error.kind(), certificate_problem(error)) {
+        match (error.kind(), explain_certificate_error(error)) {
             (ErrorKind::Other, _) => format!("{server} refuses: {error}"),
             (ErrorKind::InvalidInput, _) => format!("cannot connect to {server}: {error}"),
             (_, Some(cause)) => format!("no TLS with {server}: {cause}"),

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use quipu_server::migration::{Import, ImportError, Summary, import_files, with_slots};
+use quipu_server::migration::{Import, ImportError, Summary, import_files, parse_cluster_node};
 use quipu_server::{Remote, RemoteErrorKind};
 
 use super::connection::{Access, reject_url};
@@ -115,7 +115,7 @@ impl ImportCommand {
             Err(error) => return Err(Exit::usage(self.access.describe_error(&error))),
         };
 
-        let servers: Vec<_> = nodes.lines().filter_map(with_slots).collect();
+        let servers: Vec<_> = nodes.lines().filter_map(parse_cluster_node).collect();
         let served: usize = servers
             .iter()
             .flat_map(|(_, slots)| slots)
@@ -156,7 +156,7 @@ fn watch(address: &str, remote: &Remote, end: &Receiver<()>) {
         let mut connection = remote.open()?;
         connection.set_timeout(POLL_INTERVAL)?;
         // This write changes nothing.
-        connection.ask(&["SETRANGE", "", "0", ""])
+        connection.call(&["SETRANGE", "", "0", ""])
     };
 
     let mut reported = String::new();

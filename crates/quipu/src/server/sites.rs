@@ -77,8 +77,8 @@ pub struct MoveCommand {
 
 impl MembersCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        let reply = self.access.ask(&["QUIPU.MEMBERS"])?;
-        let info = self.access.ask(&["INFO", "replication"])?.concat();
+        let reply = self.access.execute(&["QUIPU.MEMBERS"])?;
+        let info = self.access.execute(&["INFO", "replication"])?.concat();
         let fields = fields_of(&info);
         // Earlier releases lack some fields.
         let field = |wanted: &str| {
@@ -210,7 +210,7 @@ impl MoveCommand {
         let from = &self.access;
         let to = from.to(&self.to);
         let id = ["CLUSTER", "MYID"];
-        if from.ask(&id)? == to.ask(&id)? {
+        if from.execute(&id)? == to.execute(&id)? {
             return Err(Exit::usage("--server and --to are the same server"));
         }
 
@@ -230,7 +230,7 @@ impl MoveCommand {
         }
 
         let held = to.held()?;
-        to.ask(&[
+        to.execute(&[
             "CONFIG",
             "SET",
             "hold",
@@ -240,7 +240,7 @@ impl MoveCommand {
         let begin = now();
         let mut line = ProgressLine::new();
         // The server refuses until another one has the content.
-        while let Err(error) = from.ask(&["CONFIG", "SET", "hold", &remaining.join(",")]) {
+        while let Err(error) = from.execute(&["CONFIG", "SET", "hold", &remaining.join(",")]) {
             if begin.elapsed() > MOVE_TIMEOUT {
                 return Err(error);
             }
@@ -280,7 +280,7 @@ impl Access {
     /// Returns the numbers of the ranges that a server should hold.
     fn held(&self) -> Result<Vec<String>, Exit> {
         let setting = self
-            .ask(&["CONFIG", "GET", "hold"])?
+            .execute(&["CONFIG", "GET", "hold"])?
             .pop()
             .unwrap_or_default();
         Ok(setting.split(',').map(str::to_owned).collect())
@@ -288,7 +288,7 @@ impl Access {
 
     /// Returns true while a server has the content of a range, even if it no longer should.
     fn still_has(&self, range: &str) -> Result<bool, Exit> {
-        let info = self.ask(&["INFO", "cluster"])?.concat();
+        let info = self.execute(&["INFO", "cluster"])?.concat();
         let held = info
             .lines()
             .find_map(|line| line.strip_prefix("ranges_held:"))

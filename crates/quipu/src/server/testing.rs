@@ -1,7 +1,7 @@
 //! `quipu test --redis` and `--start`: runs a workload against Redis-compatible servers.
 
 use quipu_harness::history::{Options, Run, Workload};
-use quipu_harness::report::store::RunFolder;
+use quipu_harness::report::store::RunDirectory;
 use quipu_harness::world::servers::{
     Address, ServerConfig, ServerError, ServerWorld, Start, serves,
 };
@@ -24,14 +24,14 @@ pub(crate) fn run_test(
     start: Option<&str>,
     running: &[Address],
     options: &Options,
-    dir: &RunFolder,
+    dir: &RunDirectory,
 ) -> Result<Run, Exit> {
     let config = match start {
         Some(command) => {
             let start = Start {
                 command: command.to_owned(),
                 logs: dir.node_logs(),
-                folders: dir.node_files(),
+                directories: dir.node_files(),
             };
             ServerConfig::Start(start, options.node_count)
         }

@@ -168,7 +168,7 @@ impl Site {
         self.wait_for("PING", "+PONG")
     }
 
-    /// Runs `quipu home` with these args.
+    /// Runs `quipu home` with these arguments.
     pub(crate) fn configure(&self, args: &[&str]) -> Result<()> {
         let mut home = Command::new(self.command.get_program());
         home.args(["home", "--server", &format!("127.0.0.1:{}", self.port)])

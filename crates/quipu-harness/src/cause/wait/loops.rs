@@ -11,7 +11,7 @@ use crate::cause::stale::{key_of, last_change};
 use crate::cause::timeline::{Exchange, quoted};
 use crate::cause::{Cause, CauseKind};
 use crate::history::Answer;
-use crate::words::counted;
+use crate::text::counted;
 
 /// Minimum number of equal requests that count as a loop.
 const MIN_LOOP: usize = 4;
@@ -27,7 +27,7 @@ impl<'a> Wait<'_, 'a> {
     pub(super) fn held_lock(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
         let tries = asked
             .iter()
-            .filter(|it| (it.is_refused() || it.is_read()) && self.is_of_lock(it));
+            .filter(|it| (it.is_rejected() || it.is_read()) && self.is_of_lock(it));
         let tries = most_frequent(tries, |it| key_of(it));
         let last = *tries.last()?;
         let key = key_of(last)?;
@@ -54,7 +54,7 @@ impl<'a> Wait<'_, 'a> {
             self.ending()
         );
         let mut cause = Self::found(CauseKind::LockHeld, "", sentence, last);
-        cause.told_by.extend(taken.messages());
+        cause.evidence.extend(taken.messages());
         Some(Cause {
             message: Some(taken.request_id),
             ..cause
@@ -91,7 +91,7 @@ impl<'a> Wait<'_, 'a> {
     pub(super) fn same_swap(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
         let refused = asked
             .iter()
-            .filter(|it| it.is_refused() && !self.is_of_lock(it));
+            .filter(|it| it.is_rejected() && !self.is_of_lock(it));
         let same = most_frequent(refused, |it| it.seen.request.to_string());
         if same.len() < MIN_LOOP {
             return None;
@@ -170,7 +170,7 @@ impl<'a> Wait<'_, 'a> {
             sentence,
             refusal.unwrap_or(last),
         );
-        cause.told_by.extend(last.messages());
+        cause.evidence.extend(last.messages());
         Some(Cause {
             sure: refusal.is_some(),
             ..cause

@@ -6,7 +6,7 @@ use super::Wait;
 use crate::cause::flow::loss_reason;
 use crate::cause::timeline::{Exchange, Passage, quoted};
 use crate::cause::{Cause, CauseKind};
-use crate::words::counted;
+use crate::text::counted;
 
 /// The time within which a node that reads its input reacts to a message, in seconds.
 const REACTION_SECONDS: f64 = 0.2;

@@ -90,7 +90,10 @@ fn participants(data: &PageData) -> Participants {
         .messages
         .iter()
         .flat_map(|message| [(&message.from, &message.to), (&message.to, &message.from)]);
-    let at_events = data.events.iter().map(|event| (&event.place, &event.place));
+    let at_events = data
+        .events
+        .iter()
+        .map(|event| (&event.participant, &event.participant));
     for (name, other) in pairs.chain(at_events) {
         match role_of(name) {
             role @ Role::Node(_) => _ = nodes.insert((role, name.clone())),

@@ -40,8 +40,9 @@ pub struct PageData {
     pub acceptable: String,
     /// The results of the final reads.
     pub finals: Vec<FinalRead>,
-    /// Additional figures of the summary. Others are computed from the operations.
-    pub figures: Vec<Figure>,
+    /// Additional metrics of the summary. Others are computed from the operations.
+    #[serde(rename = "figures")]
+    pub metrics: Vec<Metric>,
     /// Protocol mistakes of nodes.
     pub mistakes: Vec<PageMistake>,
     /// Every operation, in the order of invocation.
@@ -203,9 +204,9 @@ pub struct PageProof {
     pub caption: String,
 }
 
-/// One figure of the summary.
+/// One metric of the summary.
 #[derive(Clone, Debug, Serialize)]
-pub struct Figure {
+pub struct Metric {
     /// Its name.
     pub name: String,
     /// Its value with its unit.
@@ -220,7 +221,8 @@ pub struct PageMistake {
     /// The node's name.
     pub node: String,
     /// The mistake as a verb phrase whose subject is the node.
-    pub words: String,
+    #[serde(rename = "words")]
+    pub description: String,
     /// Number of occurrences.
     pub count: u64,
     /// The first few occurrences, one sentence each.
@@ -308,7 +310,8 @@ pub struct PageEvent {
     /// The time.
     pub at: u64,
     /// The node or service: n0, seq-kv.
-    pub place: String,
+    #[serde(rename = "place")]
+    pub participant: String,
     /// The kind of event.
     pub kind: PageEventKind,
     /// A short description.

@@ -241,7 +241,7 @@ impl<'a> Canvas<'a> {
     fn outages(&mut self, name: &str, x: f64) {
         let data = self.data;
         let mut since: Option<f64> = None;
-        for event in data.events.iter().filter(|event| event.place == name) {
+        for event in data.events.iter().filter(|event| event.participant == name) {
             let y = self.rows.y((event.at, 0));
             match event.kind {
                 PageEventKind::Crashed | PageEventKind::Paused => since = since.or(Some(y)),
@@ -384,7 +384,7 @@ impl<'a> Canvas<'a> {
     fn events(&mut self, labels: &mut Labels) {
         let data = self.data;
         for event in &data.events {
-            let x = self.x(&event.place);
+            let x = self.x(&event.participant);
             let y = self.rows.y((event.at, 0));
             let (class, shape) = match event.kind {
                 PageEventKind::Crashed => (
@@ -411,7 +411,7 @@ impl<'a> Canvas<'a> {
             let text = shorten(&event.text, MAX_LABEL_CHARACTERS);
             self.put(format_args!(
                 "<g class='event {class}'><title>{}</title><path d='{shape}'/></g>",
-                escape(&format!("{}: {}", event.place, event.text))
+                escape(&format!("{}: {}", event.participant, event.text))
             ));
             if !text.is_empty() && event.kind != PageEventKind::Observed {
                 labels.beside(&text, (x, y), &format!("event-text {class}"));

@@ -36,7 +36,8 @@ pub(super) struct Embedded {
     latency: BTreeMap<String, Vec<Cell>>,
     rate: Vec<RateBin>,
     rate_width: f64,
-    places: Vec<String>,
+    #[serde(rename = "places")]
+    participants: Vec<String>,
     pub(super) messages: Vec<ShownMessage>,
     events: Vec<ShownEvent>,
     pub(super) excerpts: Vec<Excerpt>,
@@ -85,7 +86,8 @@ pub(super) struct ShownMessage {
 #[derive(Debug, Serialize)]
 struct ShownEvent {
     at: f64,
-    place: usize,
+    #[serde(rename = "place")]
+    participant: usize,
     kind: PageEventKind,
     text: String,
 }
@@ -101,7 +103,7 @@ pub(super) struct Excerpt {
 impl Embedded {
     /// Number of participants in the message diagram.
     pub(super) const fn participant_count(&self) -> usize {
-        self.places.len()
+        self.participants.len()
     }
 }
 
@@ -114,7 +116,7 @@ pub(super) fn embed(data: &PageData) -> Embedded {
     } else {
         messages(data, clock)
     };
-    let (places, sent) = with_participants(data, &chosen, clock);
+    let (participants, sent) = with_participants(data, &chosen, clock);
     let (rate, rate_width) = rate_bins(data);
     let lane_names = lanes.values().map(|(_, name)| name.clone()).collect();
 
@@ -139,8 +141,8 @@ pub(super) fn embed(data: &PageData) -> Embedded {
         latency: cells(data),
         rate,
         rate_width,
-        events: events(data, &places, clock),
-        places,
+        events: events(data, &participants, clock),
+        participants,
         messages: sent,
         excerpts,
     }
@@ -288,11 +290,11 @@ fn with_participants(
         .flat_map(|message| [message.from.as_str(), message.to.as_str()])
         .collect();
     let all = columns(data).into_iter().map(|column| column.name);
-    let places: Vec<String> = all
+    let participants: Vec<String> = all
         .filter(|name| seen.contains(name.as_str()))
         .take(MAX_PARTICIPANTS)
         .collect();
-    let index: BTreeMap<&str, usize> = places
+    let index: BTreeMap<&str, usize> = participants
         .iter()
         .enumerate()
         .map(|(index, name)| (name.as_str(), index))
@@ -317,15 +319,17 @@ fn with_participants(
         })
     });
     let messages = messages.collect();
-    (places, messages)
+    (participants, messages)
 }
 
-fn events(data: &PageData, places: &[String], clock: Clock) -> Vec<ShownEvent> {
+fn events(data: &PageData, participants: &[String], clock: Clock) -> Vec<ShownEvent> {
     let located = data.events.iter().filter_map(|event| {
-        let place = places.iter().position(|place| *place == event.place)?;
+        let participant = participants
+            .iter()
+            .position(|participant| *participant == event.participant)?;
         Some(ShownEvent {
             at: clock.millis(event.at),
-            place,
+            participant,
             kind: event.kind,
             text: shorten(&event.text, MAX_TEXT),
         })

@@ -7,7 +7,7 @@ use quipu_sim::{Endpoint, LossCause, TraceEvent, TraceKind};
 use serde_json::Value as Json;
 
 use super::data::{
-    Figure, FinalRead, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageGoal,
+    FinalRead, Metric, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageGoal,
     PageLog, PageMessage, PageMistake, PageOperation, PageOutcome, PageReadCheck, Verdict,
 };
 use super::{proof, why};
@@ -69,7 +69,7 @@ impl PageData {
                 .map(ToString::to_string)
                 .unwrap_or_default(),
             finals: finals(run, checked),
-            figures: figures(run),
+            metrics: metrics(run),
             mistakes: run.mistakes.iter().map(PageMistake::from).collect(),
             operations,
             faults: faults(run),
@@ -148,7 +148,7 @@ impl From<&crate::history::Mistake> for PageMistake {
     fn from(mistake: &crate::history::Mistake) -> Self {
         Self {
             node: mistake.node.clone(),
-            words: mistake.kind.words().into(),
+            description: mistake.kind.description().into(),
             count: mistake.count,
             examples: mistake.examples.clone(),
         }
@@ -171,8 +171,8 @@ fn finals(run: &Run, checked: &Checked) -> Vec<FinalRead> {
     finals.map(final_read).collect()
 }
 
-fn figures(run: &Run) -> Vec<Figure> {
-    let each = run.messages_per_operation().map(|each| Figure {
+fn metrics(run: &Run) -> Vec<Metric> {
+    let each = run.messages_per_operation().map(|each| Metric {
         name: "Messages per operation".into(),
         value: format!("{each:.2}"),
         note: "between nodes and services".into(),
@@ -276,7 +276,7 @@ pub(crate) fn from_trace<'a>(
                 let text = format!("state {} of {}", observation.picked, observation.newest);
                 events.push(PageEvent {
                     at,
-                    place: event.from.to_string(),
+                    participant: event.from.to_string(),
                     kind,
                     text,
                 });
@@ -311,7 +311,7 @@ fn message(event: &TraceEvent, stale: bool, story: &[Sentence]) -> PageMessage {
 fn node_event(event: &TraceEvent, kind: PageEventKind) -> PageEvent {
     PageEvent {
         at: event.at.as_nanos(),
-        place: event.from.to_string(),
+        participant: event.from.to_string(),
         kind,
         text: event.label.clone(),
     }

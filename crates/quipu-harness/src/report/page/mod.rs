@@ -32,7 +32,7 @@ mod sample;
 mod tests;
 
 pub use data::{
-    Figure, FinalRead, PageCause, PageData, PageEvent, PageEventKind, PageFault, PageFinding,
+    FinalRead, Metric, PageCause, PageData, PageEvent, PageEventKind, PageFault, PageFinding,
     PageGoal, PageLog, PageMessage, PageMistake, PageOperation, PageOutcome, PageProof,
     PageReadCheck, Verdict,
 };
@@ -75,7 +75,7 @@ pub fn render(data: &PageData) -> String {
         "goals" => goals::section(data),
         "proofs" => proof::section(data),
         "story" => sections::story(data),
-        "figures" => sections::figures(data),
+        "figures" => sections::metrics(data),
         "checks" => sections::checks(data),
         "finals" => sections::finals(data),
         "mistakes" => sections::mistakes(data),

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use quipu_node::nodes::{NodeKind, Settings};
 
 use super::*;
-use crate::cause::story::tell;
+use crate::cause::story::narrate;
 use crate::check::Validity;
 use crate::history::{NemesisKind, Options, Plan};
 use crate::run::{simulate, world_seed};
@@ -13,7 +13,7 @@ fn page_of(node: NodeKind, options: &Options, plan: &Plan) -> PageData {
     let make: MakeNode = Arc::new(move || node.build(&Settings::default()));
     let (run, checked) = simulate(options, plan, world_seed(options.seed), &make, true).unwrap();
     let story = if run.history.len() < 12 {
-        tell(&run, &checked)
+        narrate(&run, &checked)
     } else {
         Vec::new()
     };

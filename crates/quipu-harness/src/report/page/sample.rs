@@ -3,7 +3,7 @@
 use quipu_node::Rng;
 
 use super::data::{
-    Figure, FinalRead, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageMessage,
+    FinalRead, Metric, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageMessage,
     PageMistake, PageOperation, PageOutcome, PageReadCheck, Verdict,
 };
 
@@ -46,7 +46,7 @@ pub(super) fn long_run(count: u64, valid: bool) -> PageData {
 
     add_verdict(&mut data, valid, total);
     data.messages_total = data.messages.len() as u64;
-    data.figures.push(Figure {
+    data.metrics.push(Metric {
         name: "Messages per operation".into(),
         value: "3.42".into(),
         note: "between nodes and services".into(),
@@ -306,7 +306,7 @@ fn add_verdict(data: &mut PageData, valid: bool, total: i64) {
     if !valid {
         data.mistakes = vec![PageMistake {
             node: "n1".into(),
-            words: "printed a line on stdout that is not a JSON object".into(),
+            description: "printed a line on stdout that is not a JSON object".into(),
             count: 3,
             examples: vec![
                 "line 12: \"starting </script><b>up\"".into(),
@@ -393,9 +393,9 @@ pub(super) fn shrunk_run() -> PageData {
 
 fn shrunk_operations(data: &mut PageData, late: u64) {
     let at = |micros: u64| BEGAN + micros * 1000;
-    let event = |at, place: &str, kind, text: &str| PageEvent {
+    let event = |at, participant: &str, kind, text: &str| PageEvent {
         at,
-        place: place.into(),
+        participant: participant.into(),
         kind,
         text: text.into(),
     };

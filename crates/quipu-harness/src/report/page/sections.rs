@@ -137,8 +137,8 @@ pub(super) fn story(data: &PageData) -> String {
 
 const TO_STRING: &str = "writing to a string cannot fail";
 
-/// The key figures.
-pub(super) fn figures(data: &PageData) -> String {
+/// The key metrics.
+pub(super) fn metrics(data: &PageData) -> String {
     let rows = function_rows(data);
     let mut tiles = String::new();
     let mut tile = |name: &str, value: &str, note: &str| {
@@ -178,8 +178,8 @@ pub(super) fn figures(data: &PageData) -> String {
         }
     }
 
-    for figure in &data.figures {
-        tile(&figure.name, &figure.value, &figure.note);
+    for metric in &data.metrics {
+        tile(&metric.name, &metric.value, &metric.note);
     }
     format!("<section aria-label='Key figures'><dl class='tiles'>{tiles}</dl></section>")
 }
@@ -340,7 +340,7 @@ pub(super) fn mistakes(data: &PageData) -> String {
             listed,
             "<li><strong>{}</strong> {}{times}<ul>{}</ul></li>",
             escape(&mistake.node),
-            escape(&mistake.words),
+            escape(&mistake.description),
             items(&mistake.examples)
         )
         .expect(TO_STRING);

@@ -95,8 +95,11 @@ fn text_from_nodes_cannot_end_the_script_or_become_markup() {
     data.findings[0].sentence = Some(hostile.into());
     (data.finals[0].value, data.acceptable, data.command) =
         (hostile.into(), hostile.into(), hostile.into());
-    (data.faults[0].text, data.mistakes[0].words, data.files[0]) =
-        (hostile.into(), hostile.into(), hostile.into());
+    (
+        data.faults[0].text,
+        data.mistakes[0].description,
+        data.files[0],
+    ) = (hostile.into(), hostile.into(), hostile.into());
 
     let page = render(&data);
     assert_eq!(page.matches("<script").count(), 2);

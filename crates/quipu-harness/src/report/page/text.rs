@@ -1,6 +1,6 @@
 //! Formats text for people and for markup.
 
-use crate::words;
+use crate::text;
 
 /// Escapes text for use in content and in quoted attributes. Characters that XML forbids become `�`.
 pub(super) fn escape(text: &str) -> String {
@@ -71,7 +71,7 @@ pub(super) fn count(number: u64) -> String {
 
 /// A number with its noun: `1 message`, `2 messages`.
 pub(super) fn counted(number: u64, word: &str) -> String {
-    words::counted(count(number), word)
+    text::counted(count(number), word)
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
     let evidence_events = run
         .trace
         .iter()
-        .filter(|event| cause.told_by.contains(&event.id));
+        .filter(|event| cause.evidence.contains(&event.id));
     let (messages, events) = from_trace(evidence_events, &story);
     let began = messages.first().map_or(0, |message| message.sent);
     let times = messages

@@ -6,7 +6,7 @@ use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 use crate::cause::culprit;
 use crate::check::Checked;
 use crate::history::{Answer, Options, Run, first_client};
-use crate::words::printable;
+use crate::text::printable;
 
 /// Maximum length of a message in the summary, in characters.
 const BODY_CHARS: usize = 300;

@@ -4,7 +4,7 @@ use quipu_sim::{LossCause, TraceKind};
 
 use crate::history::fault_window::{self, Occurred};
 use crate::history::{NemesisKind, Options, Run};
-use crate::words::counted;
+use crate::text::counted;
 
 /// Lists the faults that had an effect, and points out a requested partition that cut no link.
 pub(super) fn line(options: &Options, run: &Run) -> String {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
 use crate::history::Run;
-use crate::words::printable;
+use crate::text::printable;
 
 /// The examined time span. It ends with the quiet time, or with the run if there is none.
 const WINDOW: Duration = Duration::from_secs(1);

@@ -7,7 +7,7 @@ use quipu_node::Time;
 use quipu_sim::{Endpoint, TraceKind};
 
 use crate::history::Run;
-use crate::words::printable;
+use crate::text::printable;
 
 /// Number of characters that are shown before and after the first difference of two bodies.
 const CONTEXT_CHARS: usize = 100;

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quipu_node::{
-    Effect, Event, Identity, KvError, KvRequest, Node, NodeId, PeerMessage, QuestionId,
-    REPLY_WITHIN, Reply, ReplyTo, Request, Rng, Seat, Service, Time, Timer,
+    Effect, Event, Identity, KvError, KvRequest, Node, NodeHost, NodeId, PeerMessage, REPLY_WITHIN,
+    Reply, ReplyTo, Request, Rng, RpcId, Service, Time, Timer,
 };
 
 use super::Unsearchable;
@@ -50,7 +50,7 @@ pub(super) enum Operation {
 /// An RPC to a service.
 #[derive(Clone, Debug)]
 pub(super) struct Rpc {
-    question: QuestionId,
+    question: RpcId,
     deadline: Time,
     /// The request to the store. `None` asks for the next timestamp.
     pub(super) call: Option<KvCall>,
@@ -88,7 +88,7 @@ pub(super) struct Local {
     /// The number of timers fired.
     pub(super) fired: u8,
     /// The node itself, until it is moved to a longer history.
-    seat: Option<Seat>,
+    host: Option<NodeHost>,
 }
 
 /// The histories of all nodes. All nodes use the same random seed.
@@ -147,13 +147,13 @@ impl<'a> Actors<'a> {
             replies: Vec::new(),
             lost: 0,
             fired: 0,
-            seat: None,
+            host: None,
         };
 
-        let mut seat = self.seat(node);
-        let local = self.apply_input(local, Input::Start, &mut seat)?;
+        let mut host = self.host(node);
+        let local = self.apply_input(local, Input::Start, &mut host)?;
         self.insert(Local {
-            seat: Some(seat),
+            host: Some(host),
             ..local
         })
     }
@@ -163,8 +163,8 @@ impl<'a> Actors<'a> {
         if let Some(known) = self.next.get(&(id, input)) {
             return Ok(*known);
         }
-        let mut seat = match self.locals[id as usize].seat.take() {
-            Some(seat) => seat,
+        let mut host = match self.locals[id as usize].host.take() {
+            Some(host) => host,
             None => self.replay(id),
         };
 
@@ -176,13 +176,13 @@ impl<'a> Actors<'a> {
             received: before.received.clone(),
             timers: before.timers.clone(),
             replies: before.replies.clone(),
-            seat: None,
+            host: None,
             ..*before
         };
 
-        let local = self.apply_input(local, input, &mut seat)?;
+        let local = self.apply_input(local, input, &mut host)?;
         let next = self.insert(Local {
-            seat: Some(seat),
+            host: Some(host),
             ..local
         })?;
         self.next.insert((id, input), next);
@@ -197,7 +197,7 @@ impl<'a> Actors<'a> {
     }
 
     /// Replays a history and returns the resulting node.
-    fn replay(&self, id: LocalId) -> Seat {
+    fn replay(&self, id: LocalId) -> NodeHost {
         let mut path = Vec::new();
         let mut at = id;
         while let Some((before, input)) = self.local(at).from {
@@ -205,27 +205,27 @@ impl<'a> Actors<'a> {
             at = before;
         }
 
-        let mut seat = self.seat(self.local(id).node);
+        let mut host = self.host(self.local(id).node);
         let mut effects = Vec::new();
-        seat.step(
+        host.step(
             Time::ZERO,
             self.event(self.local(at), Input::Start),
             &mut effects,
         );
         for (before, input, now) in path.into_iter().rev() {
-            seat.step(now, self.event(self.local(before), input), &mut effects);
+            host.step(now, self.event(self.local(before), input), &mut effects);
         }
-        seat
+        host
     }
 
-    fn seat(&self, node: usize) -> Seat {
+    fn host(&self, node: usize) -> NodeHost {
         let boot = node as u64 + 1;
         let identity = Identity {
             me: self.names[node].clone(),
             nodes: Arc::clone(&self.names),
             boot,
         };
-        Seat::new((self.make)(), identity, Rng::new(self.seed))
+        NodeHost::new((self.make)(), identity, Rng::new(self.seed))
     }
 
     /// Converts an input to an event for a node with the history `before`.
@@ -264,12 +264,12 @@ impl<'a> Actors<'a> {
         }
     }
 
-    /// Passes an input to the node in `seat`, and records its effects.
+    /// Passes an input to the node in `host`, and records its effects.
     fn apply_input(
         &mut self,
         mut local: Local,
         input: Input,
-        seat: &mut Seat,
+        host: &mut NodeHost,
     ) -> Result<Local, Unsearchable> {
         let event = self.event(&local, input);
         match input {
@@ -295,7 +295,7 @@ impl<'a> Actors<'a> {
         }
 
         let mut effects = Vec::new();
-        seat.step(local.now, event, &mut effects);
+        host.step(local.now, event, &mut effects);
         for effect in effects {
             self.record_effect(&mut local, effect)?;
         }
@@ -311,7 +311,7 @@ impl<'a> Actors<'a> {
                 timeout,
             } => {
                 if local.rpcs.len() == 64 {
-                    return Err(Unsearchable::TooManyQuestions);
+                    return Err(Unsearchable::TooManyRpcs);
                 }
 
                 let after = (0..)
@@ -420,7 +420,7 @@ impl Rpc {
     #[cfg(test)]
     pub(super) fn for_test(call: KvCall, after: u64, state: RpcState) -> Self {
         Self {
-            question: QuestionId(0),
+            question: RpcId(0),
             deadline: Time::ZERO,
             call: Some(call),
             after,

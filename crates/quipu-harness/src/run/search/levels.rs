@@ -6,14 +6,14 @@ use std::ops::ControlFlow;
 use super::property::{sums_read, violation};
 use super::story::counterexample;
 use super::world::{Global, Step, World};
-use super::{Census, MAX_NODES, Unsearchable, Verdict};
+use super::{MAX_NODES, SearchStats, Unsearchable, Verdict};
 
 /// The search. It only looks for executions with fewer than `below` steps.
 pub(super) struct Levels<'l, 'w, 'a> {
     pub(super) world: World<'w, 'a>,
-    pub(super) census: &'l mut Census,
+    pub(super) stats: &'l mut SearchStats,
     pub(super) below: usize,
-    pub(super) watch: &'l mut dyn FnMut(&Census) -> ControlFlow<()>,
+    pub(super) watch: &'l mut dyn FnMut(&SearchStats) -> ControlFlow<()>,
     /// True once `watch` has stopped the search.
     pub(super) stopped: bool,
 }
@@ -64,7 +64,7 @@ impl Levels<'_, '_, '_> {
         while !level.is_empty() && steps < self.below {
             let mut next = Level::new();
             for (global, reached) in level {
-                if self.stopped || self.census.states == self.world.bounds.states {
+                if self.stopped || self.stats.states == self.world.bounds.states {
                     return Ok(Verdict::GivenUp);
                 }
                 self.expand(&global, reached, &mut paths, &mut next)?;
@@ -88,9 +88,9 @@ impl Levels<'_, '_, '_> {
         paths: &mut Paths,
         next: &mut Level,
     ) -> Result<(), Unsearchable> {
-        self.census.states += 1;
-        if self.census.states.is_multiple_of(WATCH_EVERY) {
-            self.stopped |= (self.watch)(self.census).is_break();
+        self.stats.states += 1;
+        if self.stats.states.is_multiple_of(WATCH_EVERY) {
+            self.stopped |= (self.watch)(self.stats).is_break();
         }
 
         let steps = self.world.next(global)?;
@@ -100,17 +100,16 @@ impl Levels<'_, '_, '_> {
                 .iter()
                 .any(|local| local.has_timer() && local.is_busy());
             let is_unanswered = !is_cut && locals.iter().any(|local| local.is_busy());
-            self.census.unanswered = self.census.unanswered.saturating_add(if is_unanswered {
-                reached.paths
-            } else {
-                0
-            });
-            self.census.executions = self.census.executions.saturating_add(reached.paths);
-            self.census.cut =
-                self.census
-                    .cut
-                    .saturating_add(if is_cut { reached.paths } else { 0 });
-            self.census.reads += sums_read(&locals);
+            self.stats.unanswered =
+                self.stats
+                    .unanswered
+                    .saturating_add(if is_unanswered { reached.paths } else { 0 });
+            self.stats.executions = self.stats.executions.saturating_add(reached.paths);
+            self.stats.cut = self
+                .stats
+                .cut
+                .saturating_add(if is_cut { reached.paths } else { 0 });
+            self.stats.reads += sums_read(&locals);
         }
 
         for (step, after) in steps {

@@ -50,13 +50,13 @@ use self::levels::Levels;
 use self::program::Program;
 pub use self::property::Property;
 use self::world::World;
-use crate::words::counted;
+use crate::text::counted;
 
 /// The maximum number of nodes in a search.
 pub const MAX_NODES: usize = 3;
 
 /// The maximum number of client operations in a search.
-pub const OPERATIONS_MAX: usize = 8;
+pub const MAX_OPERATIONS: usize = 8;
 
 /// The rule that defines the allowed answers of `seq-kv`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,7 +73,7 @@ pub enum Rule {
 pub struct Bounds {
     /// The number of nodes, each with one client: 1 to [`MAX_NODES`].
     pub nodes: usize,
-    /// The maximum number of client operations: 2 to [`OPERATIONS_MAX`].
+    /// The maximum number of client operations: 2 to [`MAX_OPERATIONS`].
     pub operations: usize,
     /// The maximum number of RPCs to the services that are given up in an execution.
     pub lose: u8,
@@ -99,7 +99,7 @@ pub struct Searched<'a> {
 
 /// The size of a search.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Census {
+pub struct SearchStats {
     /// The number of client operations that is being searched, or was searched last.
     pub operations: usize,
     /// The number of searched programs.
@@ -141,7 +141,7 @@ pub struct Counterexample {
     /// names the states.
     pub order: Vec<String>,
     /// The violation.
-    pub complaint: String,
+    pub violation: String,
 }
 
 /// The reason why a node cannot be searched.
@@ -160,7 +160,7 @@ pub enum Unsearchable {
     /// The nodes use more values than the search supports.
     TooManyValues,
     /// A node asks more than 64 RPCs in an execution.
-    TooManyQuestions,
+    TooManyRpcs,
     /// The nodes have more histories than the search supports.
     TooManyHistories,
 }
@@ -186,7 +186,7 @@ impl fmt::Display for Counterexample {
         };
 
         numbered(f, &self.story)?;
-        writeln!(f, "Result: {}.", self.complaint)?;
+        writeln!(f, "Result: {}.", self.violation)?;
         if !self.order.is_empty() {
             writeln!(
                 f,
@@ -203,28 +203,28 @@ impl fmt::Display for Counterexample {
 pub fn search(
     searched: &Searched<'_>,
     bounds: &Bounds,
-    watch: &mut dyn FnMut(&Census) -> ControlFlow<()>,
-) -> Result<(Verdict, Census), Unsearchable> {
+    watch: &mut dyn FnMut(&SearchStats) -> ControlFlow<()>,
+) -> Result<(Verdict, SearchStats), Unsearchable> {
     if !(1..=MAX_NODES).contains(&bounds.nodes)
-        || !(2..=OPERATIONS_MAX).contains(&bounds.operations)
+        || !(2..=MAX_OPERATIONS).contains(&bounds.operations)
     {
         return Err(Unsearchable::Bounds);
     }
 
-    let mut census = Census::default();
+    let mut stats = SearchStats::default();
     // Programs with fewer operations go first, so that the counterexample is short.
     for operations in 2..=bounds.operations {
-        census.operations = operations;
+        stats.operations = operations;
         let mut shortest: Option<Counterexample> = None;
         for seed in searched.seeds {
             let mut actors = Actors::new(searched.make, bounds.nodes, *seed);
             for program in Program::all(bounds.nodes, operations) {
-                census.programs += 1;
+                stats.programs += 1;
                 let world = World::new(&mut actors, &program, bounds, searched)?;
                 let below = shortest.as_ref().map_or(usize::MAX, |found| found.steps);
                 let levels = Levels {
                     world,
-                    census: &mut census,
+                    stats: &mut stats,
                     below,
                     watch,
                     stopped: false,
@@ -232,16 +232,16 @@ pub fn search(
                 match levels.run()? {
                     Verdict::Right => {}
                     Verdict::Wrong(found) => shortest = Some(found),
-                    Verdict::GivenUp => return Ok((Verdict::GivenUp, census)),
+                    Verdict::GivenUp => return Ok((Verdict::GivenUp, stats)),
                 }
             }
         }
 
         if let Some(found) = shortest {
-            return Ok((Verdict::Wrong(found), census));
+            return Ok((Verdict::Wrong(found), stats));
         }
     }
-    Ok((Verdict::Right, census))
+    Ok((Verdict::Right, stats))
 }
 
 impl fmt::Display for Rule {
@@ -303,7 +303,7 @@ impl fmt::Display for Unsearchable {
             Self::AnsweredTwice => "the node answered a request twice, or one that was never made",
             Self::TooManyKeys => "the nodes use more keys than a search keeps apart",
             Self::TooManyValues => "the nodes use more values than a search keeps apart",
-            Self::TooManyQuestions => "a node asks more than 64 questions in one execution",
+            Self::TooManyRpcs => "a node sends more than 64 RPCs in one execution",
             Self::TooManyHistories => "the nodes have more histories than a search keeps apart",
         })
     }

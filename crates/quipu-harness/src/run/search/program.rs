@@ -1,6 +1,6 @@
 //! The programs of the clients: one client per node, with one operation after another.
 
-use super::OPERATIONS_MAX;
+use super::MAX_OPERATIONS;
 use super::actors::Operation;
 
 /// The operations of each node's client.
@@ -10,7 +10,7 @@ pub(super) struct Program {
 }
 
 /// The deltas of the adds. No sum of a subset equals another sum in which one delta is counted twice.
-const DELTAS: [i64; OPERATIONS_MAX] = [1, 3, 9, 27, 81, 243, 729, 2187];
+const DELTAS: [i64; MAX_OPERATIONS] = [1, 3, 9, 27, 81, 243, 729, 2187];
 
 impl Program {
     /// All programs with this many operations that contain both adds and reads. Programs that differ only by a

@@ -2,7 +2,7 @@
 
 use quipu_node::Reply;
 
-use super::OPERATIONS_MAX;
+use super::MAX_OPERATIONS;
 use super::actors::{Local, Operation};
 use super::program::Program;
 
@@ -17,7 +17,7 @@ pub enum Property {
 }
 
 /// For each operation, by number: the operations that were acknowledged before it began, as a bit set.
-pub(super) type Before = [u8; OPERATIONS_MAX];
+pub(super) type Before = [u8; MAX_OPERATIONS];
 
 /// An operation with its outcome so far.
 #[derive(Clone, Copy, Debug)]

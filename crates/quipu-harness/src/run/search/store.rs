@@ -137,7 +137,7 @@ impl Store {
     }
 
     pub(super) fn newest(&self) -> u8 {
-        u8::try_from(self.changes.len()).expect("a node asks at most 64 questions")
+        u8::try_from(self.changes.len()).expect("a node sends at most 64 RPCs")
     }
 
     /// The values of all keys in a state.

@@ -17,7 +17,7 @@ use crate::cause::story::describe_state;
 pub(super) fn counterexample(
     world: &mut World<'_, '_>,
     path: &[Step],
-    complaint: String,
+    violation: String,
 ) -> Result<Counterexample, Unsearchable> {
     let mut states = vec![world.first()?];
     for step in path {
@@ -58,7 +58,7 @@ pub(super) fn counterexample(
         steps: path.len(),
         story,
         order,
-        complaint,
+        violation,
     })
 }
 

@@ -173,7 +173,7 @@ fn explained_by_some_order(sessions: &[&[Rpc]], placed: &mut Vec<(usize, usize)>
     {
         let mut held = BTreeMap::new();
         return placed.iter().all(|at| {
-            let call = ask(*at).call.expect("a question to the store");
+            let call = ask(*at).call.expect("an RPC to the store");
             let (result, put) = call.execute(held.get(&call.key).copied());
             put.map(|put| held.insert(call.key, put));
             ask(*at).result().is_none_or(|answer| answer == result)

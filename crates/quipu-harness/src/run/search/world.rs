@@ -8,7 +8,7 @@ use super::interner::{KvCall, KvResult, Map};
 use super::program::Program;
 use super::property::{Before, Property, acknowledged};
 use super::store::{RpcId, Store, Way};
-use super::{Bounds, MAX_NODES, OPERATIONS_MAX, Rule, Searched, Unsearchable};
+use super::{Bounds, MAX_NODES, MAX_OPERATIONS, Rule, Searched, Unsearchable};
 
 /// A global state: the history of each node, the state of the services, and the operations that preceded each
 /// operation.
@@ -97,7 +97,7 @@ impl<'w, 'a> World<'w, 'a> {
         Ok(Global {
             locals,
             store,
-            before: [0; OPERATIONS_MAX],
+            before: [0; MAX_OPERATIONS],
         })
     }
 

@@ -50,7 +50,7 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
     let adds = |node: Option<u16>, acknowledged: bool| {
         let entries = history
             .iter()
-            .filter(|op| node.is_none_or(|node| op.node == node) && !op.is_refused())
+            .filter(|op| node.is_none_or(|node| op.node == node) && !op.is_rejected())
             .filter(|op| !acknowledged || op.is_ok())
             .filter_map(|op| {
                 op.delta().map(|delta| {

@@ -6,7 +6,7 @@ use quipu_sim::{Endpoint, Fault};
 use super::Meter;
 use crate::check::{Goal, Validity};
 use crate::history::Operation;
-use crate::words::counted;
+use crate::text::counted;
 
 impl Meter<'_> {
     /// The nodes use `seq-kv`, and no other store. `None` if messages were not recorded.

@@ -196,7 +196,7 @@ impl Elements {
                 continue;
             };
             elements.invoked[position] = op.invoked;
-            if op.is_refused() {
+            if op.is_rejected() {
                 elements.refused.insert(position, op.node);
             }
             if op.is_ok() {

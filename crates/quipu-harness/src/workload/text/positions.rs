@@ -14,7 +14,7 @@ use super::shown;
 use crate::check::Incarnations;
 use crate::check::finals::Anomaly;
 use crate::history::{Action, HistoryEvent, Operation, Outcome, events};
-use crate::words::counted;
+use crate::text::counted;
 use crate::workload::with_last_reads;
 
 const WRONG_POSITION: &str = "an edit was applied at the wrong position";

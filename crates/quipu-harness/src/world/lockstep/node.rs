@@ -16,7 +16,7 @@ use super::program::Program;
 use super::protocol::{self, Line, Outcome};
 use super::quota::{LimitExceeded, Quota};
 use crate::history::StderrTail;
-use crate::words::printable;
+use crate::text::printable;
 use crate::world::process::LaunchError;
 use crate::world::process::children::{ChildEvent, ChildEventKind};
 use crate::world::process::clock::Clock;

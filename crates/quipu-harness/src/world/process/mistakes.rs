@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::history::{Mistake, MistakeKind};
-use crate::words::printable;
+use crate::text::printable;
 
 /// Maximum number of examples per node and kind.
 const MAX_EXAMPLES: usize = 5;

@@ -10,7 +10,7 @@ use quipu_node::Time;
 use super::mistakes::quoted;
 use super::scheduler::Process;
 use super::tail::Tail;
-use crate::words::counted;
+use crate::text::counted;
 
 /// The state of a node: its current process, if one is running, and its incarnations so far.
 #[derive(Debug, Default)]

@@ -31,7 +31,7 @@ pub struct ProcessConfig<P = Launch> {
     pub logs: PathBuf,
     /// The directory that contains the working directories of the nodes: n0, n1, ... They are emptied at the start, and
     /// kept when a node is killed and restarted.
-    pub folders: PathBuf,
+    pub directories: PathBuf,
     /// Maximum time for a node to answer `init`. Maelstrom allows 10 s.
     pub init_within: Duration,
     /// True if every message is recorded.
@@ -53,7 +53,7 @@ impl<P> ProcessConfig<P> {
             seq_kv: self.seq_kv,
             seed: self.seed,
             logs: self.logs,
-            folders: self.folders,
+            directories: self.directories,
             init_within: self.init_within,
             trace: self.trace,
             like_maelstrom: self.like_maelstrom,

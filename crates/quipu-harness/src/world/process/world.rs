@@ -134,10 +134,10 @@ impl ProcessWorld {
         let incarnation = self.nodes[usize::from(node)].incarnations.len();
         let unwritable = |path| |error| StartError::Unwritable { path, error };
 
-        let mut directory = self.config.folders.join(&name);
+        let mut directory = self.config.directories.join(&name);
         if incarnation == 0 {
-            directory =
-                directories::create(&self.config.folders, &name).map_err(unwritable(directory))?;
+            directory = directories::create(&self.config.directories, &name)
+                .map_err(unwritable(directory))?;
         }
         let path = self.config.logs.join(format!("{name}.log"));
         let log = directories::open_log(&path, incarnation).map_err(unwritable(path))?;
@@ -374,7 +374,7 @@ impl ProcessWorld {
                 .record(exit.node, MistakeKind::Exited, || exit.to_string());
         }
         let names = (0..self.config.node_count).map(|node| Endpoint::Node(node).to_string());
-        directories::remove_empty(&self.config.folders, names);
+        directories::remove_empty(&self.config.directories, names);
     }
 
     fn trace_node_event(&mut self, at: Time, node: u16, kind: TraceKind, label: &str) {
@@ -483,7 +483,7 @@ impl World for ProcessWorld {
 
     fn erase_disk(&mut self, node: u16) {
         if let Err(error) =
-            directories::create(&self.config.folders, &Endpoint::Node(node).to_string())
+            directories::create(&self.config.directories, &Endpoint::Node(node).to_string())
         {
             let example = || format!("its directory could not be emptied for the restart: {error}");
             self.mistakes.record(node, MistakeKind::NoInitOk, example);

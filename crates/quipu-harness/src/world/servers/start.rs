@@ -36,7 +36,7 @@ pub struct Start {
     /// An existing directory for the servers' logs.
     pub logs: PathBuf,
     /// The directory with the data directories of the sites, which have their names. They are emptied before the run.
-    pub folders: PathBuf,
+    pub directories: PathBuf,
 }
 
 /// The sites of a cluster that this world starts.
@@ -79,8 +79,8 @@ impl Sites {
             }
             ports.push(port);
 
-            let directory = start.folders.join(&name);
-            let directory = directories::create(&start.folders, &name)
+            let directory = start.directories.join(&name);
+            let directory = directories::create(&start.directories, &name)
                 .and_then(fs::canonicalize)
                 .map_err(|error| ServerError::Unwritable {
                     path: directory,

@@ -8,7 +8,7 @@ use quipu_harness::history::{
 use quipu_harness::run::explore::Exploration;
 use quipu_harness::workload::check;
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{Fence, NodeKind, Remedy, Settings};
+use quipu_node::nodes::{Fence, NodeKind, Safeguard, Settings};
 
 use crate::exploring::{explored_until, lossy_links, node, stock, times, with, without};
 
@@ -100,7 +100,7 @@ fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
 #[test]
 fn without_the_barrier_reads_are_stale() {
     for kind in [NodeKind::Chain, NodeKind::Slots] {
-        let make = without(kind, Remedy::Barrier);
+        let make = without(kind, Safeguard::Barrier);
         let found = explored_until(&stock(), &make, (5, 2), as_one_node, &|found| {
             found.failures > 0
         });

@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use quipu_harness::check::Checked;
 use quipu_harness::history::{NemesisKind, Options, Plan, Run, SetupError};
-use quipu_harness::run::explore::{Exploration, Judged, explore};
+use quipu_harness::run::explore::{Exploration, SeedResult, explore};
 use quipu_harness::run::shrink::{Failing, shrink};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{BuiltIn, NodeKind, Remedy, Settings};
+use quipu_node::nodes::{BuiltIn, NodeKind, Safeguard, Settings};
 
 fn with(kind: impl Into<BuiltIn>, settings: Settings) -> MakeNode {
     let kind = kind.into();
@@ -29,7 +29,7 @@ fn node(kind: impl Into<BuiltIn>) -> MakeNode {
     with(kind, Settings::default())
 }
 
-fn without(kind: NodeKind, safeguard: Remedy) -> MakeNode {
+fn without(kind: NodeKind, safeguard: Safeguard) -> MakeNode {
     with(
         kind,
         Settings {
@@ -68,14 +68,14 @@ fn explored_until(
     recheck: fn(&Options, &Run, Checked) -> Checked,
     enough: &(dyn Fn(&Exploration) -> bool + Sync),
 ) -> Exploration {
-    let run_seed = |seed| -> Result<Judged, SetupError> {
+    let run_seed = |seed| -> Result<SeedResult, SetupError> {
         let options = Options {
             seed,
             ..options.clone()
         };
         let (run, checked) = simulate(&options, &Plan::Random, world_seed(seed), make, false)?;
         let checked = recheck(&options, &run, checked);
-        Ok(Judged::of(&run, checked))
+        Ok(SeedResult::of(&run, checked))
     };
 
     let watch = |found: &Exploration| {

@@ -3,39 +3,39 @@
 
 use quipu_harness::history::{LatencyDistribution, NemesisKind, Options, Plan, Workload};
 use quipu_harness::run::simulate;
-use quipu_node::nodes::{NodeKind, Remedy};
+use quipu_node::nodes::{NodeKind, Safeguard};
 
 use crate::exploring::{assert_caught, assert_right, node, shortest, stock, without};
 
-const TYPES: [(Workload, NodeKind, Remedy, &str); 5] = [
+const TYPES: [(Workload, NodeKind, Safeguard, &str); 5] = [
     (
         Workload::OrSet,
         NodeKind::OrSet,
-        Remedy::Context,
+        Safeguard::Context,
         "a removed element came back",
     ),
     (
         Workload::MvRegister,
         NodeKind::MvRegister,
-        Remedy::Siblings,
+        Safeguard::Siblings,
         "an acknowledged write is lost",
     ),
     (
         Workload::Cart,
         NodeKind::Cart,
-        Remedy::Additions,
+        Safeguard::Additions,
         "an acknowledged addition is lost",
     ),
     (
         Workload::BoundedCounter,
         NodeKind::BoundedCounter,
-        Remedy::Escrow,
+        Safeguard::Escrow,
         "more was sold than was in stock",
     ),
     (
         Workload::Text,
         NodeKind::Text,
-        Remedy::Origins,
+        Safeguard::Origins,
         "two characters appear in different orders",
     ),
 ];
@@ -85,7 +85,7 @@ fn a_restart_without_a_new_incarnation_is_found_with_every_type() {
     for (workload, kind, _, _) in TYPES {
         assert_caught(
             &options(workload),
-            &without(kind, Remedy::Incarnation),
+            &without(kind, Safeguard::Incarnation),
             30,
             "",
         );
@@ -94,7 +94,7 @@ fn a_restart_without_a_new_incarnation_is_found_with_every_type() {
 
 #[test]
 fn the_shortest_run_in_which_a_removed_element_stays_is_an_add_a_remove_and_a_read() {
-    let make = without(NodeKind::OrSet, Remedy::Context);
+    let make = without(NodeKind::OrSet, Safeguard::Context);
     let shortest = shortest(&options(Workload::OrSet), &make, "came back");
     assert_eq!(
         (
@@ -117,7 +117,11 @@ fn what_fails_by_a_rare_coincidence_shrinks_to_a_handful_as_well() {
         strict: false,
         ..options(Workload::OrSet)
     };
-    let shortest = shortest(&options, &without(NodeKind::OrSet, Remedy::Incarnation), "");
+    let shortest = shortest(
+        &options,
+        &without(NodeKind::OrSet, Safeguard::Incarnation),
+        "",
+    );
     assert!(
         shortest.script.operations.len() + shortest.script.final_reads.len() <= 10,
         "{shortest:?}"

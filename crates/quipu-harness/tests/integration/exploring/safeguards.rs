@@ -1,7 +1,7 @@
 //! The safeguards of the counters over a store, each with the failure that it prevents.
 
 use quipu_harness::history::{NemesisKind, Options};
-use quipu_node::nodes::{NodeKind, Remedy};
+use quipu_node::nodes::{NodeKind, Safeguard};
 
 use crate::exploring::{assert_caught, assert_right, lossy_links, stock, without};
 
@@ -18,7 +18,7 @@ fn without_settling_an_add_whose_answer_was_lost_counts_twice() {
         assert_right(&options, kind, 8);
         assert_caught(
             &options,
-            &without(kind, Remedy::Settling),
+            &without(kind, Safeguard::Settling),
             40,
             "counted twice",
         );
@@ -36,7 +36,7 @@ fn without_a_number_for_each_incarnation_a_restarted_counter_loses_adds() {
         assert_right(&options, kind, 4);
         assert_caught(
             &options,
-            &without(kind, Remedy::Incarnation),
+            &without(kind, Safeguard::Incarnation),
             10,
             "lost updates",
         );
@@ -55,7 +55,7 @@ fn without_help_most_requests_find_no_answer_where_the_store_is_far_away() {
     assert_right(&options, NodeKind::Chain, 5);
     assert_caught(
         &options,
-        &without(NodeKind::Chain, Remedy::Helping),
+        &without(NodeKind::Chain, Safeguard::Helping),
         5,
         "too few operations succeeded",
     );

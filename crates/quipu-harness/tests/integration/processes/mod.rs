@@ -88,7 +88,7 @@ impl TempDir {
             seq_kv: SeqKvModel::Maelstrom,
             seed: 1,
             logs: self.0.clone(),
-            folders: self.0.join("files"),
+            directories: self.0.join("files"),
             init_within: Duration::from_secs(10),
             trace: false,
             like_maelstrom: false,

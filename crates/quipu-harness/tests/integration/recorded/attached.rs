@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use quipu_harness::cause::judge;
+use quipu_harness::cause::check_run;
 use quipu_harness::check::Validity;
 use quipu_harness::recorded::{Given, Recorded};
 use quipu_harness::report::page::{self, PageData, RunLabels};
@@ -57,7 +57,7 @@ impl Drop for TempDir {
 fn load_and_check(path: &Path) -> (Recorded, Validity) {
     let recorded =
         Recorded::load(path, &Given::default()).unwrap_or_else(|error| panic!("{error}"));
-    let verdict = recorded.judge().verdict;
+    let verdict = recorded.check().verdict;
     (recorded, verdict)
 }
 
@@ -223,7 +223,7 @@ fn a_history_without_times_has_no_latencies() {
     );
 
     let Recorded { options, run, .. } = &load_and_check(&file).0;
-    let checked = judge(options, run);
+    let checked = check_run(options, run);
     let summary = summary::lines(options, run, &checked);
     let latencies: Vec<_> = summary
         .iter()
@@ -362,7 +362,7 @@ fn jepsens_history_of_one_key_is_one_of_registers() {
     assert_eq!(verdict, Validity::Invalid);
     assert!(
         recorded
-            .judge()
+            .check()
             .workload()
             .sentence
             .as_ref()

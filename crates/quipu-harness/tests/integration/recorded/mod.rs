@@ -22,7 +22,7 @@ fn fixture(name: &str) -> PathBuf {
 
 fn load_and_check(name: &str, given: &Given) -> (Recorded, Checked) {
     let recorded = Recorded::load(&fixture(name), given).unwrap();
-    let checked = recorded.judge();
+    let checked = recorded.check();
     (recorded, checked)
 }
 
@@ -40,7 +40,7 @@ fn samples_of_every_workload_get_their_verdict() {
         let name = sample.file_stem().unwrap().to_str().unwrap();
         let (workload, verdict) = name.rsplit_once('-').unwrap();
         let recorded = Recorded::load(&sample, &Given::default()).unwrap();
-        let checked = recorded.judge();
+        let checked = recorded.check();
 
         assert_eq!(recorded.options.workload.to_string(), workload, "{name}");
         let expected = if verdict == "valid" {
@@ -173,7 +173,7 @@ fn anomalies_of_logs_are_found() {
             text.replace(from, to)
         });
 
-        let checked = read("kafka.edn", &text).unwrap().judge();
+        let checked = read("kafka.edn", &text).unwrap().check();
         let problems = checked.workload().details["problems"].as_array().unwrap();
         let found: Vec<_> = problems
             .iter()
@@ -203,7 +203,7 @@ fn what_the_file_shows_first_happened_first() {
 }
 
 fn read_text(text: &str) -> Validity {
-    read("order.edn", text).unwrap().judge().verdict
+    read("order.edn", text).unwrap().check().verdict
 }
 
 /// Writes a history and reads it.
@@ -259,7 +259,7 @@ fn strange_histories_get_some_verdict() {
                 ..Given::default()
             },
         ) {
-            Ok(recorded) => assert_ne!(recorded.judge().verdict, Validity::Valid, "{text}"),
+            Ok(recorded) => assert_ne!(recorded.check().verdict, Validity::Valid, "{text}"),
             Err(error) => assert!(error.to_string().contains(": "), "{text}"),
         }
     }

@@ -1,7 +1,7 @@
 //! `bounded-counter`: stocks that sell more than there is, lose stock, or do not sell.
 
 use quipu_harness::history::Workload;
-use quipu_node::nodes::{NodeKind, Remedy, Settings};
+use quipu_node::nodes::{NodeKind, Safeguard, Settings};
 use quipu_node::{ErrorKind, Reply, Request};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -21,7 +21,7 @@ fn nodes_get_their_verdicts() {
 
 fn wrong_sales() -> Vec<Case> {
     let unguarded = Settings {
-        without: Some(Remedy::Escrow),
+        without: Some(Safeguard::Escrow),
         ..Settings::default()
     };
 

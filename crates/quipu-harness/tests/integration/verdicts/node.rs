@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{NodeKind, Settings};
-use quipu_node::{Cx, Effect, Event, Identity, Node, Reply, Request, Rng, Seat, Service};
+use quipu_node::{Cx, Effect, Event, Identity, Node, NodeHost, Reply, Request, Rng, Service};
 
 /// A node that consists of one function and a state. The state is lost when the node is killed.
 pub(crate) fn node<S: Default + Send + 'static>(step: fn(&mut S, &mut Cx<'_>, Event)) -> MakeNode {
@@ -78,7 +78,7 @@ pub(crate) fn over(service: Service, kind: NodeKind) -> MakeNode {
 struct Altered<S> {
     kind: NodeKind,
     /// The built-in node; `None` until the first event.
-    host: Option<Seat>,
+    host: Option<NodeHost>,
     state: S,
     request: fn(&mut S, &Cx<'_>, Request) -> Request,
     reply: fn(&mut S, &Cx<'_>, Reply) -> Option<Reply>,
@@ -102,7 +102,7 @@ impl<S: Send> Node for Altered<S> {
                 nodes: Arc::clone(cx.nodes()),
                 boot: cx.boot(),
             };
-            Seat::new(
+            NodeHost::new(
                 self.kind.build(&Settings::default()),
                 identity,
                 Rng::new(cx.boot()),

@@ -105,7 +105,7 @@ pub(super) fn setuser(
 
     server.store_users(range, &[(name, Some(&user))])?;
     let (shard, global) = server.shard_mut(range)?;
-    session.note_write(shard, global);
+    session.record_write(shard, global);
     OK
 }
 
@@ -137,7 +137,7 @@ pub(super) fn deluser(
     )?;
 
     let (shard, global) = server.shard_mut(range)?;
-    session.note_write(shard, global);
+    session.record_write(shard, global);
     if server.acl.users().get(&session.client().user()).is_none() {
         session.quit();
     }
@@ -188,7 +188,7 @@ pub(super) fn load(server: &mut Server, session: &mut Session, range: u16, _: &[
     })?;
 
     let (shard, global) = server.shard_mut(range)?;
-    session.note_write(shard, global);
+    session.record_write(shard, global);
     OK
 }
 
@@ -203,6 +203,6 @@ pub(super) fn save(server: &mut Server, session: &mut Session, range: u16, _: &[
     }
 
     let (shard, global) = server.shard_mut(range)?;
-    session.note_write(shard, global);
+    session.record_write(shard, global);
     OK
 }

@@ -77,7 +77,7 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
 
 /// Fails, because only `SYNC` is supported. Replicas then try that.
 pub(super) fn psync(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    session.note_replica();
+    session.mark_as_replica();
     Err("ERR this server has no replicas".into())
 }
 

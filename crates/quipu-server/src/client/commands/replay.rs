@@ -7,13 +7,13 @@ use quipu_site::Site;
 use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key};
 
 use super::{OK, Response, Result, SYNTAX, find, is, text};
-use crate::acl::Occasion;
+use crate::acl::CallContext;
 use crate::client::fan_out::returning_to;
 use crate::client::session::Session;
 use crate::migration::import::destination;
 use crate::migration::state::MAX_RELEASED;
 use crate::server::Server;
-use crate::server::eviction::has_new_room;
+use crate::server::eviction::recheck_if_full;
 use crate::shard::Global;
 use crate::slots::slot;
 
@@ -70,7 +70,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
         let (shard, global) = session.use_shard(server, range)?;
         shard.check_available(&global.config, true, false)?;
         has_more |= shard.site.release_expiries(MAX_RELEASED);
-        session.note_write(shard, global);
+        session.record_write(shard, global);
     }
     Ok(has_more)
 }
@@ -146,7 +146,9 @@ fn run(
     args: &[&[u8]],
 ) -> Result<()> {
     let site = &mut session.use_shard(server, range)?.0.site;
-    let Translation { calls, lacks, .. } = site.translate_replayed(site.database(database)?, args);
+    let Translation {
+        calls, divergence, ..
+    } = site.translate_replayed(site.database(database)?, args);
     let result = first_error(
         calls
             .iter()
@@ -180,10 +182,10 @@ fn run_call(
     if server.acl.renames.hides(args[0]) && !session.client().is_own() {
         return Err("ERR `rename-command` hides this command, so it cannot be replayed".into());
     }
-    server.check_permission(session.client(), command, &args, Occasion::Sent)?;
+    server.check_permission(session.client(), command, &args, CallContext::Sent)?;
 
     // This evicts keys if memory is full. The check below reports the result.
-    has_new_room(server, range);
+    recheck_if_full(server, range);
     let (shard, global) = server.shard_mut(range)?;
     if shard
         .check_available(&global.config, true, command.grows)

@@ -68,7 +68,7 @@ pub(super) fn function(
     let (shard, global) = server.shard_mut(range)?;
     shard.site.run_function_command(&call[1..], session.out());
     if change.is_some() {
-        session.note_write(shard, global);
+        session.record_write(shard, global);
     }
     Ok(Response::Written)
 }

@@ -11,7 +11,7 @@ use crate::config::network::ParseTlsRuleError;
 use crate::config::size;
 use crate::logging::Level;
 use crate::net::limits::reserve_files;
-use crate::net::resp::ARGUMENT;
+use crate::net::resp::MAX_ARG_LENGTH;
 use crate::registry::buffers::LimitError;
 use crate::server::Server;
 use crate::shard::saves::NAME;
@@ -235,8 +235,8 @@ const SETTINGS: &[Setting] = &[
     }),
     setting("proto-max-bulk-len", |server| server.tunables.max_bulk.to_string(), |server, value| {
         let bytes = size(value).filter(|bytes| *bytes >= 1 << 20).ok_or(SettingError::BulkTooSmall)?;
-        server.tunables.max_bulk = usize::try_from(bytes).unwrap_or(usize::MAX).min(ARGUMENT);
-        if bytes > ARGUMENT as u64 {
+        server.tunables.max_bulk = usize::try_from(bytes).unwrap_or(usize::MAX).min(MAX_ARG_LENGTH);
+        if bytes > MAX_ARG_LENGTH as u64 {
             server.global.logger.log(Level::Warning, "proto-max-bulk-len is lowered to its maximum, 512mb");
         }
         Ok(())

@@ -5,7 +5,7 @@ use quipu_site::{ElectionStatus, Site, WalOffset};
 use quipu_store::{ELECTED, Output, flag};
 
 use super::{Response, Result, array, integer, is, text, timeout};
-use crate::acl::Occasion;
+use crate::acl::CallContext;
 use crate::client::error::Rejection;
 use crate::client::fan_out::{Routed, in_each_shard};
 use crate::client::session::Session;
@@ -205,7 +205,8 @@ pub(crate) fn move_home_unlogged(
         return false;
     }
 
-    if let Err(error) = server.check_permission(session.client(), command, args, Occasion::Sent) {
+    if let Err(error) = server.check_permission(session.client(), command, args, CallContext::Sent)
+    {
         session.out().error(&error.to_string());
         return true;
     }

@@ -3,7 +3,7 @@
 use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
 
 use super::{OK, Response, Result};
-use crate::acl::Occasion;
+use crate::acl::CallContext;
 use crate::client::fan_out::Routed;
 use crate::client::session::Session;
 use crate::client::transaction::{Queued, borrowed};
@@ -116,7 +116,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         if writes {
             // After a spill, the last changes are in a later frame than their commands have recorded.
             let (shard, global) = server.shard_mut(range)?;
-            session.note_write(shard, global);
+            session.record_write(shard, global);
         }
     }
     Ok(Response::Written)
@@ -178,7 +178,7 @@ fn run_queue(
         if command.may_grow() && limit.is_some_and(|limit| used(server) > limit) {
             session.out().error(&Unavailable::OutOfMemory.to_string());
         } else if let Err(error) =
-            server.check_permission(session.client(), command, &args, Occasion::Exec)
+            server.check_permission(session.client(), command, &args, CallContext::Exec)
         {
             session.out().error(&error.to_string());
         } else {
@@ -208,7 +208,7 @@ fn run_queue(
         } else if let Some(batch) = &mut batch
             && let Some(error) = session.out().error_at(begin)
         {
-            batch.note(&args, remaining, &String::from_utf8_lossy(&error[1..]));
+            batch.record(&args, remaining, &String::from_utf8_lossy(&error[1..]));
         }
     }
 
@@ -233,7 +233,7 @@ fn store_errors(
     };
 
     if server
-        .check_permission(session.client(), command, &args, Occasion::Exec)
+        .check_permission(session.client(), command, &args, CallContext::Exec)
         .is_err()
     {
         return Ok(());

@@ -182,7 +182,7 @@ impl ServedProxy {
             };
 
             let max_memory = global.config.max_memory;
-            global.tracking.note_reads(
+            global.tracking.record_reads(
                 &mut shard.site,
                 max_memory,
                 self.client.id,

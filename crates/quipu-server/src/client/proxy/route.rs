@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::input::{InputUnit, ParsedCall, split_input};
 use super::link::{self, RangeServer, invalidate_later, server_of};
 use super::wire::ProxyRequest;
-use crate::acl::{Occasion, User};
+use crate::acl::{CallContext, User};
 use crate::client::error::TransactionError;
 use crate::client::in_memory::{self, EncodedReplies};
 use crate::client::session::Session;
@@ -190,7 +190,7 @@ impl AnyRange<'_> {
                     .map_err(|error| error.to_string())?;
             }
             server
-                .check_permission(client, spec, args, Occasion::Sent)
+                .check_permission(client, spec, args, CallContext::Sent)
                 .map_err(ErrorReply::from)
         };
         let errors: Vec<_> = unit.calls.iter().map(|call| check(call).err()).collect();

@@ -1,7 +1,7 @@
 //! Clients that wait: for an element with `BLPOP` and its relatives, or for another condition.
 
 use quipu_site::forwarding::to_owned_args;
-use quipu_site::{Place, SEVERAL, Task};
+use quipu_site::{Placement, SEVERAL, Task};
 use quipu_store::{Output, play};
 
 use super::{HomeRequest, Session};
@@ -23,7 +23,7 @@ impl Session {
         } = call;
         let millis = command.timeout(&args[1..])?;
         let site = &server.shard(range)?.site;
-        if self.context(server, range).place(site, command, args) == Place::Several {
+        if self.context(server, range).placement(site, command, args) == Placement::Several {
             return Err(SEVERAL.into());
         }
 
@@ -40,7 +40,7 @@ impl Session {
         let (shard, global) = server.shard_mut(range)?;
         if command.units(&args[1..]).is_none() {
             for index in command.sources(&args[1..]) {
-                shard.requests.note_queue(self.database, args[index + 1]);
+                shard.requests.record_queue(self.database, args[index + 1]);
             }
         }
 
@@ -95,7 +95,7 @@ impl Session {
         }
 
         if let Some(error) = self.out.error_at(start) {
-            server.command_stats.note_error(error);
+            server.command_stats.record_error(error);
             if let Some(command) = commands::named(self.client.command().as_bytes()) {
                 server.command_stats.fail(command);
             }
@@ -122,7 +122,7 @@ impl Session {
 
         if let Ok((shard, global)) = server.shard_mut(range) {
             // The reply waits until the WAL has the result, and everything that the home knew.
-            self.note_write(shard, global);
+            self.record_write(shard, global);
         }
     }
 

@@ -1,14 +1,14 @@
 //! The execution of one command.
 
 use quipu_site::CommandClient;
-use quipu_store::{CommandSpec, Output, flag, refuse_unknown};
+use quipu_store::{CommandSpec, Output, flag, reject_unknown};
 
 use super::Session;
 use crate::acl::Renaming;
 use crate::client::admission::{Admission, admit};
 use crate::client::commands::{self, Result, sites};
 use crate::client::fan_out::{self, Routed};
-use crate::client::pipeline::{OUTPUT, Stop};
+use crate::client::pipeline::{MAX_OUTPUT, Stop};
 use crate::clock;
 use crate::registry::Client;
 use crate::server::Server;
@@ -46,7 +46,7 @@ impl Session {
             Some(stop) => return Err(stop),
         };
         if let Some(error) = self.out.error_at(start) {
-            server.command_stats.note_error(error);
+            server.command_stats.record_error(error);
             self.subscriptions.defer_error(server, &mut self.out, start);
         }
         self.suppress_reply(start);
@@ -57,7 +57,7 @@ impl Session {
         if yields {
             return Err(Stop::Yield);
         }
-        if !self.out.has_reached(OUTPUT) {
+        if !self.out.has_reached(MAX_OUTPUT) {
             return Ok(());
         }
         if self.out.is_full() {
@@ -77,7 +77,7 @@ impl Session {
             }
             Renaming::Removed if !self.client.is_own() => {
                 self.transaction.abort_at_exec();
-                refuse_unknown(args, &mut self.out);
+                reject_unknown(args, &mut self.out);
                 return Ok(());
             }
             _ => args,
@@ -94,7 +94,7 @@ impl Session {
         let Some(command) = self.find(args) else {
             global.counters.commands += 1;
             self.transaction.abort_at_exec();
-            refuse_unknown(args, &mut self.out);
+            reject_unknown(args, &mut self.out);
             return Ok(());
         };
         let call = Routed {
@@ -181,7 +181,7 @@ impl Session {
             server.command_stats.fail(command);
             if self.transaction.is_running() {
                 // The reply to EXEC itself is a list.
-                server.command_stats.note_error(error);
+                server.command_stats.record_error(error);
             }
         }
     }
@@ -294,12 +294,12 @@ impl Session {
             } else {
                 "command"
             };
-            server.global.latency.note(event, elapsed, now);
+            server.global.latency.record(event, elapsed, now);
 
             let Client {
                 address, profile, ..
             } = &*self.client;
-            server.slow.note(
+            server.slow.record(
                 elapsed,
                 now,
                 address,

@@ -56,15 +56,15 @@ impl Session {
         for range in ranges {
             let cx = self.context(server, range);
             let (shard, global) = self.use_shard(server, range)?;
-            let place = if command.is_store() {
+            let placement = if command.is_store() {
                 progress.next_range = range + 1;
-                cx.place(&shard.site, command, args)
+                cx.placement(&shard.site, command, args)
             } else {
                 shard.check_available(&global.config, true, command.grows)?;
                 progress.next_range = u16::MAX;
-                shard.site.place_of(b"", Mode::Decisions)
+                shard.site.placement_of(b"", Mode::Decisions)
             };
-            self.destination = Destination::of(place, &shard.site);
+            self.destination = Destination::of(placement, &shard.site);
 
             let start = self.out.bytes.len();
             if self.destination.is_none() {

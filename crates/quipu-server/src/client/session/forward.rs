@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use super::{ReplyMode, Session};
 use crate::client::commands::{self, Result};
 use crate::client::fan_out::Routed;
-use crate::client::pipeline::{OUTPUT, Stop};
+use crate::client::pipeline::{MAX_OUTPUT, Stop};
 use crate::client::transaction::{Queued, borrowed};
 use crate::clock::now;
 use crate::registry::Buffer;
@@ -46,7 +46,7 @@ impl Session {
     }
 
     /// Records that the client has closed its end of the connection. It takes no more elements.
-    pub(in crate::client) const fn note_left(&mut self) {
+    pub(in crate::client) const fn on_client_left(&mut self) {
         self.forwarder.on_client_left();
     }
 
@@ -300,7 +300,7 @@ impl Session {
     #[inline]
     pub(in crate::client) fn collect_results(&mut self, server: &mut Server) {
         while self.forwarder.has_pending()
-            && !self.out.has_reached(OUTPUT)
+            && !self.out.has_reached(MAX_OUTPUT)
             && let Some(result) = self.take_result(server)
         {
             self.write_result(server, result);
@@ -352,7 +352,7 @@ impl Session {
 
         // The replies wait until the WAL has the result, and everything that the home knew.
         self.dependencies.record_result(shard);
-        self.note_write(shard, global);
+        self.record_write(shard, global);
     }
 
     fn write_delivery(&mut self, server: &mut Server, range: u16, delivery: Delivery<'_>) {
@@ -405,7 +405,7 @@ impl Session {
         if let Some(command) = command
             && let Some(error) = self.out.error_at(start)
         {
-            server.command_stats.note_error(error);
+            server.command_stats.record_error(error);
             server.command_stats.fail(command);
         }
         if is_muted {

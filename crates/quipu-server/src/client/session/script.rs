@@ -8,14 +8,14 @@ use quipu_site::{HIDDEN_COMMAND, Publication, ScriptHost, Site};
 use quipu_store::{CommandSpec, ErrorReply, Gauges, Output, Script, flag};
 
 use super::Session;
-use crate::acl::{Acl, Occasion};
+use crate::acl::{Acl, CallContext};
 use crate::client::commands;
 use crate::client::fan_out::Routed;
 use crate::client::pipeline::Stop;
 use crate::cluster::route::IN_SCRIPT;
 use crate::pubsub::monitor::Monitors;
 use crate::registry::Client;
-use crate::server::eviction::has_new_room;
+use crate::server::eviction::recheck_if_full;
 use crate::server::users::AclCheck;
 use crate::server::{Server, ShardMoved};
 use crate::shard::script::gauges;
@@ -70,7 +70,7 @@ impl ScriptClient<'_> {
             .get(self.id)
             .ok_or("ERR the client of this script was disconnected")?;
         let mut acl = AclCheck::new(self.acl, self.global, self.shard.site.now());
-        Ok(acl.check(client, command, args, Occasion::Script)?)
+        Ok(acl.check(client, command, args, CallContext::Script)?)
     }
 
     fn show_to_monitors(&mut self, args: &[&[u8]]) {
@@ -141,7 +141,7 @@ impl ScriptHost for ScriptClient<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.shard.site.refusal(true).is_some()
+        self.shard.site.rejection(true).is_some()
     }
 
     fn gauges(&self) -> Gauges {
@@ -209,7 +209,7 @@ impl Session {
 
         if !self.transaction.is_running() {
             // Memory is not measured while the script runs, and may have become free since the latest check.
-            has_new_room(server, range);
+            recheck_if_full(server, range);
         }
         let mut script = server.site_mut(range)?.begin_script(command, &args[1..])?;
         let mut caller = self.caller(server, range)?;
@@ -261,7 +261,7 @@ impl Session {
                 self.finish_write(shard, global);
             }
             if elapsed >= Some(LONG_SCRIPT) {
-                shard.excuse_silence(global);
+                shard.reset_liveness_timers(global);
             }
         }
 

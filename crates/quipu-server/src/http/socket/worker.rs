@@ -21,7 +21,7 @@ impl SocketWorker {
         let admitted = connection
             .server
             .borrow_mut()
-            .admit_beside(&connection.client);
+            .admit_sibling(&connection.client);
         let client = admitted.map_err(Problem::too_many_clients)?;
         let mut caller = HttpClient::new(Rc::clone(&connection.server), &client);
         let (handle, jobs) = CallerHandle::channel();

@@ -126,7 +126,7 @@ impl Compactor {
             .state
             .write(|writer| (writer.segments().to_vec(), writer.synced()));
         self.updated = instant();
-        let result = self.while_busy(|keeper| keeper.note(&segments, synced));
+        let result = self.while_busy(|keeper| keeper.record(&segments, synced));
 
         let had_failed = std::mem::replace(&mut self.has_failed, result.is_err());
         if !had_failed && let Err(error) = result {

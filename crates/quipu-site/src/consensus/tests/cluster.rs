@@ -105,7 +105,7 @@ impl TestCluster {
         for _ in 0..millis / STEP {
             self.now += STEP;
             for at in 0..self.sites.len() {
-                self.sites[at].host.steady = self.now;
+                self.sites[at].host.monotonic = self.now;
                 if self.sites[at].is_up && !self.sites[at].is_stalled {
                     self.step(at);
                 }

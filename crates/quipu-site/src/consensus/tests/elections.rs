@@ -120,8 +120,8 @@ fn a_leader_that_runs_a_long_script_is_not_deposed() {
     let leader = cluster.name(A);
     for _ in 0..50 {
         cluster.run(100);
-        cluster.with(B, |raft, host| raft.note_alive(leader, host));
-        cluster.with(C, |raft, host| raft.note_alive(leader, host));
+        cluster.with(B, |raft, host| raft.mark_alive(leader, host));
+        cluster.with(C, |raft, host| raft.mark_alive(leader, host));
     }
     assert_eq!(cluster.leaders.len(), 1);
 }
@@ -231,7 +231,7 @@ fn a_vote_survives_a_checkpoint() {
         (log.term(), log.voted_for(), log.last()),
         (Term(1), Some(cluster.sites[A].host.me), open)
     );
-    assert!(log.chain().is_some());
+    assert!(log.raft_group().is_some());
 }
 
 #[test]

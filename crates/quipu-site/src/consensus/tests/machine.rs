@@ -4,7 +4,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Position, Rope, Voter};
 
 use crate::consensus::{Raft, RaftEntry, RaftHost, RaftLog, RaftOptions};
-use crate::protocol::{Now, RaftMessage, SteadyTime, WalOffset, WallTime};
+use crate::protocol::{MonotonicTime, Now, RaftMessage, WalOffset, WallTime};
 
 pub(super) const TIMEOUT: u64 = 1000;
 
@@ -18,7 +18,7 @@ pub(super) struct Machine {
     pub(super) me: Voter,
     pub(super) may_vote: bool,
     pub(super) is_loading: bool,
-    pub(super) steady: u64,
+    pub(super) monotonic: u64,
     /// The wall clock minus the monotonic clock.
     pub(super) skew: u64,
     pub(super) sync_time: u64,
@@ -42,7 +42,7 @@ impl Machine {
             me,
             may_vote: true,
             is_loading: false,
-            steady: 0,
+            monotonic: 0,
             skew: 1_000_000,
             sync_time: 0,
             wal: Vec::new(),
@@ -75,9 +75,9 @@ impl Machine {
             timeout: TIMEOUT,
             may_vote: self.may_vote,
         };
-        let chain = ReplicaId::new(NodeName::new("chain"), 1);
+        let group = ReplicaId::new(NodeName::new("group"), 1);
         Raft::new(
-            chain,
+            group,
             self.me,
             options,
             log,
@@ -89,11 +89,11 @@ impl Machine {
 
     pub(super) fn run_disk(&mut self) {
         if self.syncing.is_none() && self.requested > self.synced {
-            self.syncing = Some((self.steady, self.wal.len()));
+            self.syncing = Some((self.monotonic, self.wal.len()));
         }
         if let Some((_, end)) = self
             .syncing
-            .take_if(|(start, _)| self.steady - *start >= self.sync_time)
+            .take_if(|(start, _)| self.monotonic - *start >= self.sync_time)
         {
             self.synced = end;
         }
@@ -126,8 +126,8 @@ impl Machine {
 impl RaftHost for Machine {
     fn now(&self) -> Now {
         Now {
-            wall: WallTime(self.steady + self.skew),
-            steady: SteadyTime(self.steady),
+            wall: WallTime(self.monotonic + self.skew),
+            monotonic: MonotonicTime(self.monotonic),
         }
     }
 

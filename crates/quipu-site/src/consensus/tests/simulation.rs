@@ -160,7 +160,7 @@ fn damaged_messages_cause_no_panic() {
                 continue;
             };
             cluster.with((from + rng.usize(1..3)) % 3, |raft, host| {
-                host.steady += 100;
+                host.monotonic += 100;
                 raft.receive(members[*from], message, host);
                 host.run_disk();
                 raft.tick(&members, host);

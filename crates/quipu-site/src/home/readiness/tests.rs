@@ -3,7 +3,7 @@
 use quipu_store::{FORMAT, Frame, Reply, Store};
 use serde_bytes::Bytes;
 
-use crate::protocol::{SteadyTime, WallTime};
+use crate::protocol::{MonotonicTime, WallTime};
 use crate::testing::{self, Host, write};
 use crate::{Hello, HomeState, Input, Message, Now, Settings};
 
@@ -38,7 +38,7 @@ impl Host {
         };
         let mut host = Self::open(store(name, 2, frames), settings, 7);
         if is_behind {
-            host.note_behind();
+            host.mark_behind();
         }
         host.decides_after(1000);
         host
@@ -46,18 +46,18 @@ impl Host {
 
     fn decides_after(&mut self, millis: u64) -> bool {
         self.at((self.now.wall + millis).0).step(Input::Tick);
-        self.is_here(&self.place_of(b"k", quipu_store::Mode::Decisions))
+        self.is_here(&self.placement_of(b"k", quipu_store::Mode::Decisions))
     }
 
     /// Links a site, unless it is linked, and receives its heartbeat.
-    fn hear_of(&mut self, other: &Store) {
+    fn receive_heartbeat_of(&mut self, other: &Store) {
         let hello = Hello {
             site: other.id().node.to_string(),
             incarnation: other.id(),
             ..self.hello(0, Vec::new())
         };
         self.link(&hello).unwrap();
-        self.hear(other.id(), &other.version(), self.now.wall.0);
+        self.receive_heartbeat(other.id(), &other.version(), self.now.wall.0);
     }
 
     fn receive_frames(&mut self, frames: &[Frame]) {
@@ -75,7 +75,7 @@ fn a_home_waits_for_a_linked_site_however_long_that_takes() {
     let (backup, later) = history(&["tokyo"]);
     let mut tokyo = store("tokyo", 1, &[backup.clone(), later.clone()].concat());
     let mut paris = Host::start("paris", &backup, &[], false);
-    paris.hear_of(&tokyo);
+    paris.receive_heartbeat_of(&tokyo);
     assert!(!paris.decides_after(3_600_000));
     let state = HomeState::CatchingUp {
         linked: vec!["tokyo".into()],
@@ -87,7 +87,7 @@ fn a_home_waits_for_a_linked_site_however_long_that_takes() {
     assert!(!paris.decides_after(3_600_000));
     // Newer writes of the other site do not hold the home up.
     write(&mut tokyo, "INCR n");
-    paris.hear_of(&tokyo);
+    paris.receive_heartbeat_of(&tokyo);
     paris.receive_frames(&later);
     assert!(paris.decides_after(0));
 }
@@ -96,9 +96,9 @@ fn a_home_waits_for_a_linked_site_however_long_that_takes() {
 fn a_home_stops_deciding_when_a_site_with_its_lost_changes_links_late() {
     let (backup, later) = history(&["tokyo", "oslo"]);
     let mut paris = Host::start("paris", &backup, &[], false);
-    paris.hear_of(&store("oslo", 1, &backup));
+    paris.receive_heartbeat_of(&store("oslo", 1, &backup));
     assert!(!paris.decides_after(1000) && paris.decides_after(1000));
-    paris.hear_of(&store("tokyo", 1, &[backup, later.clone()].concat()));
+    paris.receive_heartbeat_of(&store("tokyo", 1, &[backup, later.clone()].concat()));
     assert!(paris.may_forward() && !paris.decides_after(60_000));
     paris.receive_frames(&later);
     assert!(paris.decides_after(0));
@@ -107,16 +107,16 @@ fn a_home_stops_deciding_when_a_site_with_its_lost_changes_links_late() {
 #[test]
 fn a_restored_home_waits_for_every_member_or_for_its_operator() {
     let (backup, _) = history(&["tokyo", "oslo"]);
-    let cures: [fn(&mut Host, &[Frame]); 3] = [
-        |paris, backup| paris.hear_of(&store("tokyo", 1, backup)),
+    let fixes: [fn(&mut Host, &[Frame]); 3] = [
+        |paris, backup| paris.receive_heartbeat_of(&store("tokyo", 1, backup)),
         |paris, _| assert_eq!(paris.forget("tokyo"), Ok(true)),
         |paris, _| paris.store.set_home(b"", "paris", true),
     ];
-    for cure in cures {
+    for fix in fixes {
         let mut paris = Host::start("paris", &backup, &[], true);
-        paris.hear_of(&store("oslo", 1, &backup));
+        paris.receive_heartbeat_of(&store("oslo", 1, &backup));
         assert!(!paris.decides_after(3_600_000) && paris.is_behind());
-        cure(&mut paris, &backup);
+        fix(&mut paris, &backup);
         assert!(paris.decides_after(0) && !paris.is_behind());
     }
 }
@@ -126,11 +126,11 @@ fn a_restored_home_waits_for_every_member_or_for_its_operator() {
 fn a_restored_home_does_not_rely_on_the_heartbeat_of_an_ended_link() {
     let (backup, _) = history(&["tokyo", "oslo"]);
     let mut paris = Host::start("paris", &backup, &[], true);
-    paris.hear_of(&store("oslo", 1, &backup));
+    paris.receive_heartbeat_of(&store("oslo", 1, &backup));
     paris.step(Input::Unlinked("oslo".into()));
-    paris.hear_of(&store("tokyo", 1, &backup));
+    paris.receive_heartbeat_of(&store("tokyo", 1, &backup));
     assert!(!paris.decides_after(60_000));
-    paris.hear_of(&store("oslo", 1, &backup));
+    paris.receive_heartbeat_of(&store("oslo", 1, &backup));
     assert!(paris.decides_after(0));
 }
 
@@ -139,7 +139,7 @@ fn a_backup_from_before_other_sites_joined_waits_for_them() {
     let (backup, later) = history(&[]);
     let mut paris = Host::start("paris", &backup, &["tokyo"], true);
     assert!(!paris.decides_after(60_000));
-    paris.hear_of(&store(
+    paris.receive_heartbeat_of(&store(
         "tokyo",
         1,
         &[backup.clone(), later.clone()].concat(),
@@ -158,7 +158,7 @@ fn a_restored_site_that_has_caught_up_with_the_home_can_take_it_over() {
         store("paris", 3, &backup),
         Host::start("tokyo", &backup, &[], true),
     );
-    tokyo.hear_of(&paris);
+    tokyo.receive_heartbeat_of(&paris);
     assert!(!tokyo.decides_after(0));
     paris.set_time(tokyo.now.wall.0);
     paris.set_home(b"", "tokyo", false);
@@ -173,7 +173,7 @@ fn a_home_by_force_first_gets_what_linked_sites_have_of_the_old_one() {
     oslo.decides_after(5000);
     let mut tokyo = store("tokyo", 1, &[backup, later.clone()].concat());
     write(&mut tokyo, "INCR n");
-    oslo.hear_of(&tokyo);
+    oslo.receive_heartbeat_of(&tokyo);
     oslo.store.set_home(b"", "oslo", true);
     assert!(oslo.may_forward() && !oslo.decides() && !oslo.decides_after(60_000));
     oslo.receive_frames(&later);
@@ -194,7 +194,7 @@ fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
     let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| Host {
         now: Now {
             wall: WallTime(wall),
-            steady: SteadyTime(10_000),
+            monotonic: MonotonicTime(10_000),
         },
         ..Host::new(name)
     });
@@ -214,7 +214,7 @@ fn a_new_home_prolongs_the_locks_by_its_lag_and_then_uses_its_own_clock() {
     let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| Host {
         now: Now {
             wall: WallTime(wall),
-            steady: SteadyTime(10_000),
+            monotonic: MonotonicTime(10_000),
         },
         ..Host::new(name)
     });
@@ -229,7 +229,7 @@ fn a_new_home_prolongs_the_locks_by_its_lag_and_then_uses_its_own_clock() {
 
     tokyo.now = Now {
         wall: WallTime(16_000),
-        steady: SteadyTime(13_000),
+        monotonic: MonotonicTime(13_000),
     };
     exchange(&mut paris, &mut tokyo);
     assert_eq!((tokyo.store.now(), tokyo.decides()), (16_000, true));

@@ -172,7 +172,7 @@ fn a_home_that_cannot_decide_serves_readers_at_once_and_pops_later() {
     let mut pair = Pair::new();
     let [reader, worker] =
         ["XREAD BLOCK 0 STREAMS s $", "BLPOP jobs 0"].map(|line| pair.block(PARIS, line));
-    pair.sites[PARIS].note_behind();
+    pair.sites[PARIS].mark_behind();
     pair.call(PARIS, "XADD s 1-0 a b");
     pair.call(PARIS, "RPUSH jobs a");
     assert!(pair.answer(PARIS, reader).is_some() && pair.answers.is_empty());

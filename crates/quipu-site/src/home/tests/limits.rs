@@ -92,10 +92,10 @@ fn requests_beyond_the_limit_are_refused_until_earlier_ones_have_ended() {
         pair.ask(large.clone());
     }
     assert!(!pair.sites[TOKYO].has_room_for(&large));
-    let refusal = crate::home::executor::error(Task::NO_ROOM);
+    let rejection = crate::home::executor::error(Task::NO_ROOM);
     assert_eq!(
         pair.sites[TOKYO].wait(task("BLPOP jobs 0"), pair.now),
-        Ok(refusal)
+        Ok(rejection)
     );
     pair.exchange();
     assert!(pair.sites[TOKYO].has_room_for(&large) && pair.answers.len() == 2);

@@ -61,7 +61,7 @@ fn a_request_does_not_time_out_while_those_before_it_are_answered() {
     });
     for messages in in_transit {
         for _ in 0..40 {
-            pair.now.steady += 100;
+            pair.now.monotonic += 100;
             pair.now.wall += 100;
             pair.step(TOKYO, Input::Tick);
             pair.step(PARIS, Input::Tick);
@@ -124,7 +124,7 @@ fn a_request_that_has_timed_out_in_a_stalled_link_does_not_run_afterwards() {
     let mut stalled = Vec::new();
     for _ in 0..30 {
         stalled.extend(pair.send(TOKYO));
-        pair.now.steady += 100;
+        pair.now.monotonic += 100;
         pair.now.wall += 100;
         pair.step(TOKYO, Input::Tick);
         pair.step(PARIS, Input::Tick);

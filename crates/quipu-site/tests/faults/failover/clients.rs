@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
 use quipu_site::forwarding::ForwardError;
-use quipu_site::{Outcome, Place, SEVERAL, Site, Task};
+use quipu_site::{Outcome, Placement, SEVERAL, Site, Task};
 use quipu_store::{CommandSpec, Database, Mode, Reply};
 use serde_bytes::ByteBuf;
 
@@ -197,7 +197,7 @@ impl Cluster {
     pub(super) fn work(&mut self, at: usize, work: Work) {
         self.set_time(at);
         // A full site refuses most commands before they reach a home.
-        if self.site(at).refusal(true).is_some()
+        if self.site(at).rejection(true).is_some()
             && !matches!(work, Work::Pop | Work::Peek | Work::Flush)
         {
             return;
@@ -349,8 +349,8 @@ impl Cluster {
 
     /// Runs a plain write, which must neither wait nor fail, whatever the state of the election.
     pub(super) fn write(&mut self, at: usize, line: &str) -> Reply {
-        let is_local =
-            place(self, at, line) == Place::Everywhere && self.site(at).refusal(true).is_none();
+        let is_local = placement(self, at, line) == Placement::Everywhere
+            && self.site(at).rejection(true).is_none();
         let reply = self.call(at, line);
         self.trace(|| format!("s{at}: {line} -> {reply:?}"));
         if !is_local || matches!(reply, Reply::Error(_)) {
@@ -492,8 +492,8 @@ impl Cluster {
     }
 
     fn send_pipelined(&mut self, at: usize) {
-        let place = self.site(at).place_of(LIST.as_bytes(), Mode::Strong);
-        let is_here = self.site(at).is_here(&place);
+        let placement = self.site(at).placement_of(LIST.as_bytes(), Mode::Strong);
+        let is_here = self.site(at).is_here(&placement);
         // At a fixed home, a connection first waits for the requests that it sent before a move.
         let site = self.machines[at].site.as_ref().expect("the site runs");
         let pipeline = self.clients.pipelines.entry(at).or_default();
@@ -614,7 +614,7 @@ impl Cluster {
 
     /// Runs a command that waits for an element. Its task has no key yet.
     fn submit_blocking(&mut self, at: usize, request: Request, line: &str, mut task: Task) {
-        if let Place::Home { key, .. } = place(self, at, line) {
+        if let Placement::Home { key, .. } = placement(self, at, line) {
             task.key = ByteBuf::from(key);
         }
 
@@ -764,12 +764,12 @@ impl Cluster {
     }
 }
 
-fn place(cluster: &mut Cluster, at: usize, line: &str) -> Place {
+fn placement(cluster: &mut Cluster, at: usize, line: &str) -> Placement {
     let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     let command = CommandSpec::find(&args).expect("the command exists");
     cluster
         .site(at)
-        .place(Database::STORED, command, &args[1..], false)
+        .placement(Database::STORED, command, &args[1..], false)
 }
 
 /// Returns a script that runs a command on one key.

@@ -5,8 +5,8 @@ use std::num::NonZeroU64;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{
-    Effect, ElectionStatus, EngineReply, Input, Now, ON_SHARED_LOG, Role, Settings, Site,
-    SnapshotStep, SteadyTime, Wal as _, WalOffset, WallTime,
+    Effect, ElectionStatus, EngineReply, Input, MonotonicTime, Now, ON_SHARED_LOG, Role, Settings,
+    Site, SnapshotStep, Wal as _, WalOffset, WallTime,
 };
 use quipu_store::{Frame, Replies, Reply};
 
@@ -241,7 +241,7 @@ impl Cluster {
         machine.directory.wal.syncs_always = self.profile.syncs_always;
         machine.is_behind = machine.directory.is_behind();
         if machine.is_behind {
-            site.note_behind();
+            site.mark_behind();
         }
 
         machine.process += 1;
@@ -376,7 +376,7 @@ impl Cluster {
         } = self.machines[at];
         Now {
             wall: WallTime(EPOCH + self.now + clock_offset),
-            steady: SteadyTime(self.now - started + 1),
+            monotonic: MonotonicTime(self.now - started + 1),
         }
     }
 
@@ -487,7 +487,7 @@ impl Cluster {
         } = &mut self.machines[at];
         *has_disk_error &= directory.wal.synced() < directory.wal.end();
         let is_unwritable = *has_disk_error;
-        self.site(at).note_unwritable(is_unwritable);
+        self.site(at).set_unwritable(is_unwritable);
         self.step(at, Input::Tick);
 
         // The server syncs about once a second in any case.
@@ -638,7 +638,7 @@ impl Cluster {
             site, directory, ..
         } = &mut self.machines[at];
         let site = site.as_mut().expect("the site runs");
-        let was_awaited = site.syncs.note_progress(&directory.wal);
+        let was_awaited = site.syncs.record_progress(&directory.wal);
         if site.take_withheld() || was_awaited || site.has_unconfirmed() {
             self.on_progress(at);
         }

@@ -83,7 +83,7 @@ impl Consensus {
         };
 
         // A witness has no Raft group in its store.
-        let group = site.home_map().chain().map(|group| group.id);
+        let group = site.home_map().raft_group().map(|group| group.id);
         if let Some((voted_in, ballot)) = self.votes.get(&site.inspect().directories.own())
             && group.is_none_or(|group| group == *voted_in)
             && term < ballot.term

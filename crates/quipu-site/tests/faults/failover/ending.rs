@@ -48,7 +48,7 @@ pub(super) fn bootstrap(cluster: &mut Cluster) -> Result<(), String> {
 
     reach(cluster, all_serve)?;
     reach(cluster, |cluster| {
-        let is_elected = cluster.site(0).home_map().chain().is_some();
+        let is_elected = cluster.site(0).home_map().raft_group().is_some();
         if !is_elected && !cluster.elects {
             cluster.operate(0, "QUIPU.HOME * AUTO");
         }
@@ -167,7 +167,7 @@ fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
 /// Checks that all sites follow one leader, and that it has found a full list of voters that exist.
 fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
     all_serve(cluster)?;
-    let Some(group) = cluster.site(0).home_map().chain().cloned() else {
+    let Some(group) = cluster.site(0).home_map().raft_group().cloned() else {
         return Ok(());
     };
 

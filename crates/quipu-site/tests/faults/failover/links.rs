@@ -208,13 +208,13 @@ impl Cluster {
 
         if class == Class::Heartbeat
             && let Some(Message::Raft {
-                chain,
+                group,
                 message: RaftMessage::Vote { voter, ballot, .. },
             }) = Message::decode(&message)
             && !ballot.is_pre_vote
         {
             self.trace(|| format!("s{from} votes for s{to} in term {}", ballot.term));
-            let result = self.consensus.record_vote(chain, voter, ballot);
+            let result = self.consensus.record_vote(group, voter, ballot);
             self.expect(result);
             self.maybe_inject_after_vote(from, false);
         }

@@ -355,7 +355,8 @@ impl Cluster {
         }
 
         let proposed = sites().filter_map(|site| Some(site.election()?.voters));
-        let committed = sites().filter_map(|site| Some(site.home_map().chain()?.voters.clone()));
+        let committed =
+            sites().filter_map(|site| Some(site.home_map().raft_group()?.voters.clone()));
         let is_left = |voter: &&Voter| {
             voter.directory != number && !self.nemesis.lost.contains(&voter.directory)
         };

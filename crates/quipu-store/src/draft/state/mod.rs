@@ -172,7 +172,7 @@ pub fn release(draft: &mut Store, source: &mut Store) {
 
 /// Returns true if the source has changed something that the draft holds, such as an awaited key.
 #[inline]
-pub const fn has_news(_draft: &Store, source: &Store) -> bool {
+pub const fn has_changes(_draft: &Store, source: &Store) -> bool {
     source.feed.has_changes()
 }
 
@@ -198,7 +198,7 @@ pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
 
 /// Adds the lag of the Raft group's clock to the TTL of each key of the elected home that may be a lock. Returns false,
 /// and changes nothing, if there are too many. Call it in a batch. It looks at all keys with a TTL.
-pub fn prolong_locks(draft: &mut Store, source: &mut Store) -> bool {
+pub fn extend_locks(draft: &mut Store, source: &mut Store) -> bool {
     let Some(names) = locks_to_prolong(draft, &[source, draft]) else {
         return false;
     };
@@ -343,11 +343,11 @@ fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
     draft.inherit_format(header.version);
     draft
         .history
-        .note_frame(draft.me(), header.first, &header.seen);
+        .record_frame(draft.me(), header.first, &header.seen);
     draft
         .history
         .times
-        .note(draft.me(), header.first, header.time);
+        .record(draft.me(), header.first, header.time);
     open.seen = draft.history.seen_by(draft.me()).to_vec();
     apply(draft, open, &|_| true);
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::feed::{CausalFrame, Hold};
 use super::{apply, copy, enter, leave, load, rebuild};
-use crate::collections::ENTRIES;
+use crate::collections::MAX_PACKED_ENTRIES;
 use crate::database::RESERVED;
 use crate::frame::Parsed;
 use crate::keyspace::{Content, Object};
@@ -45,7 +45,7 @@ pub(super) struct LeftoverSweep {
 pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
     let was_entered = draft.draft.is_entered;
     enter(draft, source);
-    if draft.homes.chain().is_some() {
+    if draft.homes.raft_group().is_some() {
         sweep(draft, source);
     }
     draft.seal();
@@ -78,7 +78,7 @@ pub fn memory(draft: &Store) -> (usize, usize) {
     keys.fold((0, 0), |(keys, bytes), (name, content)| {
         (
             keys + 1,
-            bytes + ENTRY + name.len() + content.memory(&draft.history, ENTRIES),
+            bytes + ENTRY + name.len() + content.memory(&draft.history, MAX_PACKED_ENTRIES),
         )
     })
 }

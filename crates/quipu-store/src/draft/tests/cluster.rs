@@ -3,9 +3,9 @@
 use quipu_crdt::text::Offset;
 use quipu_crdt::{NodeName, ReplicaId, Text, wire};
 
-use crate::store::raft_group::continue_chain;
+use crate::store::raft_group::continue_raft_group;
 use crate::testing::{frames_of, id, ok, restored, say, store_at};
-use crate::types::chain::Term;
+use crate::types::raft_group::Term;
 use crate::{CommandSpec, Frame, Receipt, Replies, Reply, Store, Voter, draft};
 
 pub(super) const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
@@ -54,7 +54,7 @@ impl Cluster {
             paris.write_reserved(name.as_bytes(), b"there");
         }
         paris.set_home(b"", "paris", false);
-        paris.peers.note_candidates(
+        paris.peers.set_candidates(
             NAMES
                 .map(|name| Voter {
                     name: name.into(),
@@ -71,10 +71,10 @@ impl Cluster {
         cluster
     }
 
-    pub(super) fn chain(&self) -> ReplicaId {
+    pub(super) fn raft_group(&self) -> ReplicaId {
         self.sites[self.leader]
             .homes
-            .chain()
+            .raft_group()
             .map_or_else(|| self.draft.id(), |group| group.id)
     }
 
@@ -82,7 +82,7 @@ impl Cluster {
     pub(super) fn elect(&mut self, site: usize, kept: usize, lag: u64) {
         let open: Vec<Frame> = self.open().into_iter().take(kept).collect();
         self.deliver(self.leader, site, usize::MAX);
-        let group = self.chain();
+        let group = self.raft_group();
         let old = std::mem::replace(&mut self.draft, store_at("nobody", 1, 0));
         draft::end(old, &mut self.sites[self.leader]);
 
@@ -92,7 +92,7 @@ impl Cluster {
         self.draft.set_lag(lag);
         self.draft.set_time(self.wall(site));
         let term = self.term;
-        self.decide(|draft, _| continue_chain(draft, Term(term), None));
+        self.decide(|draft, _| continue_raft_group(draft, Term(term), None));
     }
 
     /// Runs a batch in the draft, and seals its frame.
@@ -205,7 +205,7 @@ impl Cluster {
         self.log(site);
         let old = &mut self.sites[site];
         let mut new = restored(old, NAMES[site], old.id().incarnation + 1);
-        new.take_place_of(old);
+        new.take_over_from(old);
         *old = new;
     }
 

@@ -201,7 +201,7 @@ fn converge(cluster: &mut Cluster) {
             .iter_mut()
             .for_each(|site| site.write_out(&name));
         cluster.sync();
-        cluster.sites[0].give_up(&name);
+        cluster.sites[0].replace_missing_values(&name);
     }
 
     cluster.rest();

@@ -199,7 +199,7 @@ fn an_update_from_before_a_restart_is_a_race() {
 
         let mut restarted = store("tokyo", 2);
         apply(&mut restarted, &wal);
-        restarted.races.note_recovered();
+        restarted.races.mark_recovered();
         apply(&mut restarted, &late);
         assert_eq!(
             found(&restarted).len(),
@@ -437,7 +437,7 @@ fn races_outlast_a_snapshot_and_a_flush_counts_none_again() {
     say(&mut oslo, "FLUSHALL");
     pass(&mut oslo, &mut paris);
     let mut new = restored(&tokyo, "paris", 2);
-    new.take_place_of(&mut paris);
+    new.take_over_from(&mut paris);
     assert_eq!(found(&new), [(Increment, "k", 1)]);
 }
 

@@ -119,7 +119,7 @@ fn tokens_grow_after_a_restore_and_are_exact_as_floats() {
     };
     let highest = (0..10).map(moved).max().unwrap();
     let mut restored = start("paris", 2, &backup, NOW + 1000);
-    restored.homes.note_restored();
+    restored.homes.mark_restored();
     assert!((highest + 1..1 << 53).contains(&next(&mut restored)));
 }
 
@@ -186,7 +186,7 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
         "cannot be removed"
     ));
 
-    tokyo.peers.note_linked("paris", true);
+    tokyo.peers.set_linked("paris", true);
     assert_eq!(say(&mut tokyo, "QUIPU.HOME ids: REMOVE"), ok());
     pass(&mut tokyo, &mut paris);
     // The new home follows the clock of the old one.

@@ -43,13 +43,13 @@ fn ids_are_forgotten_once_their_time_is_over_and_the_sum_stays() {
     const HOUR: u64 = 3_600_000;
     let mut sites = [store_at("a", 1, HOUR), store_at("b", 2, HOUR)];
     for site in &mut sites {
-        site.remember_ids(HOUR);
+        site.set_id_retention(HOUR);
         count(site, 100);
     }
     say_all(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1; DEL gone");
 
     forget(&mut sites, 2 * HOUR - 1000);
-    assert_eq!(sites[0].keys.remembered(), 2);
+    assert_eq!(sites[0].keys.stored_len(), 2);
     assert_eq!(
         say(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1"),
         Reply::Integer(0)
@@ -61,7 +61,7 @@ fn ids_are_forgotten_once_their_time_is_over_and_the_sum_stays() {
 
     forget(&mut sites, 3 * HOUR);
     for site in &mut sites {
-        assert_eq!(site.keys.remembered(), 1);
+        assert_eq!(site.keys.stored_len(), 1);
         assert_eq!(say(site, "GET k"), bulk("100"));
     }
 
@@ -78,7 +78,7 @@ fn ids_are_forgotten_once_their_time_is_over_and_the_sum_stays() {
 fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
     let mut site = store("a", 1);
     let mut other = store_at("b", 2, 2_000_000);
-    site.remember_ids(1000);
+    site.set_id_retention(1000);
     say(&mut other, "INCR n");
     apply(&mut site, &frames_of(&mut other));
     say(&mut site, "QUIPU.INCRBY k 1 ID x");

@@ -65,7 +65,7 @@ fn restarts_do_not_make_counters_grow() {
     let mut wal = Vec::new();
     for incarnation in 1..20 {
         let mut store = restart("s", incarnation, &wal);
-        store.fold_earlier_incarnations(&store.version());
+        store.fold_previous_incarnations(&store.version());
         say_all(&mut store, "INCR n; HINCRBY h f 1");
         store.write_format(FORMAT);
         say(&mut store, "ZINCRBY z 1 m");
@@ -105,7 +105,7 @@ fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
     );
     assert_eq!(say(&mut store, "INCR n"), Reply::Integer(41));
     say(&mut store, "DEL n");
-    assert_eq!(store.keys.remembered(), 0);
+    assert_eq!(store.keys.stored_len(), 0);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn nothing_is_left_of_a_removed_counter_of_an_earlier_incarnation() {
     say_all(&mut store, "INCR n; HINCRBY h f 1");
     let mut store = restart("s", 2, &frames_of(&mut store));
     say(&mut store, "DEL n h");
-    assert_eq!(store.keys.remembered(), 0);
+    assert_eq!(store.keys.stored_len(), 0);
 }
 
 fn add_starts(store: &mut Store, until: usize) {

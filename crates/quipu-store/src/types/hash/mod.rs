@@ -10,7 +10,7 @@ mod schedule;
 use std::borrow::Cow;
 use std::ops::Range;
 
-use quipu_rdb::{mark, put_number, put_text};
+use quipu_rdb::{put_number, put_text, type_byte};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
@@ -23,7 +23,7 @@ use crate::causal::{Author, History, Incarnation, NEVER, real_expiry};
 use crate::collections::{Block, Cells, Container, Either, OVERHEAD, Table};
 use crate::types::string::Visible;
 use schedule::Schedule;
-pub(crate) use schedule::{FieldTimes, Place};
+pub(crate) use schedule::{FieldTimes, ScheduleEntry};
 
 /// Maximum number of fields of a hash that Redis stores as a listpack.
 const MAX_LISTPACK_ENTRIES: usize = 512;
@@ -200,9 +200,9 @@ impl Fields {
             put_text(bytes, value);
         }
         if first.is_some() {
-            mark::HASH_WITH_EXPIRIES
+            type_byte::HASH_WITH_EXPIRIES
         } else {
-            mark::HASH
+            type_byte::HASH
         }
     }
 
@@ -277,7 +277,10 @@ impl Fields {
     }
 
     /// Returns the fields of a table in the order of their expiries, starting at `from`.
-    pub(crate) fn by_expiry(&self, from: Place) -> impl Iterator<Item = (Place, &[u8], &Scalar)> {
+    pub(crate) fn by_expiry(
+        &self,
+        from: ScheduleEntry,
+    ) -> impl Iterator<Item = (ScheduleEntry, &[u8], &Scalar)> {
         let entries = self
             .schedule()
             .into_iter()

@@ -11,12 +11,12 @@ use crate::types::string::expiry::Timing;
 
 /// The expiry of a field, and its cell. A field with something to clean up also has an entry at
 /// time 0.
-pub(crate) type Place = (u64, u32);
+pub(crate) type ScheduleEntry = (u64, u32);
 
 /// The fields of a hash that store an expiry.
 #[derive(Clone, Default)]
 pub(super) struct Schedule {
-    entries: BTreeSet<Place>,
+    entries: BTreeSet<ScheduleEntry>,
     /// The time up to which expired fields are hidden.
     now: u64,
 }
@@ -89,7 +89,7 @@ impl Schedule {
     }
 
     /// Returns the entries from `entry` on.
-    pub(super) fn from(&self, entry: Place) -> impl Iterator<Item = Place> {
+    pub(super) fn from(&self, entry: ScheduleEntry) -> impl Iterator<Item = ScheduleEntry> {
         self.entries.range(entry..).copied()
     }
 

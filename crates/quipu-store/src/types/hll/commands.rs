@@ -54,7 +54,7 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 
     // With the hash of Redis, an HLL can move there and back while elements are added.
     let is_legacy =
-        store.format() < TIMED || known.is_some_and(|hll| hll.has_earlier_hash(&store.history));
+        store.format() < TIMED || known.is_some_and(|hll| hll.has_legacy_hash(&store.history));
     let mut registers = Hll::default();
     for element in &args[1..] {
         let mut one = Hll::default();

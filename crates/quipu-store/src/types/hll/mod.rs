@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::OnceLock;
 
 use quipu_crdt::{HyperLogLog, Lattice, wire};
-use quipu_rdb::{mark, put_text, write_hll};
+use quipu_rdb::{put_text, type_byte, write_hll};
 use serde::{Deserialize, Serialize};
 
 use super::change::FieldSum;
@@ -142,7 +142,7 @@ impl HllShares {
     }
 
     /// Returns true if elements were added before format 5, with another hash.
-    pub(crate) fn has_earlier_hash(&self, history: &History) -> bool {
+    pub(crate) fn has_legacy_hash(&self, history: &History) -> bool {
         // Only changes before format 5 have no time.
         self.shares.iter().any(|share| {
             share.is_alive() && history.time(Dot::new(share.last.incarnation(), share.first)) == 0
@@ -196,7 +196,7 @@ impl Part for HllShares {
 
     fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
         put_text(bytes, &self.to_bytes());
-        mark::STRING
+        type_byte::STRING
     }
 
     fn memory(&self, _: &History, _: usize) -> usize {

@@ -9,7 +9,7 @@ pub(crate) mod position;
 
 use std::ops::Range;
 
-use quipu_rdb::mark;
+use quipu_rdb::type_byte;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -212,7 +212,7 @@ impl Part for List {
 
     fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
         put_texts(bytes, self.range(0..usize::MAX));
-        mark::LIST
+        type_byte::LIST
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {

@@ -6,7 +6,7 @@ pub(crate) mod commands;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use quipu_rdb::mark;
+use quipu_rdb::type_byte;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
@@ -14,7 +14,9 @@ use smallvec::SmallVec;
 use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate, put_texts};
 use crate::causal::{Author, Dot, History, Sides};
-use crate::collections::{Block, Container, ENTRIES, Either, OVERHEAD, Origin, Packed, Table};
+use crate::collections::{
+    Block, Container, Either, MAX_PACKED_ENTRIES, OVERHEAD, Origin, Packed, Table,
+};
 
 /// Maximum number of members of a set that Redis stores as a list of integers.
 const MAX_INTSET_ENTRIES: usize = 512;
@@ -101,7 +103,7 @@ impl Default for Members {
 impl Members {
     /// Adds members. The new addition of each replaces those that the author had seen.
     pub(crate) fn add(&mut self, author: &Author<'_>, members: &[&Bytes], seed: u64) {
-        if members.len() > ENTRIES {
+        if members.len() > MAX_PACKED_ENTRIES {
             self.large_mut(seed);
         }
 
@@ -392,7 +394,7 @@ impl Part for Members {
 
     fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
         put_texts(bytes, self.names());
-        mark::SET
+        type_byte::SET
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {

@@ -26,7 +26,7 @@ use std::ops::Range;
 use std::sync::OnceLock;
 
 use quipu_crdt::dynamic::AnyState;
-use quipu_rdb::{mark, put_text};
+use quipu_rdb::{put_text, type_byte};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -261,7 +261,7 @@ impl Part for Generations {
             .map(MeasuredState::encode)
             .unwrap_or_default();
         put_text(bytes, &[DUMP_PREFIX, &state].concat());
-        mark::STRING
+        type_byte::STRING
     }
 
     fn memory(&self, _: &History, _: usize) -> usize {

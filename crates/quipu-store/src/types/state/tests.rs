@@ -224,7 +224,7 @@ fn a_removal_takes_concurrent_deltas_and_leaves_concurrent_creations() {
     heal(&mut sites);
     assert_eq!(state(&mut sites[0], "GET", &[]), bulk("\"unseen\""));
     say(&mut sites[0], "DEL k");
-    assert_eq!(sites[0].keys.remembered(), 0);
+    assert_eq!(sites[0].keys.stored_len(), 0);
 }
 
 #[test]

@@ -140,7 +140,7 @@ impl Directories {
     }
 
     /// Records the number of a linked site's data directory.
-    pub fn note_other(&mut self, site: &str, number: u64) {
+    pub fn set_other(&mut self, site: &str, number: u64) {
         self.others.insert(site.to_owned(), number);
     }
 
@@ -163,7 +163,7 @@ impl Directories {
             .filter(|directory| *directory > 0)
     }
 
-    const fn note_trade(&mut self) {
+    const fn record_trade(&mut self) {
         self.has_traded = true;
     }
 

@@ -110,7 +110,7 @@ pub(crate) fn take_stock(
             count -= taken;
         }
     }
-    store.directories.note_trade();
+    store.directories.record_trade();
     Some(all)
 }
 

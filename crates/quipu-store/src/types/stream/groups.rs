@@ -150,7 +150,7 @@ impl Group {
     }
 
     /// Records that a consumer tries to read or claim entries.
-    pub(super) fn note_attempt(&self, consumer: &[u8], now: u64) {
+    pub(super) fn record_attempt(&self, consumer: &[u8], now: u64) {
         if let Some(consumer) = self.consumers.get(consumer) {
             consumer.attempt.store(now, Ordering::Relaxed);
         }

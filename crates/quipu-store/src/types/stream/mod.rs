@@ -22,7 +22,7 @@ mod portable;
 mod snapshot;
 pub(crate) mod writes;
 
-use quipu_rdb::mark;
+use quipu_rdb::type_byte;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
@@ -457,7 +457,7 @@ impl Part for Stream {
 
     fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
         self.dumped().write_to(bytes);
-        mark::STREAM_2
+        type_byte::STREAM_2
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {

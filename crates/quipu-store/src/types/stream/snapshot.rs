@@ -12,7 +12,7 @@ use super::groups::{Group, Groups};
 use super::id::{Arrival, Id};
 use super::pending::PendingList;
 use crate::causal::{Dot, History, Sides};
-use crate::collections::{Container, ENTRIES, LARGE, Sequence, Write};
+use crate::collections::{Container, LARGE, MAX_PACKED_ENTRIES, Sequence, Write};
 
 /// A part of a stream in a snapshot of the store.
 #[derive(Serialize, Deserialize)]
@@ -214,7 +214,8 @@ impl Container for Stream {
     }
 
     fn is_large(&self) -> bool {
-        self.end() >= LARGE / ENTRIES || self.count_groups() + self.count_consumers() >= LARGE
+        self.end() >= LARGE / MAX_PACKED_ENTRIES
+            || self.count_groups() + self.count_consumers() >= LARGE
     }
 
     fn is_empty(&self) -> bool {

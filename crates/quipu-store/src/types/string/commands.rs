@@ -11,7 +11,7 @@ use serde_bytes::Bytes;
 
 use super::bits::Text;
 use super::edit::Edit;
-use super::value::LONGEST;
+use super::value::MAX_STRING_LEN;
 use super::writes::{
     claim, edit, merges_edits, redo_edits, set_string, string_text, write_part, write_string,
 };
@@ -341,7 +341,7 @@ pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     redo_edits(store, args[0]);
     let length = string_text(store, args[0])?.map_or(0, |text| text.len());
-    if length + args[1].len() > LONGEST {
+    if length + args[1].len() > MAX_STRING_LEN {
         return Err(ErrorReply::TOO_LONG);
     }
 
@@ -363,7 +363,7 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     }
     let end = offset
         .checked_add(args[2].len())
-        .filter(|end| *end <= LONGEST)
+        .filter(|end| *end <= MAX_STRING_LEN)
         .ok_or(ErrorReply::TOO_LONG)?;
 
     match u32::try_from(offset) {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
 use super::field::BitField;
-use super::value::{LONGEST, grow};
+use super::value::{MAX_STRING_LEN, grow};
 
 /// A change of a part of a string. `B` holds bytes. Frames contain it since format 7.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl<B: AsRef<[u8]>> Edit<B> {
         let length = string.len();
         let range = self.range(length);
         // A number can begin in the last byte of the longest string.
-        if range.end > LONGEST + size_of::<u64>() {
+        if range.end > MAX_STRING_LEN + size_of::<u64>() {
             return Undo {
                 length,
                 replaced: ByteBuf::new(),

@@ -476,7 +476,7 @@ impl Scalar {
     }
 
     /// Records a conflict, because another site reports that its value of this string may differ.
-    pub(crate) fn doubt_edits(&mut self) {
+    pub(crate) fn mark_conflicting(&mut self) {
         if let Some(latest) = self.edits().map(|log| log.latest.clone()) {
             self.add_conflicts(&latest);
         }

@@ -19,7 +19,7 @@ use super::expiry::{annotation_of, timing};
 use super::value::{ScalarWrite, Value, ValueState};
 use super::{Folded, Increments, More, Scalar, Visible, is_seen};
 use crate::causal::{Author, Dot, HELD, Incarnation, NEVER};
-use crate::collections::{BYTES, Block, BlockEntry, ENTRIES, Origin, Packed};
+use crate::collections::{Block, BlockEntry, MAX_PACKED_BYTES, MAX_PACKED_ENTRIES, Origin, Packed};
 use crate::number::Number;
 use crate::types::Change;
 use crate::varint::{take, unzigzag, write, zigzag};
@@ -56,10 +56,9 @@ impl Packed for Scalar {
     }
 
     fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
-        if self
-            .writes()
-            .any(|write| write.value.state().is_some() || write.value.bytes().len() > BYTES)
-        {
+        if self.writes().any(|write| {
+            write.value.state().is_some() || write.value.bytes().len() > MAX_PACKED_BYTES
+        }) {
             return pack_annotated(self, origin, bytes);
         }
 
@@ -169,7 +168,7 @@ impl<'a> Annotated<'a> {
 /// is too large, or its rest has no encoding.
 fn pack_annotated(field: &Scalar, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
     let timing = timing(field)?;
-    if field.size() > BYTES {
+    if field.size() > MAX_PACKED_BYTES {
         return None;
     }
 
@@ -421,14 +420,15 @@ pub(crate) fn write_value(
     };
 
     let span = match block.find(field) {
-        Err(count) if count < ENTRIES => block.size()..block.size(),
+        Err(count) if count < MAX_PACKED_ENTRIES => block.size()..block.size(),
         Ok(entry) if is_replaced(entry.encoding, entry.value, &origin, author) => entry.span,
         _ => return false,
     };
 
     let is_last = span.end == block.size();
     let pack = |bytes: &mut Vec<u8>| Some(pack_value((dot, time, value), true, &origin, bytes));
-    let is_stored = value.len() < BYTES && block.put_with(span, field, &origin, BYTES, pack);
+    let is_stored = value.len() < MAX_PACKED_BYTES
+        && block.put_with(span, field, &origin, MAX_PACKED_BYTES, pack);
     if is_stored && is_last {
         rebase(block, origin, &change);
     }
@@ -443,7 +443,7 @@ pub(crate) fn write_object(
     time: u64,
     author: &Author<'_>,
 ) -> bool {
-    if !(1..=ENTRIES).contains(&fields.len()) {
+    if !(1..=MAX_PACKED_ENTRIES).contains(&fields.len()) {
         return false;
     }
 

@@ -8,7 +8,7 @@ use crate::buffer::{SharedBytes, StoredBytes};
 use crate::causal::{Dot, History};
 
 /// Longest string, in bytes.
-pub(crate) const LONGEST: usize = 512 << 20;
+pub(crate) const MAX_STRING_LEN: usize = 512 << 20;
 
 /// The number of low bits of a write's time that are its author's clock. The bits above hold the epoch of the
 /// home that decided the value, or 0. So it beats concurrent plain ones.
@@ -21,7 +21,7 @@ pub(crate) const fn clock(at: u64) -> u64 {
 
 /// Maximum number of zeros that a patch can put before its bytes, so that a corrupt frame cannot
 /// allocate much memory.
-pub(crate) const GAP: usize = 1 << 20;
+pub(crate) const MAX_GAP: usize = 1 << 20;
 
 /// A growing string reserves its length divided by this as spare capacity.
 const SPARE_DIVISOR: usize = 8;
@@ -204,7 +204,7 @@ impl Value {
         let mut value = self.into_vec();
         let end = from
             .checked_add(bytes.len())
-            .filter(|end| *end <= LONGEST && from <= value.len() + GAP);
+            .filter(|end| *end <= MAX_STRING_LEN && from <= value.len() + MAX_GAP);
         // Otherwise the bytes are corrupt.
         if let Some(end) = end {
             grow(&mut value, end);

@@ -7,7 +7,7 @@ use serde_bytes::Bytes;
 use super::bits::{Digit, Text, with_bit};
 use super::edit::Edit;
 use super::field::BitField;
-use super::value::GAP;
+use super::value::MAX_GAP;
 use crate::format::{EDITS, PATCHES, RANKED_EXPIRIES};
 use crate::keyspace::{Content, NEVER, Object};
 use crate::protocol::Result;
@@ -173,13 +173,13 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
 
     // Other sites may lack the base of a patch, and could not ask a draft for the value.
     let may_patch = store.format() >= PATCHES && !store.draft.is_on();
-    if may_patch && from > GAP && base_of(store, key).is_none() {
+    if may_patch && from > MAX_GAP && base_of(store, key).is_none() {
         // A counter or a short bitmap becomes a written value first, so that no frame holds the gap's zeros.
         let before = store
             .string(key)
             .ok()
             .flatten()
-            .filter(|before| before.len() < from - GAP);
+            .filter(|before| before.len() < from - MAX_GAP);
         if let Some(before) = before.map(Cow::into_owned) {
             write_string(store, key, &before, true);
         }
@@ -195,8 +195,8 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
         return write_string(store, key, &whole, true);
     }
 
-    for gap in (end..from.saturating_sub(GAP)).step_by(GAP) {
-        patch(store, key, gap + GAP - 1, b"\0");
+    for gap in (end..from.saturating_sub(MAX_GAP)).step_by(MAX_GAP) {
+        patch(store, key, gap + MAX_GAP - 1, b"\0");
     }
     patch(store, key, from, bytes);
 }

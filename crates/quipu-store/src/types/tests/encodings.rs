@@ -1,6 +1,6 @@
 //! Small hashes, sets and sorted sets are blocks, and large ones are tables. Both must do the same.
 
-use crate::collections::{BYTES, ENTRIES};
+use crate::collections::{MAX_PACKED_BYTES, MAX_PACKED_ENTRIES};
 use crate::testing::{id, say};
 use crate::{FORMAT, Frame, OLDEST, Receipt, Reply, Store};
 
@@ -77,7 +77,7 @@ impl Cluster {
         while !rest.is_empty() {
             rest.retain(|frame| new.receive(&frame.bytes) == Ok(Receipt::Early));
         }
-        new.fold_earlier_incarnations(&new.version());
+        new.fold_previous_incarnations(&new.version());
         self.stores[site] = new;
         self.settle(site);
     }
@@ -118,7 +118,7 @@ fn command(rng: &mut fastrand::Rng) -> String {
         19 => format!("HGETALL h{key}"),
         20 => format!("HSCAN h{key} 0 MATCH f* COUNT 1000"),
         21 => {
-            let many = usize::from(rng.u8(..)) % (ENTRIES + 20);
+            let many = usize::from(rng.u8(..)) % (MAX_PACKED_ENTRIES + 20);
             let pairs: Vec<_> = (0..=many)
                 .map(|field| format!("n{field} {number}"))
                 .collect();
@@ -140,7 +140,7 @@ fn command(rng: &mut fastrand::Rng) -> String {
         }
         23 => format!(
             "HSET h{key} f{part} {}",
-            "long".repeat(rng.usize(..BYTES / 2))
+            "long".repeat(rng.usize(..MAX_PACKED_BYTES / 2))
         ),
         24..=26 => format!("ZADD z{key} {number} m{part} {other}.5 m{other}"),
         27 => format!(

@@ -239,7 +239,7 @@ fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
         }
     }
 
-    let is_left = fields.shown()[0].0 == Reply::Null && fields.sites[0].keys.remembered() > 0;
+    let is_left = fields.shown()[0].0 == Reply::Null && fields.sites[0].keys.stored_len() > 0;
     is_left.then(|| format!("the field has left {:?}", fields.sites[0].dump()))
 }
 

@@ -226,6 +226,6 @@ fn a_list_does_what_a_vec_does() {
         let (mut snapshot, _) = super::restored(&pair.store, 1000);
         assert_eq!(snapshot.dump(), pair.store.dump(), "seed {seed}");
         call(&mut snapshot, &[b"DEL", b"l"]);
-        assert_eq!(snapshot.keys.remembered(), 0);
+        assert_eq!(snapshot.keys.stored_len(), 0);
     }
 }

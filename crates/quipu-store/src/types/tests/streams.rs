@@ -354,7 +354,7 @@ fn a_waiting_reader_begins_after_what_is_there() {
     say(&mut tokyo, "XADD x * f late");
 
     let command = crate::CommandSpec::find(&[b"xread"]).unwrap();
-    let args = crate::with_places(
+    let args = crate::with_positions(
         &tokyo,
         Database::STORED,
         command,

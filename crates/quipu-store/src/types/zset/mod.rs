@@ -15,7 +15,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use quipu_crdt::ReplicaId;
-use quipu_rdb::{mark, put_number, put_text};
+use quipu_rdb::{put_number, put_text, type_byte};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
@@ -25,7 +25,7 @@ use super::scalar_map::{ScalarMap, ScalarTable};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, Few, Older, Part, extrapolate};
 use crate::causal::{Author, Dot, History, Incarnation};
-use crate::collections::{Block, Container, ENTRIES, Either};
+use crate::collections::{Block, Container, Either, MAX_PACKED_ENTRIES};
 use crate::number::Number;
 use crate::types::string::{Rule, Written, score_in};
 use table::ScoreTable;
@@ -206,7 +206,7 @@ fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
         return Vec::new();
     }
 
-    let mut members = Vec::with_capacity(ENTRIES);
+    let mut members = Vec::with_capacity(MAX_PACKED_ENTRIES);
     members.extend(
         block
             .parts()
@@ -291,7 +291,7 @@ impl SortedSet {
 
         match change {
             ScoreChange::Write { time, rule, scores } => {
-                if scores.len() > ENTRIES {
+                if scores.len() > MAX_PACKED_ENTRIES {
                     self.expand(seed);
                 }
                 for (member, score) in scores.iter().filter(|(_, score)| !score.is_nan()) {
@@ -402,7 +402,7 @@ impl Part for SortedSet {
             put_text(bytes, member);
             bytes.extend(score.to_le_bytes());
         }
-        mark::SCORES
+        type_byte::SCORES
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {

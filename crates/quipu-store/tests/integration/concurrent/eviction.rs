@@ -58,7 +58,7 @@ fn keys_that_another_site_uses_are_not_taken_first() {
             let read = sites.stores[1].keys.take_read();
             // Each key is reported once a minute.
             assert_eq!(read.len(), if line.starts_with("GET") { 10 } else { 0 });
-            sites.stores[0].keys.note_read_elsewhere(&read);
+            sites.stores[0].keys.record_remote_reads(&read);
             sites.heal();
         }
 

@@ -211,7 +211,7 @@ fn nothing_is_left_of_what_has_expired() {
     sites.heal();
     remove_expired(&mut sites, 0, BEGIN + 10_000);
     assert_eq!(
-        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        sites.stores.each_ref().map(|store| store.keys.stored_len()),
         [1, 1]
     );
     assert_eq!(show(&sites.call(1, "SMEMBERS s")), "{new}");
@@ -219,7 +219,7 @@ fn nothing_is_left_of_what_has_expired() {
     sites.set_time(BEGIN + 20_000);
     remove_expired(&mut sites, 0, BEGIN + 20_000);
     assert_eq!(
-        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        sites.stores.each_ref().map(|store| store.keys.stored_len()),
         [0, 0]
     );
 }
@@ -247,7 +247,7 @@ fn only_what_an_absent_site_can_know_is_kept_for_it() {
     let known = store.version();
     assert_ne!(known, version);
     store.expire(BEGIN + 20_000, BEGIN + 100_000, &known, 100);
-    assert_eq!(store.keys.remembered(), 1);
+    assert_eq!(store.keys.stored_len(), 1);
 
     // The other site has extended what it knows.
     sites.stores[1].set_time(BEGIN + 50_000);
@@ -380,9 +380,9 @@ fn a_flush_of_each_key_removes_a_persist_whose_value_is_gone() {
     for frame in sites.stores[0].take_frames().collect::<Vec<_>>() {
         sites.stores[1].receive(&frame.bytes).unwrap();
     }
-    assert_eq!(sites.stores[1].keys.remembered(), 1);
+    assert_eq!(sites.stores[1].keys.stored_len(), 1);
     sites.call(1, "FLUSHALL");
-    assert_eq!(sites.stores[1].keys.remembered(), 0);
+    assert_eq!(sites.stores[1].keys.stored_len(), 0);
 }
 
 #[test]

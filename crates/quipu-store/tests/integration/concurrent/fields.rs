@@ -193,7 +193,7 @@ fn nothing_is_left_of_expired_fields_or_of_a_ttl_without_a_value() {
     // The site of the `HPERSIST` has removed its TTL when the `HDEL` arrived.
     assert_eq!(remove_expired(&mut sites, 0), 2);
     assert_eq!(
-        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        sites.stores.each_ref().map(|store| store.keys.stored_len()),
         [0, 0]
     );
 }

@@ -149,7 +149,7 @@ fn ids_need_the_newest_release_at_every_site() {
         show(&replies.take()[0]).starts_with("ERR some sites of the cluster run an older Quipu")
     );
     assert_eq!(
-        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        sites.stores.each_ref().map(|store| store.keys.stored_len()),
         [0, 0]
     );
 }

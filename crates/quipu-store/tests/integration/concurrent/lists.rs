@@ -181,7 +181,7 @@ fn nothing_is_left_of_a_removed_list() {
         sites.call_all(0, removal);
         sites.heal();
         assert_eq!(
-            sites.stores.each_ref().map(|store| store.keys.remembered()),
+            sites.stores.each_ref().map(|store| store.keys.stored_len()),
             [0, 0],
             "{removal}"
         );

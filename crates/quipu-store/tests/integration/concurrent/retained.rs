@@ -153,13 +153,13 @@ fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
     sites.stores[0].expire(0, BEGIN + 700_000, &version, 10);
     sites.heal();
     assert_eq!(
-        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        sites.stores.each_ref().map(|store| store.keys.stored_len()),
         [0, 0]
     );
 
     let sites = Sites::apart(FORMAT, before, (0, "DEL k"), (1, "SADD k y; SREM k y"), 0);
     assert_eq!(
-        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        sites.stores.each_ref().map(|store| store.keys.stored_len()),
         [0, 0]
     );
 }

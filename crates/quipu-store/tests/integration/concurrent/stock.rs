@@ -14,10 +14,10 @@ fn shops_of(format: u8) -> Sites {
         sites.stores[site]
             .directories
             .set_own(vec![site as u64 + 1]);
-        sites.stores[site].peers.note_linked(other, true);
+        sites.stores[site].peers.set_linked(other, true);
         sites.stores[site]
             .directories
-            .note_other(other, 2 - site as u64);
+            .set_other(other, 2 - site as u64);
     }
     sites.call(0, "QUIPU.STOCK ADD k 10");
     sites.heal();
@@ -196,7 +196,7 @@ fn the_giver_reports_a_removal_beside_a_gift_without_a_generation() {
         let mut sites = shops_of(format);
         for store in &mut sites.stores {
             store.write_format(FORMAT);
-            store.races.note_recovered();
+            store.races.mark_recovered();
         }
 
         sites.call(0, &format!("QUIPU.STOCK {action}"));

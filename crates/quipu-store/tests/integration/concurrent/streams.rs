@@ -157,7 +157,7 @@ fn an_empty_stream_exists_until_it_is_removed() {
         sites.call_all(0, removal);
         sites.heal();
         assert_eq!(
-            sites.stores.each_ref().map(|store| store.keys.remembered()),
+            sites.stores.each_ref().map(|store| store.keys.stored_len()),
             [0, 0],
             "{removal}"
         );

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use quipu_harness::check::Validity;
 use quipu_harness::history::Challenge;
 use quipu_harness::report::catalog;
-use quipu_harness::words::printable;
+use quipu_harness::text::printable;
 use serde_json::{Value as Json, json};
 
 use crate::terminal::{Paint, eprint_line, print_line};

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quipu_harness::check::Validity;
 use quipu_harness::run::program::Scratch;
-use quipu_harness::words::counted;
+use quipu_harness::text::counted;
 use serde_json::{Value as Json, json};
 
 use super::attempt::{Attempt, Outcome, Output, result_name};

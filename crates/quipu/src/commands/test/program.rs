@@ -5,10 +5,10 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
-use quipu_harness::cause::judge;
+use quipu_harness::cause::check_run;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Run, Workload};
-use quipu_harness::report::store::RunFolder;
+use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::world_seed;
 use quipu_harness::world::lockstep::Program;
 use quipu_harness::world::process::{Launch, NodeNames, ProcessConfig, ProcessWorld};
@@ -186,7 +186,7 @@ impl ProgramFlags {
     pub(crate) fn run_real(
         &self,
         options: &Options,
-        dir: &RunFolder,
+        dir: &RunDirectory,
     ) -> Result<(Run, Checked), Exit> {
         let launch = self.launch(self.path()?)?;
         let directories = (dir.node_logs(), dir.node_files());
@@ -226,7 +226,7 @@ impl ProgramFlags {
             seq_kv: seq_kv_model(options.seq_kv),
             seed: world_seed,
             logs,
-            folders: files,
+            directories: files,
             init_within: INIT_TIMEOUT,
             trace: true,
             like_maelstrom: self.like_maelstrom,
@@ -236,9 +236,9 @@ impl ProgramFlags {
 
     /// Checks a run, including the nodes' protocol mistakes.
     pub(super) fn check_run(&self, options: &Options, run: &Run) -> Checked {
-        let mut checked = judge(options, run);
+        let mut checked = check_run(options, run);
         if !self.like_maelstrom {
-            checked.heed(&run.mistakes);
+            checked.count_mistakes(&run.mistakes);
         }
         checked
     }
@@ -251,7 +251,7 @@ impl ProgramFlags {
 }
 
 /// A crash whose message points to the nodes' logs.
-pub(super) fn crash_with_logs(error: &dyn std::fmt::Display, dir: &RunFolder) -> Exit {
+pub(super) fn crash_with_logs(error: &dyn std::fmt::Display, dir: &RunDirectory) -> Exit {
     Exit::crash(format!(
         "{error}\nthe stderr of the nodes is in {}/",
         dir.node_logs().display()

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Run, Script, Workload};
-use quipu_harness::report::store::RunFolder;
+use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::saved::{SavedRun, VERSION};
 use quipu_harness::run::{simulate_watched, world_seed};
 
@@ -29,7 +29,7 @@ pub(crate) struct Tested {
     pub checked: Checked,
     /// The saved run, if it can be repeated.
     pub saved: Option<SavedRun>,
-    pub dir: RunFolder,
+    pub dir: RunDirectory,
 }
 
 impl Tested {
@@ -102,7 +102,7 @@ impl Subject<'_> {
         self,
         saved: SavedRun,
         command: String,
-        dir: RunFolder,
+        dir: RunDirectory,
         repeat: Repeat,
         stop: Stop,
     ) -> Result<Tested, Exit> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Parser;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Plan, Progress, Run};
-use quipu_harness::report::store::RunFolder;
+use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::program::{ProgramError, Scratch, run_once, run_twice};
 use quipu_harness::run::saved::{SavedProgram, SavedRun};
 use quipu_harness::world::lockstep::{Program, Runtime};
@@ -87,7 +87,7 @@ impl ProgramFlags {
         &self,
         saved: &SavedRun,
         repeat: Repeat,
-        dir: &RunFolder,
+        dir: &RunDirectory,
         stop: Stop,
     ) -> Result<(Run, Checked), Exit> {
         let options = &saved.options;

@@ -122,7 +122,7 @@ impl Sites {
         let start = Start {
             command,
             logs: dir.path.clone(),
-            folders: dir.path.clone(),
+            directories: dir.path.clone(),
         };
         let names = NAMES.map(str::to_owned).to_vec();
         let cluster = Cluster::start(start, names, first_port).map_err(Exit::crash)?;
@@ -177,10 +177,10 @@ impl Sites {
     /// Gives the sites ten lamps to sell, and the function that releases a lock.
     fn load_demo_data(&self) -> io::Result<()> {
         let mut home = self.connect(0, LONG_TIMEOUT)?;
-        home.ask(&["FUNCTION", "LOAD", RELEASE])?;
-        home.ask(&["QUIPU.STOCK", "ADD", "lamps", "10"])?;
+        home.call(&["FUNCTION", "LOAD", RELEASE])?;
+        home.call(&["QUIPU.STOCK", "ADD", "lamps", "10"])?;
         NAMES[1..].iter().try_for_each(|name| {
-            home.ask(&["QUIPU.STOCK", "GIVE", "lamps", "3", name])
+            home.call(&["QUIPU.STOCK", "GIVE", "lamps", "3", name])
                 .map(drop)
         })
     }
@@ -239,7 +239,7 @@ impl Sites {
 
         let reply = self
             .connect(site, LONG_TIMEOUT)
-            .and_then(|mut connection| connection.ask(&args));
+            .and_then(|mut connection| connection.call(&args));
         let story = &mut self.board().1;
         match reply {
             Ok(_) if *name == "INCR" => story.record_like(site),
@@ -278,7 +278,7 @@ impl Sites {
         self.board().0.failover = None;
         // This fails if the other sites are not a majority.
         if connection
-            .ask(&["SET", "failover", "1", "NX", "PX", "1"])
+            .call(&["SET", "failover", "1", "NX", "PX", "1"])
             .is_ok()
         {
             self.board().0.failover = Some(killed.elapsed());
@@ -355,7 +355,7 @@ impl Sites {
         let token = self
             .connect(home, SHORT_TIMEOUT)
             .ok()?
-            .ask(&["QUIPU.FENCE", "lock"])
+            .call(&["QUIPU.FENCE", "lock"])
             .ok()?
             .pop()?;
         Some(Fence {
@@ -407,7 +407,7 @@ impl Sites {
 
 /// Reads what the page shows of a site.
 fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
-    let mut ask = |line: &str| connection.ask(&line.split(' ').collect::<Vec<_>>());
+    let mut call = |line: &str| connection.call(&line.split(' ').collect::<Vec<_>>());
     let number = |parts: &[String]| {
         parts
             .first()
@@ -415,22 +415,22 @@ fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
             .unwrap_or(0)
     };
 
-    let likes = number(&ask("GET likes")?);
+    let likes = number(&call("GET likes")?);
     let mut cart = BTreeMap::new();
-    for line in ask("HGETALL cart")?.chunks_exact(2) {
+    for line in call("HGETALL cart")?.chunks_exact(2) {
         cart.insert(line[0].clone(), number(&line[1..]));
     }
 
     // The reply names each number: left, here, others, lost.
-    let stock = ask("QUIPU.STOCK SHOW lamps")?;
+    let stock = call("QUIPU.STOCK SHOW lamps")?;
     let part = |at: usize| number(stock.get(at..).unwrap_or_default());
     let stock = (part(1), part(3));
 
-    let holder = ask("GET lock")?.pop();
-    let ttl_ms = number(&ask("PTTL lock")?);
+    let holder = call("GET lock")?.pop();
+    let ttl_ms = number(&call("PTTL lock")?);
     let lock = holder.map(|holder| (holder, u64::try_from(ttl_ms).unwrap_or(0).div_ceil(1000)));
 
-    let info = ask("INFO replication")?.concat();
+    let info = call("INFO replication")?.concat();
     let field = |name: &str| {
         info.lines()
             .find_map(|line| line.strip_prefix(name))

@@ -160,7 +160,7 @@ impl Probe {
         let (sender, answer) = channel();
         let address = access.address();
         std::thread::spawn(move || {
-            let status = SiteStatus::ask(&access, start, resets);
+            let status = SiteStatus::fetch(&access, start, resets);
             let status = status.map_err(|source| ProbeError::Failed {
                 access: Box::new(access),
                 source,
@@ -210,7 +210,7 @@ impl SiteStatus {
         site
     }
 
-    fn ask(access: &Access, start: Instant, resets: bool) -> io::Result<Self> {
+    fn fetch(access: &Access, start: Instant, resets: bool) -> io::Result<Self> {
         let elapsed = || u64::try_from((now() - start).as_millis()).unwrap_or(u64::MAX);
         let sent = elapsed();
         let info = access.call(&["INFO", "everything"])?;

@@ -179,7 +179,7 @@ impl Plan {
             ranges: Some(Holding {
                 count: self.count,
                 processes: self.processes,
-                place: index,
+                index,
             }),
             ..config
         };

@@ -149,7 +149,7 @@ pub(super) fn fields_of(info: &str) -> Vec<(&str, &str)> {
 /// Returns the elections of the ranges that a server holds.
 pub(super) fn elections(server: &Access) -> Result<Vec<Election>, Exit> {
     Ok(Election::parse(&fields_of(
-        &server.ask(&["INFO", "replication"])?.concat(),
+        &server.execute(&["INFO", "replication"])?.concat(),
     )))
 }
 

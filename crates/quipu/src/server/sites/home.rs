@@ -170,7 +170,7 @@ impl HomeCommand {
         if site_is("auto")
             && self
                 .access
-                .ask(&["QUIPU.MEMBERS"])?
+                .execute(&["QUIPU.MEMBERS"])?
                 .iter()
                 .all(|text| text != site)
         {
@@ -297,8 +297,8 @@ impl HomeCommand {
 
     /// Returns the access to the home of all keys, if that is another site and has a link to the server.
     fn at_home(&self) -> Result<Option<Access>, Exit> {
-        let homes = self.access.ask(&["QUIPU.HOME"])?;
-        let members = self.access.ask(&["QUIPU.MEMBERS"])?;
+        let homes = self.access.execute(&["QUIPU.HOME"])?;
+        let members = self.access.execute(&["QUIPU.MEMBERS"])?;
         let [prefix, home, ..] = &homes[..] else {
             return Ok(None);
         };
@@ -318,7 +318,7 @@ impl HomeCommand {
             for (prefix, mode) in modes {
                 // If two servers hold a range, the first has already removed its mode.
                 let may_fail = index > 0 && *mode == "remove";
-                if let Err(error) = server.ask(&["QUIPU.CONSISTENCY", prefix, mode])
+                if let Err(error) = server.execute(&["QUIPU.CONSISTENCY", prefix, mode])
                     && !may_fail
                 {
                     return Err(error);
@@ -330,7 +330,7 @@ impl HomeCommand {
         let Ok(token) = self.access.call(&["QUIPU.TOKEN"]) else {
             return Ok(());
         };
-        for [name, address, state] in self.access.ask(&["QUIPU.MEMBERS"])?.as_chunks::<3>().0 {
+        for [name, address, state] in self.access.execute(&["QUIPU.MEMBERS"])?.as_chunks::<3>().0 {
             if state == "away" {
                 eprint_line(format!(
                     "{name} has no link now, and uses the old modes until it is back"
@@ -366,8 +366,8 @@ impl HomeCommand {
     }
 
     fn show(&self) -> Result<(), Exit> {
-        let homes = self.access.ask(&["QUIPU.HOME"])?;
-        let modes = self.access.ask(&["QUIPU.CONSISTENCY"])?;
+        let homes = self.access.execute(&["QUIPU.HOME"])?;
+        let modes = self.access.execute(&["QUIPU.CONSISTENCY"])?;
         let home_of = |prefix: &str| {
             let mut homes = homes.as_chunks::<2>().0.iter();
             homes

@@ -128,7 +128,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let ids: Vec<Id> = rest.iter().map_while(|text| id(text, 0).ok()).collect();
     let options = XclaimOptions::parse(&rest[ids.len()..], now.cast_signed())?;
 
-    group.note_attempt(consumer, now);
+    group.record_attempt(consumer, now);
     let mut claimed = Claimed::default();
     for id in ids {
         let pending = group.pending.at(id);
@@ -190,7 +190,7 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     }
 
     let (stream, group) = find_group(store, key, name, "")?;
-    group.note_attempt(consumer, now);
+    group.record_attempt(consumer, now);
     let mut claimed = Claimed::default();
     let mut attempts = count.saturating_mul(ATTEMPTS_PER_ENTRY);
     let mut pending = group.pending.from(first);

@@ -272,7 +272,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     let mut found = Vec::new();
     for (key, after) in reading.keys.iter().zip(reading.ids) {
         let (stream, group) = find_group(store, key, name, " in XREADGROUP with GROUP option")?;
-        group.note_attempt(consumer, store.now());
+        group.record_attempt(consumer, store.now());
         match *after {
             b">" if stream.undelivered(group).next().is_none() => {}
             b">" => found.push((*key, ReadKind::New)),

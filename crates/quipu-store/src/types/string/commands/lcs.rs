@@ -4,7 +4,7 @@ use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, ToReply, saturating, write_fields,
 };
 use crate::store::Store;
-use crate::types::string::value::LONGEST;
+use crate::types::string::value::MAX_STRING_LEN;
 
 /// The longest common subsequence, and its contiguous runs.
 struct Subsequence {
@@ -37,7 +37,7 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
     if only_length && with_matches {
         return Err("ERR If you want both the length and indexes, please just use IDX.".into());
     }
-    if (one.len() + 1).saturating_mul(other.len() + 1) > LONGEST / 4 {
+    if (one.len() + 1).saturating_mul(other.len() + 1) > MAX_STRING_LEN / 4 {
         return Err(
             "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len".into(),
         );

@@ -6,7 +6,7 @@ use crate::history::{Options, Run};
 use crate::workload::{check, check_goals, rules};
 
 /// Checks a run. Finds causes only if the trace was recorded.
-pub fn judge(options: &Options, run: &Run) -> Checked {
+pub fn check_run(options: &Options, run: &Run) -> Checked {
     let mut checked = if run.interrupted {
         unfinished(options, run)
     } else {

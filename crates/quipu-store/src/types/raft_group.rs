@@ -10,7 +10,7 @@ pub const ELECTED: &str = "(elected)";
 
 /// The state of a Raft group. Each change of it repeats all fields, and the greatest state wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Chain {
+pub struct RaftGroup {
     /// The incarnation that every leader writes as. A later group has a greater one, and replaces
     /// this one.
     pub id: ReplicaId,
