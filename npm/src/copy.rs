@@ -55,8 +55,9 @@ impl<'a> Planner<'a> {
             }
             (Json::Counter(_), _) if same(shown(old), new) => {}
             (Json::Counter(_), new) if is_number(new) => {
-                return Err(self
-                    .refusal("is a counter with another value: use increment() or setCounter()"));
+                return Err(
+                    self.error("is a counter with another value: use increment() or setCounter()")
+                );
             }
             (Json::Object(old), Json::Object(new)) => {
                 for (key, field) in new {
@@ -110,7 +111,7 @@ impl<'a> Planner<'a> {
         } else if old.iter().any(|item| holds(item, is_counter))
             && new.iter().any(|item| holds(item, is_number))
         {
-            return Err(self.refusal(
+            return Err(self.error(
                 "has items with counters that cannot be matched: use insert() and delete()",
             ));
         } else {
@@ -130,7 +131,7 @@ impl<'a> Planner<'a> {
             .push((self.path.iter().copied().chain(step).collect(), write));
     }
 
-    fn refusal(&self, problem: &str) -> Failure {
+    fn error(&self, problem: &str) -> Failure {
         let steps = self.path.iter().map(|step| match step {
             Step::Key(key) => format!("\"{key}\""),
             Step::At(index) => index.to_string(),

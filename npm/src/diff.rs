@@ -16,7 +16,7 @@ pub(crate) struct Replacement<'a> {
 }
 
 /// The longest passage that is compared by characters, in bytes.
-const CHARACTERS_BYTES_MAX: usize = 4096;
+const MAX_CHARACTERS_BYTES: usize = 4096;
 
 /// The number of hunks up to which every common word of a passage is kept.
 const FEW_HUNKS: usize = 64;
@@ -130,7 +130,7 @@ impl Pair<'_> {
     fn characters(self, passage: &Hunk) -> Vec<Hunk> {
         let passage = self.trimmed(passage);
         let size = passage.old.len() + passage.new.len();
-        if size <= CHARACTERS_BYTES_MAX {
+        if size <= MAX_CHARACTERS_BYTES {
             let hunks = self.compare(&passage, char_len);
             if hunks
                 .iter()

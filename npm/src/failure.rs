@@ -8,7 +8,7 @@ use js_sys::{RangeError, TypeError};
 use wasm_bindgen::prelude::*;
 
 /// The largest whole number up to which JavaScript's numbers are exact: `Number.MAX_SAFE_INTEGER`.
-const SAFE_MAX: f64 = 9_007_199_254_740_991.0;
+const MAX_SAFE_INTEGER: f64 = 9_007_199_254_740_991.0;
 
 /// An exception for the caller.
 pub struct Failure(JsValue);
@@ -45,7 +45,7 @@ impl From<Failure> for JsValue {
 /// The number as an integer, unless it has a fraction or is too large to be exact.
 #[expect(clippy::cast_possible_truncation, reason = "it was checked")]
 pub(crate) fn exact(number: f64) -> Option<i64> {
-    (number.fract() == 0.0 && number.abs() <= SAFE_MAX).then_some(number as i64)
+    (number.fract() == 0.0 && number.abs() <= MAX_SAFE_INTEGER).then_some(number as i64)
 }
 
 /// The argument `name` as an integer.

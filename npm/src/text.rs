@@ -25,7 +25,7 @@ export interface Edit {
 ";
 
 /// The longest string that can be inserted at once, in bytes.
-const INSERTED_BYTES_MAX: usize = 1 << 28;
+const MAX_INSERTED_BYTES: usize = 1 << 28;
 
 /// A text that several people edit at once. What one person types in one place is never mixed with what
 /// another types there. Places are UTF-16 units, as in JavaScript's strings.
@@ -69,7 +69,7 @@ impl Text {
 
     /// Inserts `text` at a place and returns the delta.
     pub fn insert(&mut self, at: f64, text: &str) -> Change {
-        let at = self.place("at", at)?;
+        let at = self.offset("at", at)?;
         self.replace(
             &[Replacement {
                 from: at,
@@ -82,7 +82,7 @@ impl Text {
 
     /// Deletes the text from `start` up to `end` and returns the delta.
     pub fn delete(&mut self, start: f64, end: f64) -> Change {
-        let (from, to) = (self.place("start", start)?, self.place("end", end)?);
+        let (from, to) = (self.offset("start", start)?, self.offset("end", end)?);
         self.replace(
             &[Replacement {
                 from,
@@ -126,7 +126,7 @@ impl Text {
             Bias::Right
         };
         Ok(postcard::to_allocvec(
-            &self.0.anchor(Offset::Utf16(self.place("at", at)?), bias)?,
+            &self.0.anchor(Offset::Utf16(self.offset("at", at)?), bias)?,
         )?)
     }
 
@@ -191,10 +191,10 @@ impl Text {
     pub fn edit(&mut self, places: &[f64], inserts: Vec<String>, selection: &[f64]) -> Change {
         let mut replacements = Vec::new();
         for ([from, to], insert) in places.as_chunks().0.iter().zip(&inserts) {
-            let (from, to) = (self.place("changes", *from)?, self.place("changes", *to)?);
+            let (from, to) = (self.offset("changes", *from)?, self.offset("changes", *to)?);
             replacements.push(Replacement { from, to, insert });
         }
-        let end = |at| self.place("selection", at).map(Offset::Utf16);
+        let end = |at| self.offset("selection", at).map(Offset::Utf16);
         let selection = match *selection {
             [anchor, head] => Some(Selection::new(&self.0, end(anchor)?, end(head)?)?),
             _ => None,
@@ -284,11 +284,11 @@ impl Text {
 }
 
 impl Text {
-    /// The argument `name` as a place that is not beyond the end.
-    fn place(&self, name: &str, at: f64) -> Result<usize, Failure> {
+    /// The argument `name` as an offset that is not beyond the end.
+    fn offset(&self, name: &str, at: f64) -> Result<usize, Failure> {
         let (at, length) = (unsigned::<u64>(name, at)?, self.length());
-        let place = usize::try_from(at).ok().filter(|place| *place <= length);
-        place.ok_or_else(|| {
+        let offset = usize::try_from(at).ok().filter(|offset| *offset <= length);
+        offset.ok_or_else(|| {
             Failure::range(
                 name,
                 &format!("{at} is beyond the end of the text at {length}"),
@@ -320,7 +320,7 @@ impl Text {
         if !matches!(replacements, [one] if one.insert.is_empty() || one.from == one.to) {
             check(&text.to_string(), replacements)?;
         }
-        // From the start: a place in a long run that is not ASCII is found by scanning the run up to it.
+        // From the start: an offset in a long run that is not ASCII is found by scanning the run up to it.
         let (mut inserted, mut removed) = (0, 0);
         for &Replacement { from, to, insert } in replacements {
             let (from, to) = (from + inserted - removed, to + inserted - removed);
@@ -359,18 +359,18 @@ impl Editing {
 
 /// Checks that ascending replacements within `text` split no character and are not too long.
 fn check(text: &str, replacements: &[Replacement<'_>]) -> Result<(), TextError> {
-    let (mut chars, mut place) = (text.chars(), 0);
+    let (mut chars, mut offset) = (text.chars(), 0);
     for replacement in replacements {
-        if replacement.insert.len() > INSERTED_BYTES_MAX {
+        if replacement.insert.len() > MAX_INSERTED_BYTES {
             return Err(TextError::TooLong {
                 bytes: replacement.insert.len(),
             });
         }
         for at in [replacement.from, replacement.to] {
-            while place < at {
-                place += chars.next().map_or(1, char::len_utf16);
+            while offset < at {
+                offset += chars.next().map_or(1, char::len_utf16);
             }
-            if place > at {
+            if offset > at {
                 return Err(TextError::InsideCharacter {
                     offset: Offset::Utf16(at),
                 });
@@ -382,12 +382,12 @@ fn check(text: &str, replacements: &[Replacement<'_>]) -> Result<(), TextError> 
 
 /// The byte of `text` at which the caret is.
 fn byte_of(text: &str, caret: f64) -> Result<usize, Failure> {
-    let (caret, mut place) = (unsigned::<u64>("caret", caret)?, 0);
+    let (caret, mut offset) = (unsigned::<u64>("caret", caret)?, 0);
     for (byte, char) in text.char_indices().chain([(text.len(), '\0')]) {
-        if place >= caret {
+        if offset >= caret {
             return Ok(byte);
         }
-        place += char.len_utf16() as u64;
+        offset += char.len_utf16() as u64;
     }
     Err(Failure::range(
         "caret",

@@ -52,7 +52,7 @@ pub(crate) fn to_js(value: Json) -> JsValue {
 
 /// The value for a document. `depth` is the number of containers around it, which bounds the recursion.
 pub(crate) fn from_js(value: &JsValue, depth: usize) -> Result<Json, Failure> {
-    if depth > Document::DEPTH_MAX {
+    if depth > Document::MAX_DEPTH {
         return Err(DocumentError::TooDeep.into());
     }
     if value.is_null() {
@@ -134,10 +134,10 @@ fn is_plain(value: &JsValue) -> bool {
 }
 
 fn refused(value: &JsValue) -> Failure {
-    let cure = "use null, booleans, numbers, text, lists and plain objects";
+    let hint = "use null, booleans, numbers, text, lists and plain objects";
     Failure::argument(
         "value",
-        &format!("a document cannot hold {}: {cure}", describe(value)),
+        &format!("a document cannot hold {}: {hint}", describe(value)),
     )
 }
 

@@ -103,8 +103,8 @@ impl Diagram {
 
     /// Records that a node dies and restarts.
     pub(crate) fn restart(&mut self, node: u16, text: &str) {
-        let place = format!("n{node}");
-        self.add_step(&format!("{place} {text}"));
+        let participant = format!("n{node}");
+        self.add_step(&format!("{participant} {text}"));
 
         let down = self.now;
         let up = down + 2 * LATENCY;
@@ -114,7 +114,7 @@ impl Diagram {
         ] {
             self.data.events.push(PageEvent {
                 at,
-                place: place.clone(),
+                participant: participant.clone(),
                 kind,
                 text: String::new(),
             });

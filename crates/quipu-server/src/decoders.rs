@@ -246,7 +246,7 @@ impl FuzzSite {
             }
             Message::MissingValue(key) => self.store.write_out(key),
             Message::EditConflict(key) => {
-                quipu_store::mark_string_conflicting(&mut self.store, key)
+                quipu_store::mark_string_conflicting(&mut self.store, key);
             }
             Message::Published { .. }
             | Message::Problem(_)

@@ -8,7 +8,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use quipu_maelstrom::{
-    Cx, Event, Node, NodeId, PeerMessage, Record, Reply, Request, Serving, Timer, Value, serve_with,
+    Cx, Event, Node, NodeId, PeerMessage, Record, Reply, Request, ServeOptions, Timer, Value,
+    serve_with,
 };
 
 const GOSSIP_INTERVAL: Duration = Duration::from_millis(200);
@@ -84,11 +85,11 @@ impl Counter {
 fn main() -> ExitCode {
     let is_volatile = std::env::args().any(|argument| argument == "--volatile");
     // Each node starts in its own directory, which survives a crash.
-    let serving = Serving {
+    let options = ServeOptions {
         records_in: Some(".".into()),
-        ..Serving::default()
+        ..ServeOptions::default()
     };
-    serve_with(&serving, |_| {
+    serve_with(&options, |_| {
         Box::new(Counter {
             is_volatile,
             ..Counter::default()

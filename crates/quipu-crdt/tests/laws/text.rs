@@ -104,7 +104,7 @@ impl Subject for Typist {
         Command::all("insert 0 a, insert 1 b, delete 0 1")
     }
 
-    /// `type` goes on after the last edit of the replica, and `forget` drops the content of deleted text.
+    /// `type` continues after the last edit of the replica, and `forget` drops the content of deleted text.
     fn extra_operations() -> Vec<Command> {
         let typed = Command::all("type x, type yz, type é, type-back b, erase, erase, forget");
         Text::commands().into_iter().skip(3).chain(typed).collect()

@@ -25,7 +25,7 @@ impl Errors {
         })
     }
 
-    fn note(&mut self, sketch: &HyperLogLog) {
+    fn record(&mut self, sketch: &HyperLogLog) {
         self.errors.push(sketch.estimate() / self.size as f64 - 1.0);
     }
 
@@ -66,7 +66,7 @@ fn the_error_of_added_elements_is_within_theory() {
                 sketch.add_number(seed << 32 | added);
                 added += 1;
             }
-            errors.note(&sketch);
+            errors.record(&sketch);
         }
     }
     for errors in &sizes {
@@ -81,7 +81,7 @@ fn the_error_of_drawn_registers_is_within_theory() {
         let mut drawn = Drawn::new(seed);
         for errors in &mut sizes {
             drawn.grow_to(errors.size);
-            errors.note(&drawn.sketch);
+            errors.record(&drawn.sketch);
         }
     }
     for errors in &sizes {

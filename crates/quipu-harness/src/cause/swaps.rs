@@ -79,7 +79,7 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
             .min_by_key(|operation| replied(*operation))
         {
             Some(operation) if exchange.is_rejected() => {
-                attempts[operation].refused.push(*exchange)
+                attempts[operation].refused.push(*exchange);
             }
             Some(operation) => attempts[operation].is_done = true,
             None => {}

@@ -25,7 +25,7 @@ pub(crate) trait Rules {
     fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding;
 
     /// Checks every read, not only the final ones. These checks count only under `--strict`.
-    fn check_reads(&self, _lives: &Incarnations, _history: &[Operation]) -> Vec<ReadCheck> {
+    fn check_reads(&self, _incarnations: &Incarnations, _history: &[Operation]) -> Vec<ReadCheck> {
         Vec::new()
     }
 
@@ -76,7 +76,7 @@ pub(crate) trait Rules {
     }
 
     /// For each operation, true if a correct node may refuse it.
-    fn refusable(&self, _lives: &Incarnations, history: &[Operation]) -> Vec<bool> {
+    fn refusable(&self, _incarnations: &Incarnations, history: &[Operation]) -> Vec<bool> {
         history
             .iter()
             .map(|op| self.may_refuse(&op.action))

@@ -27,13 +27,13 @@ fn bits(call: &Call<'_>, index: usize) -> Result<u32, Error> {
     Ok((call.number(index)? + ROUNDER).to_bits() as u32)
 }
 
-fn push_result(call: &mut Call<'_>, bits: u32) {
+fn push_bits(call: &mut Call<'_>, bits: u32) {
     call.push_result(f64::from(bits as i32));
 }
 
 fn apply(call: &mut Call<'_>, compute: fn(u32) -> u32) -> Result<(), Error> {
     let result = compute(bits(call, 0)?);
-    give(call, result);
+    push_bits(call, result);
     Ok(())
 }
 
@@ -41,13 +41,13 @@ fn fold(call: &mut Call<'_>, compute: fn(u32, u32) -> u32) -> Result<(), Error> 
     let first = bits(call, 0)?;
     let result =
         (1..call.len()).try_fold(first, |sum, index| Ok(compute(sum, bits(call, index)?)))?;
-    give(call, result);
+    push_bits(call, result);
     Ok(())
 }
 
 fn shift(call: &mut Call<'_>, compute: fn(u32, u32) -> u32) -> Result<(), Error> {
     let result = compute(bits(call, 0)?, bits(call, 1)? & 31);
-    give(call, result);
+    push_bits(call, result);
     Ok(())
 }
 

@@ -43,7 +43,7 @@ impl Error {
 
     /// Creates the error that ends a program at its memory limit.
     pub fn out_of_memory() -> Self {
-        Self::end("not enough memory")
+        Self::fatal("not enough memory")
     }
 
     /// Returns the value that was raised.

@@ -564,7 +564,7 @@ fn peers(shard: &Shard, info: &mut Info) {
             "name={name},link={},lag_bytes={},last_heard_ms={},reads_format={},tls={}",
             link_status(peer.is_linked()),
             wal.end().since(peer.known()),
-            site.now().saturating_sub(peer.heard()),
+            site.now().saturating_sub(peer.last_seen()),
             peer.reads(),
             u8::from(links.get(name).is_some_and(Link::is_encrypted))
         )

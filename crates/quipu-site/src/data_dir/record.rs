@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_end_at_the_first_that_is_torn_or_damaged() {
+    fn records_end_at_the_first_that_is_torn_or_corrupt() {
         let mut bytes = [record(b"one"), record(b"two"), record(b"three")].concat();
         assert_eq!(
             records(&bytes),

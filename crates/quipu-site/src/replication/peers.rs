@@ -320,7 +320,7 @@ impl Peers {
         }
 
         let peer = self.get_linked(NodeName::new(site))?;
-        Some(store.now().saturating_sub(peer.heard()))
+        Some(store.now().saturating_sub(peer.last_seen()))
     }
 
     pub(crate) fn is_reachable(&self, site: &str, store: &Store) -> bool {
@@ -371,7 +371,7 @@ pub struct Peer {
     needed: WalOffset,
     /// A version of the site, and what it then had of the WAL. The rest is needed until this version is here.
     reached: Option<(VersionVector, WalOffset)>,
-    heard: u64,
+    last_seen: u64,
     arrived: MonotonicTime,
     time: u64,
     /// The version of the latest heartbeat of which all changes are known here.
@@ -432,8 +432,8 @@ impl Peer {
     }
 
     /// Returns the wall clock at the site's latest heartbeat.
-    pub const fn heard(&self) -> u64 {
-        self.heard
+    pub const fn last_seen(&self) -> u64 {
+        self.last_seen
     }
 
     /// Returns the newest format that the site can read.
@@ -537,7 +537,7 @@ impl Peer {
     }
 
     pub(crate) const fn mark_alive(&mut self, time: u64) {
-        self.heard = time;
+        self.last_seen = time;
     }
 
     /// Handles the time in a clock reading. Later reports of absences would seem outdated if it went back.
@@ -573,7 +573,7 @@ impl Peer {
 
         // A heartbeat can be overtaken by a later one.
         if !self.writes_as(incarnation) || sent >= self.arrived {
-            self.heard = cx.store.now();
+            self.last_seen = cx.store.now();
             self.arrived = sent;
             self.incarnation = Some(incarnation);
             // Until the version is here, a later expiry that was set before this time may be missing.

@@ -145,7 +145,7 @@ fn spelled(argument: &Arg) -> String {
     ) {
         (Some(long), ..) => format!("--{long}"),
         (_, Some(short), _) => format!("-{short}"),
-        (.., place) => format!("<{}>", place.unwrap_or_default()),
+        (.., position) => format!("<{}>", position.unwrap_or_default()),
     }
 }
 
@@ -160,11 +160,11 @@ fn default(argument: &Arg) -> String {
         .get_help()
         .map(ToString::to_string)
         .unwrap_or_default();
-    let told = help
+    let documented = help
         .split_once("[default: ")
         .and_then(|(_, rest)| rest.split(']').next());
     if known.is_empty() {
-        told.unwrap_or("none").to_owned()
+        documented.unwrap_or("none").to_owned()
     } else {
         known.join(",")
     }

@@ -36,14 +36,15 @@ pub(crate) fn offers() -> io::Result<Lines> {
         let arity = call(&mut client, &format!("COMMAND INFO {name}"))?[0][1]
             .as_i64()
             .unwrap_or_default();
-        let most = if arity < 0 {
+        let max_args = if arity < 0 {
             MAX_ARGS.max(-arity)
         } else {
             arity
         };
         let typed = name.replace('|', " ").to_uppercase();
-        offers
-            .extend((arity.abs()..=most).map(|words| format!("{typed}, number of words: {words}")));
+        offers.extend(
+            (arity.abs()..=max_args).map(|args| format!("{typed}, number of words: {args}")),
+        );
     }
     for setting in texts(&call(&mut client, "CONFIG GET *")?).chunks(2) {
         let value = if VARYING.contains(&&*setting[0]) {

@@ -420,7 +420,7 @@ impl Rpc {
     #[cfg(test)]
     pub(super) fn for_test(call: KvCall, after: u64, state: RpcState) -> Self {
         Self {
-            question: RpcId(0),
+            question: quipu_node::QuestionId(0),
             deadline: Time::ZERO,
             call: Some(call),
             after,

@@ -12,8 +12,8 @@ use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 use quipu_node::{Cx, Event, Overlay, PeerMessage, Reply, Request};
 
-use crate::results::log;
-use crate::results::node::{answering, node};
+use crate::verdicts::log;
+use crate::verdicts::node::{answering, node};
 
 /// Runs the first test of a challenge, with a shorter load.
 fn attempt(number: &str, make: &MakeNode) -> (Options, Run, Checked) {

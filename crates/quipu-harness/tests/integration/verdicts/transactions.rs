@@ -11,9 +11,9 @@ use quipu_node::{
     Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Value,
 };
 
-use crate::check_node::case::{Case, assert_verdicts};
-use crate::check_node::log::every_peer;
-use crate::check_node::node::{answering, asked, node};
+use crate::verdicts::case::{Case, assert_verdicts};
+use crate::verdicts::log::every_peer;
+use crate::verdicts::node::{answering, asked, node};
 
 const ABORTED: &str = "(G1a)";
 const UNREPLICATED: &str = "do not reach the other nodes";

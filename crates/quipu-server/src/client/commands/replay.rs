@@ -157,7 +157,7 @@ fn run(
 
     let (shard, global) = server.shard_mut(range)?;
     session.finish_write(shard, global);
-    result.and(lacks.map_or(Ok(()), |reason| Err(reason.into())))
+    result.and(divergence.map_or(Ok(()), |reason| Err(reason.into())))
 }
 
 /// Checks and runs one of the calls that a replayed command was translated to.

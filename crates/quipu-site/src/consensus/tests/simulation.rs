@@ -148,7 +148,7 @@ fn record_messages(kinds: &str) -> (TestCluster, Vec<(usize, Vec<u8>)>) {
 }
 
 #[test]
-fn damaged_messages_cause_no_panic() {
+fn corrupt_messages_cause_no_panic() {
     for seed in seeds() {
         let mut rng = Rng::with_seed(seed);
         let (mut cluster, messages) = record_messages(rng.choice(["vvv", "vvw"]).unwrap());
@@ -180,7 +180,7 @@ fn damaged_messages_cause_no_panic() {
 }
 
 #[test]
-fn damaged_records_cause_no_panic() {
+fn corrupt_records_cause_no_panic() {
     let (cluster, _) = record_messages("vvv");
     for seed in seeds() {
         let (mut rng, mut log) = (Rng::with_seed(seed), RaftLog::default());

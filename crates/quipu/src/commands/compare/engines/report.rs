@@ -57,11 +57,11 @@ fn page(rows: &[Row], method: &str) -> String {
         let _ = writeln!(text, "- {sentence}");
     }
 
-    let most = max_clients(rows);
+    let largest = max_clients(rows);
     let _ = write!(
         text,
-        "\n![Goodput with {most} clients, relative to compare-and-swap on the same \
-         engine.]({SVG})\n\n*Goodput with {most} clients, relative to compare-and-swap on the same engine. \
+        "\n![Goodput with {largest} clients, relative to compare-and-swap on the same \
+         engine.]({SVG})\n\n*Goodput with {largest} clients, relative to compare-and-swap on the same engine. \
          Red: the count is wrong. All results: [{CSV}]({CSV}).*\n\n"
     );
 
@@ -120,7 +120,7 @@ fn method(
 
 /// Returns the summary: sentences whose numbers are computed from the rows.
 fn findings(rows: &[Row]) -> Vec<String> {
-    let most = max_clients(rows);
+    let largest = max_clients(rows);
     let mut sentences = Vec::new();
 
     let lossy = |row: &&Row| row.mechanism == Mechanism::ReadModifyWrite;
@@ -131,11 +131,11 @@ fn findings(rows: &[Row]) -> Vec<String> {
             .filter(|row| row.clients == clients);
         range(rows.map(|row| row.run().share_lost() * 100.0), 0)
     };
-    let fewest = rows.iter().map(|row| row.clients).min().unwrap_or(0);
-    if let (Some(few), Some(many)) = (lost(fewest), lost(most)) {
+    let smallest = rows.iter().map(|row| row.clients).min().unwrap_or(0);
+    if let (Some(few), Some(many)) = (lost(smallest), lost(largest)) {
         sentences.push(format!(
-            "Read-modify-write **loses** {few} % of the acknowledged adds with {fewest} clients and {many} \
-             % with {most}. It is fast, but wrong on every engine."
+            "Read-modify-write **loses** {few} % of the acknowledged adds with {smallest} clients and {many} \
+             % with {largest}. It is fast, but wrong on every engine."
         ));
     }
 
@@ -155,36 +155,36 @@ fn findings(rows: &[Row]) -> Vec<String> {
     let ratios = |mechanism: Mechanism| {
         let matching = rows
             .iter()
-            .filter(|row| row.mechanism == mechanism && row.clients == most);
+            .filter(|row| row.mechanism == mechanism && row.clients == largest);
         range(matching.filter_map(|row| ratio_to_swap(rows, row)), 1)
     };
     if let Some(range) = ratios(Mechanism::KeyPerWriter) {
         sentences.push(format!(
-            "With {most} clients, one key per writer has {range} times the goodput of compare-and-swap on \
+            "With {largest} clients, one key per writer has {range} times the goodput of compare-and-swap on \
              one key."
         ));
     }
     if let Some(range) = ratios(Mechanism::SwapWithBackoff) {
         sentences.push(format!(
-            "With {most} clients, compare-and-swap is {range} times as fast if clients pause after a \
+            "With {largest} clients, compare-and-swap is {range} times as fast if clients pause after a \
              conflict."
         ));
     }
 
-    sentences.extend(growth(rows, fewest, most));
-    sentences.extend(fsync_cost(rows, most));
+    sentences.extend(growth(rows, smallest, largest));
+    sentences.extend(fsync_cost(rows, largest));
     sentences
 }
 
 /// The effect of more clients on each mechanism.
-fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
+fn growth(rows: &[Row], smallest: u16, largest: u16) -> Vec<String> {
     let growth_of = |mechanism: Mechanism| {
         let grown = rows
             .iter()
-            .filter(move |row| row.mechanism == mechanism && row.clients == most);
+            .filter(move |row| row.mechanism == mechanism && row.clients == largest);
         let ratios = grown.filter_map(|row| {
             let same = |other: &&Row| {
-                other.clients == fewest
+                other.clients == smallest
                     && other.mechanism == mechanism
                     && other.setting == row.setting
             };
@@ -194,14 +194,14 @@ fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
     };
 
     let mut sentences = Vec::new();
-    if fewest != most
+    if smallest != largest
         && let (Some(swap), Some(own)) = (
             growth_of(Mechanism::Swap),
             growth_of(Mechanism::KeyPerWriter),
         )
     {
         sentences.push(format!(
-            "From {fewest} to {most} clients, the goodput of compare-and-swap changes by a factor of \
+            "From {smallest} to {largest} clients, the goodput of compare-and-swap changes by a factor of \
              {swap}, and that of one key per writer by {own}."
         ));
     }
@@ -211,7 +211,7 @@ fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
             row.setting.kind == EngineKind::Postgres
                 && row.setting.fsync != Some(false)
                 && row.mechanism == mechanism
-                && row.clients == most
+                && row.clients == largest
         };
         rows.iter().find(is_match).map(|row| row.run().goodput())
     };
@@ -221,7 +221,7 @@ fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
     ) {
         sentences.push(format!(
             "In PostgreSQL, all clients of `v = v + 1` wait for one row. One key per writer has {:.1} \
-             times its goodput, with {most} clients.",
+             times its goodput, with {largest} clients.",
             own / add
         ));
     }
@@ -285,7 +285,7 @@ fn setting_table(rows: &[Row], setting: &Setting) -> String {
 }
 
 fn heat_map(rows: &[Row]) -> String {
-    let most = max_clients(rows);
+    let largest = max_clients(rows);
     let settings: Vec<&Setting> = EngineKind::REAL
         .iter()
         .filter_map(|kind| {
@@ -299,7 +299,7 @@ fn heat_map(rows: &[Row]) -> String {
         .map(|setting| {
             SHOWN
                 .iter()
-                .map(|mechanisms| cell(rows, setting, mechanisms, most))
+                .map(|mechanisms| cell(rows, setting, mechanisms, largest))
                 .collect()
         })
         .collect();
@@ -309,7 +309,7 @@ fn heat_map(rows: &[Row]) -> String {
         .map(|setting| setting.kind.to_string())
         .collect();
     let title = format!(
-        "Goodput with {most} clients on one counter: adds a second, and times compare-and-swap"
+        "Goodput with {largest} clients on one counter: adds a second, and times compare-and-swap"
     );
     let columns = TITLES.map(str::to_owned);
     plot::map(
