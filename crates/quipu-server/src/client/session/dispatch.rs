@@ -45,6 +45,10 @@ impl Session {
             // The reply follows later, or it is the last one.
             Some(stop) => return Err(stop),
         };
+        // A fan-out ends early if its command is rejected when it resumes, or the other ranges have moved away.
+        // The next one must not continue from there.
+        self.each_home = None;
+
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.record_error(error);
             self.subscriptions.defer_error(server, &mut self.out, start);
@@ -137,7 +141,6 @@ impl Session {
     #[cold]
     fn refuse(&mut self, server: &mut Server, command: &'static CommandSpec, error: &str) {
         server.command_stats.refuse(command);
-        self.each_home = None;
 
         if command.has(flag::RUNS_QUEUE) {
             self.end_transaction(&mut server.shards);
