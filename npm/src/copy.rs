@@ -51,7 +51,7 @@ impl<'a> Planner<'a> {
     fn write(&mut self, old: &'a Json, new: &'a Json) -> Result<(), Failure> {
         match (shown(old), new) {
             (old, new) if !holds(old, is_counter) || !holds(new, is_number) => {
-                self.push(None, Write::Set(new))
+                self.push(None, Write::Set(new));
             }
             (Json::Counter(_), _) if same(shown(old), new) => {}
             (Json::Counter(_), new) if is_number(new) => {

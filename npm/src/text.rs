@@ -311,9 +311,9 @@ impl Text {
         let mut delta = quipu_crdt::Text::default();
         let mut add = |part| {
             if delta.is_bottom() {
-                delta = part
+                delta = part;
             } else {
-                delta.join(&part)
+                delta.join(&part);
             }
         };
         // A single operation checks its own arguments. Of several, none may fail after another has been made.

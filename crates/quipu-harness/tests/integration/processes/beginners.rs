@@ -73,10 +73,10 @@ fn a_node_whose_output_does_not_arrive_is_asked_whether_it_flushes() {
             let script =
                 format!("#!/bin/sh\nread -r init\n{answer}\nwhile read -r line; do :; done\n");
             scope.spawn(move || {
-                assert_eq!(;
+                assert_eq!(
                     first_mistake(&script, Duration::from_millis(1500)),
                     *expected
-                )
+                );
             });
         }
     });
