@@ -10,7 +10,8 @@ use crate::types::stream::commands::reading::{ReadOptions, SEPARATOR, last_entry
 use crate::types::stream::id::Arrival;
 use crate::types::{Kind, Stream};
 
-/// The content that a client waits for under one key. Clients with equal ones are ready together.
+/// The condition that a blocked client waits for on one key. Clients with equal conditions become ready
+/// together.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wanted(Awaited);
 
@@ -27,7 +28,7 @@ enum Awaited {
 }
 
 impl Wanted {
-    /// Returns the stored names of the keys that a call waits for, each with the content.
+    /// Returns the stored names of the keys that a call waits for, each with its condition.
     pub fn of(
         store: &Store,
         database: Database,
@@ -64,7 +65,7 @@ impl Wanted {
         names.map(|name| (name, Self(condition.clone()))).collect()
     }
 
-    /// Returns true if a key has condition a client waits for. The key has its stored name.
+    /// Returns true if the key with the stored name `name` satisfies this condition.
     pub fn is_offered(&self, store: &Store, name: &[u8]) -> bool {
         match &self.0 {
             // If the group has gone, the command fails. The client must not wait for ever.

@@ -21,8 +21,8 @@ pub struct Database {
 }
 
 impl Database {
-    /// The database in which each key is its own stored name. It reaches the keys of all databases by their
-    /// stored names, and is database 0 until `SWAPDB` moves that.
+    /// The database in which each key is its own stored name, so it can address the keys of all databases.
+    /// It is database 0 until `SWAPDB` swaps database 0 with another.
     pub const STORED: Self = Self { namespace: 0 };
 
     /// Returns the stored name of a key.
@@ -35,7 +35,7 @@ impl Database {
         }
     }
 
-    /// Returns the key with a stored name, if it is in this database.
+    /// Converts a stored name back into its key. Returns `None` if the name belongs to another database.
     pub(crate) fn key_of(self, name: &[u8]) -> Option<&[u8]> {
         (namespace_of(name) == self.namespace && name != RESERVED).then(|| key_at(name))
     }
@@ -68,7 +68,7 @@ impl Databases {
         is_permutation.then_some(Self(namespaces))
     }
 
-    /// Returns the value of the field that exchanges two databases.
+    /// Returns the field's new value after swapping two databases.
     pub(crate) const fn swapped(mut self, one: usize, other: usize) -> [u8; DATABASES] {
         self.0.swap(one, other);
         self.0
@@ -100,7 +100,7 @@ pub(crate) fn namespace_of(name: &[u8]) -> u8 {
     }
 }
 
-/// Returns the key with a stored name.
+/// Strips the namespace prefix from a stored name, and returns the key as clients see it.
 #[inline]
 pub(crate) fn key_at(name: &[u8]) -> &[u8] {
     if namespace_of(name) == 0 {

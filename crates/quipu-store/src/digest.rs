@@ -1,6 +1,7 @@
 //! The comparison of watched keys between two sites.
 //!
-//! A digest covers replies and not memory, so it is the same for all encodings and releases.
+//! A digest is computed from command replies, not from the in-memory representation, so it is the same for
+//! all encodings and releases.
 
 use crate::database::Database;
 use crate::execute::execute;

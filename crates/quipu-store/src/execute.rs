@@ -1,4 +1,4 @@
-//! The entry to the store's commands.
+//! The entry point for executing the store's commands.
 
 use crate::command::CommandSpec;
 use crate::database::Database;

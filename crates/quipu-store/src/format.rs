@@ -31,7 +31,7 @@ pub(crate) const IDS: u8 = 5;
 /// The first format in which changes have times. They come from the headers of frames.
 pub(crate) const TIMED: u8 = 5;
 
-/// The first format whose releases know other databases than 0.
+/// The first format with databases other than 0.
 pub(crate) const SEVERAL_DATABASES: u8 = 5;
 
 /// The first format in which the home of a prefix can be removed.
@@ -100,7 +100,8 @@ pub(crate) const WATCHED_KEYS: u8 = 7;
 /// The first format in which the positions of sources have a mark, which keeps them from eviction.
 pub(crate) const SOURCE_MARKS: u8 = 7;
 
-/// The first format in which sites settle two contents of a state under one writer ID.
+/// The first format in which sites resolve conflicting versions of a CRDT state that were written under one
+/// writer ID.
 pub(crate) const SETTLEMENTS: u8 = 7;
 
 /// The first format in which a home lists the reads of scripts on keys that they do not declare.

@@ -5,15 +5,16 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The commands on a key that run at its home. Frames contain the position of a variant.
+/// The consistency mode of a key, which determines the commands that run at the key's home. Frames encode a
+/// mode by its variant index, so do not reorder the variants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Mode {
-    /// None: every site decides alone.
+    /// No command runs at the home: every site decides alone.
     Local,
-    /// Those that need a single decision, such as locks, pops and scripts.
+    /// Commands that need a single decision run at the home, such as locks, pops and scripts.
     #[default]
     Decisions,
-    /// All of them, so that the sites behave as one Redis.
+    /// All commands run at the home, so that the sites behave as one Redis.
     Strong,
 }
 

@@ -2,7 +2,8 @@
 //!
 //! Each range replicates on its own, so its change numbers say nothing about another one. A change therefore
 //! also leaves a *revision* in the reserved key: the time, and the value or its absence. A server gives the
-//! latest revision to all its ranges. A revision's name has its time, so an older one never overwrites it.
+//! latest revision to all its ranges. The field name of a revision includes its time, so an older revision
+//! never overwrites a newer one.
 
 use std::collections::BTreeMap;
 

@@ -65,12 +65,12 @@ impl SharedBytes {
             .saturating_sub(STORED_MEMORY.load(Relaxed))
     }
 
-    /// Refers to a slice of a shared buffer. Copies any other slice into a new one.
+    /// Shares `slice` if it lies in a shared buffer. Otherwise copies it into a new buffer.
     pub(super) fn of(slice: &[u8]) -> Self {
         Self::find(slice).unwrap_or_else(|| Self::new(slice.to_vec()))
     }
 
-    /// Refers to a slice that fills nearly all of a shared buffer. Returns `None` for any other slice.
+    /// Shares `slice` if it fills nearly all of a shared buffer. Otherwise returns `None`.
     pub(super) fn filled_by(slice: &[u8]) -> Option<Self> {
         Self::find(slice)
             .filter(|found| found.buffer.bytes.len() - slice.len() <= slice.len() / WASTE_DIVISOR)
@@ -122,7 +122,7 @@ impl Deref for SharedBytes {
 }
 
 impl StoredBytes {
-    /// Refers to a slice that fills nearly all of a shared buffer. Copies any other slice into a new one.
+    /// Shares `slice` if it fills nearly all of a shared buffer. Otherwise copies it into a new buffer.
     pub(crate) fn of(slice: &[u8]) -> Self {
         SharedBytes::filled_by(slice)
             .unwrap_or_else(|| SharedBytes::new(slice.to_vec()))

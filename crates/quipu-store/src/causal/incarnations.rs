@@ -99,7 +99,8 @@ pub(crate) struct History {
     index: BTreeMap<ReplicaId, Incarnation>,
     known: Vec<u64>,
     seen: Vec<Vec<u64>>,
-    /// For each incarnation, the latest change that all later incarnations of its site began with.
+    /// For each incarnation, the latest change that all later incarnations of its site knew when they
+    /// started.
     inherited: Vec<u64>,
     /// The times of changes since format 5. Snapshots contain them separately.
     #[serde(skip)]
@@ -276,7 +277,8 @@ impl History {
         &self.seen[usize::from(incarnation)]
     }
 
-    /// Returns [`Self::seen_by`] for the next frame of an incarnation, which has seen `newer` changes.
+    /// Returns what [`Self::seen_by`] will be after the incarnation's next frame, whose header lists the
+    /// `newer` changes.
     pub(crate) fn seen_with(
         &self,
         incarnation: Incarnation,
@@ -329,8 +331,8 @@ impl History {
         dot.number() <= self.inherited[usize::from(dot.incarnation())]
     }
 
-    /// Returns the number of a change among those of all incarnations of its site. It grows with each change,
-    /// also after a restart. `me` is the incarnation as which the store writes.
+    /// Returns the position of a change among the changes of all incarnations of its site. Positions keep
+    /// growing across restarts. `me` is the incarnation that this store writes as.
     pub(crate) fn position(&self, dot: Dot, me: Incarnation) -> u64 {
         let incarnation = dot.incarnation();
         let seen = if incarnation == me {
@@ -415,7 +417,7 @@ impl History {
         }
         sites.retain(|site, _| *site != self.id(me).node && Some(*site) != ended);
 
-        // A site has got as far as its most advanced incarnation. Take the slowest site.
+        // A site's progress is the maximum over its incarnations. Take the minimum over all sites.
         let min_over_sites = |progress: &dyn Fn(Incarnation) -> u64| {
             let latest = sites
                 .values()
@@ -486,7 +488,8 @@ impl History {
         self.version_of(|_| true)
     }
 
-    /// Returns each incarnation's latest change, unless another one had seen it in its latest frame.
+    /// Returns the causal frontier: each incarnation's latest change, unless the latest frame of another
+    /// incarnation had seen it.
     pub(crate) fn frontier(&self) -> VersionVector {
         let is_seen = |at: usize| {
             let mut others = self.seen.iter().enumerate().filter(|(by, _)| *by != at);
@@ -557,7 +560,8 @@ impl Known {
     }
 }
 
-/// The changes that each store knows. A store that knows a change and lacks its entry has removed the entry.
+/// The changes that each side of a merge knows. If a side knows a change but lacks the entry that the change
+/// wrote, that side has removed the entry.
 #[derive(Clone, Debug)]
 pub(crate) struct Sides {
     pub(crate) ours: Known,

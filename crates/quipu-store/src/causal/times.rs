@@ -14,8 +14,8 @@ pub(crate) const INTERVAL: u64 = 200;
 /// The expiry time that means "never".
 pub(crate) const NEVER: u64 = u64::MAX;
 
-/// Marks an expiry as held: the followed Redis decides when the key goes. Commands accept only
-/// expiries below this bit.
+/// Marks an expiry as held: the Redis that this site follows decides when the key expires. Commands accept
+/// only expiries below this bit.
 pub(crate) const HELD: u64 = 1 << 63;
 
 /// Returns an expiry without the bit [`HELD`].
@@ -33,7 +33,7 @@ pub(crate) struct Times {
     rows: Vec<Vec<(u64, u64)>>,
     /// The start of the latest interval of any incarnation.
     latest: u64,
-    /// The start of the latest interval into which forgotten ones were merged.
+    /// The start of the latest interval into which older intervals were merged by [`Self::forget`].
     #[serde(skip)]
     forgotten: u64,
 }
@@ -119,7 +119,8 @@ impl Times {
         later.map_or(u64::MAX, |(first, _)| first.saturating_sub(1))
     }
 
-    /// Returns true if changes that were made before a time can count as later, because their times are forgotten.
+    /// Returns true if a change made before `time` may be dated later, because its interval was merged into
+    /// a later one.
     pub(crate) fn has_forgotten(&self, time: u64) -> bool {
         self.rows.iter().any(|row| {
             row.first()
@@ -127,7 +128,7 @@ impl Times {
         })
     }
 
-    /// Returns a time after which no interval begins.
+    /// Returns an upper bound for the start times of all intervals.
     pub(crate) const fn latest(&self) -> u64 {
         self.latest
     }

@@ -43,7 +43,7 @@ impl Cells {
         self.len
     }
 
-    /// Returns the cell that has `rank` lower ones in the set.
+    /// Returns the cell at index `rank`, counting the cells of the set in ascending order from 0.
     pub(crate) fn nth(&self, rank: usize) -> Option<u32> {
         if rank >= self.len {
             return None;

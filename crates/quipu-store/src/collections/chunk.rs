@@ -4,10 +4,9 @@
 //! element: encoding and length of the value | position | value
 //! ```
 //!
-//! Each position is delta-encoded against the previous one, as its [type](SimplePosition) defines.
-//! Usually it is that of the same author's next change, and the element takes one or two bytes
-//! besides its value. All numbers are varints. Snapshots contain chunks, so this encoding must
-//! never change.
+//! Each position is delta-encoded against the previous one, as its [type](SimplePosition) defines. Usually
+//! an element comes from the next change of the same author, and the element takes one or two bytes besides
+//! its value. All numbers are varints. Snapshots contain chunks, so this encoding must never change.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -53,7 +52,8 @@ const GENERAL: u8 = 5;
 /// length.
 const ENCODING_BITS: u32 = 3;
 
-/// The length in the first byte that means that a varint with the rest of the length follows.
+/// The length value in the first byte that signals a long element: a varint with the rest of the length
+/// follows.
 const LONG: u8 = 31;
 
 /// The size in bytes from which a growing chunk reserves spare capacity.
@@ -158,7 +158,8 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         (others.is_empty() && visible.value.len() >= SharedBytes::MIN).then_some((at, visible))
     }
 
-    /// Converts the dots into those of another store. Returns `None` if the bytes are corrupt.
+    /// Translates the element's dots with `name`, to the incarnation indexes of another store. Returns
+    /// `None` if the bytes are corrupt.
     pub(crate) fn renamed(self, name: &impl Fn(Dot) -> Dot) -> Option<Self> {
         match self {
             Self::Simple {

@@ -13,8 +13,8 @@ use super::chunk::{ChunkCursor, Element, Elements, Encoder, SimplePosition, spli
 use super::chunk_bytes::ChunkBytes;
 use super::slab::Slab;
 
-/// The number of pops after which the last chunk is decoded again for a new bookmark. It is the square root
-/// of a chunk's length, which balances that work against the decoding from the bookmark on.
+/// The number of pops after which the last chunk is decoded again to set a new bookmark. The square root of
+/// the chunk length balances the cost of that full decode against the cost of decoding from the bookmark.
 const STRIDE: usize = MAX_PACKED_ENTRIES.isqrt();
 
 /// The number of chunks in a block. Changing a [shared](ChunkList::share) list copies one block.
@@ -133,7 +133,7 @@ impl<S: SimplePosition> ChunkList<S> {
         (chunk, cursor, is_found)
     }
 
-    /// Returns the last chunk that begins at a position or before it, or the first one.
+    /// Returns the last chunk that begins at or before `position`, or the first chunk if there is none.
     pub(super) fn chunk_of(&self, position: &S::Position) -> usize {
         self.chunk_by(&|first| first.compare(position).is_le())
     }
@@ -267,7 +267,7 @@ impl<S: SimplePosition> ChunkList<S> {
         }
     }
 
-    /// Appends elements. Returns false if they may not belong after the last one.
+    /// Appends elements. Returns false if they are not certain to sort after the current last element.
     pub(super) fn append(&mut self, elements: &[Element<'_, S>]) -> bool {
         if self.last.is_none()
             && let Some(index) = self.len.checked_sub(1)

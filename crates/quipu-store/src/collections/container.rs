@@ -60,7 +60,7 @@ pub(crate) trait Container {
     /// during a snapshot.
     fn compact(&mut self) {}
 
-    /// Lets the next clones share the entries until they change them, so that a large clone is cheap.
+    /// Makes the entries copy-on-write, so that the following clones are cheap.
     fn share(&mut self) {}
 
     /// Returns one more than the highest cell in use. A snapshot is made in chunks while the content changes,
@@ -75,7 +75,8 @@ pub(crate) trait Container {
     where
         Self: Sized;
 
-    /// Adds entries of a snapshot. `name` converts their dots into those of this store.
+    /// Adds the entries of a snapshot. `name` translates their dots to the incarnation indexes of this
+    /// store.
     fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot)
     where
         Self: Sized;

@@ -67,7 +67,7 @@ impl Index {
         }
     }
 
-    /// Lets the next clones share the shards.
+    /// Makes the shards copy-on-write, so that the following clones are cheap.
     pub(super) fn share(&mut self) {
         for shard in &mut self.shards {
             shard.cells.share();
@@ -119,7 +119,7 @@ impl Index {
     }
 }
 
-/// Returns the first bits of those that select a shard.
+/// Returns the top `bits` bits of the part of the hash that selects a shard.
 #[inline]
 fn first_bits(hash: u64, bits: u32) -> usize {
     usize::try_from(skewed(hash) >> (u32::BITS - bits)).unwrap_or(0)

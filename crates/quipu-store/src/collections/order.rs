@@ -19,7 +19,8 @@ const MAX_WIDTH: usize = 128;
 /// Cells that a leaf reserves when it grows.
 const LEAF_GROWTH: usize = 16;
 
-/// The distance between the entries of a leaf that a search compares first: about the square root of a length.
+/// The distance between the leaf entries that a search probes first: about the square root of a leaf's
+/// length.
 const STRIDE: usize = 8;
 
 /// The owner of the cells.
@@ -74,7 +75,8 @@ impl Order {
         self.len
     }
 
-    /// Returns the number of entries whose name and score pass a test. They must precede all others.
+    /// Returns the number of entries whose name and score satisfy a predicate. These entries must form a
+    /// prefix of the order, as for `partition_point`.
     pub(crate) fn count(
         &self,
         scores: &impl Scores,
@@ -118,7 +120,7 @@ impl Order {
         }
     }
 
-    /// Lets the next clones share the nodes.
+    /// Makes the nodes copy-on-write, so that the following clones are cheap.
     pub(crate) fn share(&mut self) {
         self.root.share_children();
     }
@@ -382,8 +384,8 @@ fn position_in(cells: &[u32], cell: u32) -> usize {
 
 /// Returns the number of cells that pass the test.
 ///
-/// A binary search would wait for one cache miss after the other. This one waits twice: for the last entries of
-/// all groups, and for the others of one group.
+/// A binary search would stall on one cache miss after another. This search stalls only twice: once for the
+/// last entry of every group, and once for the remaining entries of the chosen group.
 fn search_leaf(cells: &[u32], scores: &impl Scores, passes: impl Fn(u32) -> bool) -> usize {
     let passes = |cell: &u32| passes(*cell);
     if !scores.exceed_cache() {

@@ -421,7 +421,8 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Returns the elements of a chunk in a snapshot. `name` converts their dots into those of this store.
+    /// Returns the elements of a chunk in a snapshot. `name` translates their dots to the incarnation
+    /// indexes of this store.
     pub(crate) fn renamed<'a>(chunk: &'a [u8], name: &impl Fn(Dot) -> Dot) -> Vec<Element<'a, S>> {
         Elements::new(chunk)
             .filter_map(|element| element.renamed(name))

@@ -8,11 +8,11 @@ use super::copy_on_write::CopyOnWrite;
 /// Cells in a block of a slab that is never [shared](Slab::share).
 pub(crate) const LARGE_BLOCK: usize = 16_384;
 
-/// The number of blocks from which a new one is allocated at full size. Before that, a block grows
-/// as it fills, so that a small slab wastes little memory.
+/// Once a slab has this many blocks, new blocks are allocated at full size. Before that, a block grows as it
+/// fills, so that a small slab wastes little memory.
 const MANY_BLOCKS: usize = 16;
 
-/// The number of values from which on a block grows by a quarter.
+/// Once a block has this many values, it grows by a quarter instead of doubling.
 const FEW: usize = 64;
 
 /// Values by cell, in blocks of `BLOCK` cells. A free cell holds the default value.
@@ -108,7 +108,7 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
         value
     }
 
-    /// Lets the next clones share the blocks. The first change of a block then copies it.
+    /// Makes the blocks copy-on-write, so that the following clones are cheap.
     pub(crate) fn share(&mut self) {
         self.blocks.iter_mut().for_each(CopyOnWrite::share);
     }

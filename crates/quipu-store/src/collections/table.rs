@@ -194,7 +194,7 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         Some(value)
     }
 
-    /// Lets the next clones share the entries and the index, until they change them.
+    /// Makes the entries and the index copy-on-write, so that the following clones are cheap.
     pub(crate) fn share(&mut self) {
         self.entries.share();
         self.long.share();

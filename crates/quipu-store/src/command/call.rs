@@ -33,7 +33,8 @@ impl CommandSpec {
             raise_expired(store);
         }
 
-        // The keys of an invalid call cannot be found. Without stored names, it fails in the same way.
+        // The key positions of an invalid call are unknown. Skip the translation to stored names: the call
+        // fails with the same error either way.
         if database == Database::STORED || self.check(args).is_err() {
             return self.call_with_names(store, database, args, out);
         }
@@ -49,7 +50,8 @@ impl CommandSpec {
         self.call_with_names(store, database, &args, out);
     }
 
-    /// Counts the keys of a client's command as found or missed, if it only reads. Call this first.
+    /// Counts the keys of a read-only client command as keyspace hits or misses. Call this before the
+    /// command runs.
     pub fn count_lookups(&self, store: &mut Store, database: Database, args: &[&[u8]]) {
         if self.writes || self.key_range == KeyRange::NONE {
             return;

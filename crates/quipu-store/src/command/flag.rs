@@ -1,4 +1,5 @@
-//! A command's flags, as bits. [`NAMES`] has those of Redis. The others tell the server how to treat it.
+//! The flags of a command, as bits. [`NAMES`] lists the flags that Redis defines. The remaining flags tell
+//! the server how to treat the command.
 
 /// A set of flags.
 pub type Flags = u64;
@@ -88,7 +89,7 @@ pub const NO_REPLY: Flags = 1 << 49;
 pub const UNMONITORED: Flags = 1 << 50;
 /// Has no ACL categories that follow from its group and flags.
 pub(super) const OWN_CATEGORIES: Flags = 1 << 51;
-/// Does not use up a preceding `CLIENT CACHING`.
+/// Does not reset the effect of a preceding `CLIENT CACHING`.
 pub const KEEPS_CACHING: Flags = 1 << 52;
 /// Changes elements that it finds by their positions, so its effect depends on the order of other writes.
 pub const BY_POSITION: Flags = 1 << 53;

@@ -13,7 +13,8 @@ const MAX_NAME_LEN: usize = 32;
 /// The commands of one group, each with its handler.
 pub type Section<'a, H> = (CommandGroup, &'a [(CommandSpec, H)]);
 
-/// `N` commands with handlers `H`. The store and the server have a table each, as theirs differ.
+/// A table of `N` commands with handlers of type `H`. The store and the server each have a table, because
+/// their handler types differ.
 pub struct CommandTable<H, const N: usize> {
     specs: [CommandSpec; N],
     handlers: [H; N],
@@ -104,14 +105,16 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
             .filter(|spec| !spec.has(SUBCOMMAND))
     }
 
-    /// Returns a subcommand in this table. Its container can be in the other one.
+    /// Looks up a subcommand in this table. Its container may be in the other table (the store's or the
+    /// server's).
     pub fn subcommand(&self, container: &CommandSpec, name: &[u8]) -> Option<&CommandSpec> {
         let is_wanted = |own: &str| name.eq_ignore_ascii_case(own.as_bytes());
         let mut candidates = self.candidates(hash(hash(0, container.name.as_bytes()), b"|"), name);
         candidates.find(|spec| container.subcommand_name(spec).is_some_and(is_wanted))
     }
 
-    /// Returns the commands that can have a name. `prefix` is the hash of what precedes it.
+    /// Returns the commands whose hash slots match `name`. For a subcommand, `prefix` is the hash of the
+    /// text before `name`.
     fn candidates(&self, prefix: usize, name: &[u8]) -> impl Iterator<Item = &CommandSpec> {
         let first = hash(prefix, &name[..name.len().min(MAX_NAME_LEN)]) % SLOTS;
         (first..).map_while(|slot| self.specs.get(usize::from(self.slots[slot % SLOTS])))

@@ -17,7 +17,7 @@ fn has(args: Args<'_>, from: usize, option: &str) -> bool {
     args.iter().skip(from).any(|arg| is(arg, option))
 }
 
-/// Returns true if a home has decided the string under the first key.
+/// Returns true if the string under the first key was written by a decision of a home, and so may be a lock.
 pub(super) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
     args.first()
         .is_some_and(|key| store.is_claim(&database.name_of(key)))

@@ -52,7 +52,8 @@ pub struct CommandSpec {
     parse_keys: Option<fn(Args<'_>) -> Range<usize>>,
     narrow_access: Option<fn(Args<'_>) -> Option<Access>>,
     home: Option<fn(&Store, Database, Args<'_>) -> bool>,
-    /// The minimum number of arguments with which `home` can be true.
+    /// The minimum number of arguments with which a call can run at the home. Shorter calls skip the `home`
+    /// predicate.
     home_from: u8,
     only_reads: Option<Test>,
     hands_out: Option<Test>,
@@ -114,7 +115,7 @@ pub enum Blocking {
 /// The shards in which a command runs, on a server that has several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Routing {
-    /// The shard of the keys, or the first one.
+    /// The shard that owns the keys, or the first shard if there are no keys.
     ByKey,
     /// The shard of the client's previous command.
     Previous,
@@ -122,9 +123,9 @@ pub enum Routing {
     Only,
     /// One shard after the other, as a cursor advances.
     ByCursor,
-    /// A shard that is chosen with the weight of its keys.
+    /// A random shard, weighted by its number of keys.
     Random,
-    /// All shards. The reply is an error of any, or that of the first.
+    /// All shards. The reply is an error if any shard fails, and otherwise the reply of the first shard.
     All,
     /// All shards, whose keys are counted together.
     CountKeys,
@@ -189,7 +190,7 @@ impl CommandSpec {
         self.keys(at, at.cast_signed(), 1, access)
     }
 
-    /// Adds the keys of a [`KeyRange`]. They directly follow earlier ones.
+    /// Adds the keys of a [`KeyRange`]. They must directly follow any keys that were added before.
     pub const fn keys(mut self, first: u8, last: i8, step: u8, access: Access) -> Self {
         let earlier = self.key_range.first;
         self.key_range = KeyRange {
@@ -303,7 +304,8 @@ impl CommandSpec {
         }
     }
 
-    /// Marks a command that moves data out of its first key. `removal` names one that only removes it.
+    /// Marks a command that moves data out of its first key. `removal` names a command that removes the same
+    /// data without storing it anywhere.
     pub const fn moves(self, removal: fn(Args<'_>) -> &'static str) -> Self {
         Self {
             source_removal: Some(removal),
@@ -374,7 +376,7 @@ impl CommandSpec {
     /// Returns true if a call with so many arguments, its name included, takes microseconds.
     #[inline]
     pub const fn is_quick_with(&self, args: usize) -> bool {
-        // The further argument of a pop is a count.
+        // For a pop, any extra argument is a count, which can make the call slow.
         let max_args = if self.grows { FEW_ARGS } else { 2 };
         self.is_quick() || self.has(flag::FAST) && args <= max_args
     }
@@ -422,7 +424,8 @@ impl CommandSpec {
         }
     }
 
-    /// Returns the error for wrong arguments. Quipu's commands show the usage, which Redis's manual lacks.
+    /// Returns the error for wrong arguments. For Quipu's own commands it includes the usage, because
+    /// Redis's manual does not cover them.
     #[cold]
     pub fn misuse(&self, args: &[&[u8]]) -> ErrorReply {
         if self.has(flag::CONTAINER)
@@ -590,12 +593,13 @@ impl CommandSpec {
             || self.publishes()
     }
 
-    /// Returns true for a call that changes nothing, although others of the same command do.
+    /// Returns true if this call is read-only, although other calls of the command write.
     pub fn only_reads(&self, args: &[&[u8]]) -> bool {
         self.only_reads.is_some_and(|test| test(args))
     }
 
-    /// Returns true if the reply may be the only copy of something. Its keys or script limits bound its size.
+    /// Returns true if the reply may be the only remaining copy of a value, as after a pop. The size of such
+    /// a reply is bounded by its keys or by the script limits.
     pub fn hands_out(&self, args: &[&[u8]]) -> bool {
         self.hands_out.is_some_and(|test| test(args)) || self.is_script() && self.writes
     }
@@ -605,7 +609,8 @@ impl CommandSpec {
         self.undo.map(|undo| undo(args))
     }
 
-    /// Returns the command with this call's effect on its source, for a destination in another shard.
+    /// Returns the name of a command that has this call's effect on the source key only. It is used when the
+    /// destination is in another shard.
     pub fn source_removal(&self, args: &[&[u8]]) -> Option<&'static str> {
         if !self.takes(args.len() + 1) {
             return None;

@@ -39,7 +39,8 @@ impl CommandSpec {
         match self.reading(args).and_then(|reading| reading.block) {
             Some(millis) => milliseconds(millis),
             None if self.blocking == Some(Blocking::Stock) => Ok(stock::TIMEOUT),
-            // The timeout precedes a counted list of keys, and follows any other.
+            // The timeout comes before a key list that starts with a count (`BLMPOP`), and after any other
+            // key list (`BLPOP`).
             None if self.has(flag::MOVABLE_KEYS) => {
                 seconds(args.first().copied().unwrap_or_default())
             }

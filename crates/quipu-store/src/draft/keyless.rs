@@ -1,4 +1,5 @@
-//! The commands that go through all keys. They combine the draft's keys with the source's other ones.
+//! Commands that iterate over all keys. They combine the keys that the draft holds with the remaining keys
+//! of its source.
 
 use crate::command::CommandSpec;
 use crate::database::Database;
@@ -32,7 +33,7 @@ pub(super) fn run(
         _ => return false,
     };
 
-    // Each other key is then visible by the clocks of both stores, or by neither.
+    // After this, every key that the draft does not hold is visible by both stores' clocks, or by neither.
     for name in source.keys.depending_on_time(draft.now()) {
         load(draft, source, &name);
     }
@@ -139,8 +140,8 @@ fn randomkey(
     reply(out, key)
 }
 
-/// Removes the keys of a flush that the draft does not hold, with a copy of only one at a time. Returns
-/// false, because the ordinary command removes the rest and replies.
+/// Removes the flushed keys that the draft does not hold, copying only one key at a time. Always returns
+/// false, because the ordinary command then removes the held keys and replies.
 fn clear_unheld(
     draft: &mut Store,
     source: &mut Store,

@@ -36,7 +36,8 @@ impl IncrementWriter {
         &self.bytes
     }
 
-    /// Adds an increment. `total` is the author's current sum, `before` that in its previous frame.
+    /// Adds an increment. `total` is the author's current sum, and `before` is the author's sum as of its
+    /// previous frame.
     pub(crate) fn push(&mut self, key: &[u8], total: i64, before: i64) {
         let common = common_prefix_len(&self.previous, key);
         let rest = &key[common..];

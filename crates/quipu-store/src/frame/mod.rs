@@ -46,7 +46,8 @@ pub(crate) struct Header {
     pub(crate) increments: u64,
     /// The author's clock in ms since 1970. It has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
-    /// Each other incarnation's latest change that the author had seen, if newer than in its previous frame.
+    /// The author's new causal dependencies: the latest seen change of each other incarnation, listed only
+    /// if it has advanced since the author's previous frame.
     pub(crate) seen: Vec<(ReplicaId, u64)>,
 }
 
@@ -81,8 +82,9 @@ impl Frame {
         Self::of(header, bytes)
     }
 
-    /// Creates a frame without changes, which carries a record for the WAL of the site `author`. Stores ignore
-    /// it, and no site lacks it, so it is never sent. Since format 6.
+    /// Creates a frame without changes, which carries a record for the WAL of the site `author`. Stores
+    /// ignore it. It is never sent, because a frame without changes is never missing from a peer's version.
+    /// Since format 6.
     pub fn local(author: ReplicaId, record: &Rope) -> Self {
         let header = Header {
             version: FORMAT,
@@ -118,8 +120,8 @@ impl Frame {
         Ok(Self::of(&header, bytes))
     }
 
-    /// Returns the latest change that the author had seen of each other incarnation, if it is newer than in
-    /// its previous frame. Fails if the header is invalid.
+    /// Returns the author's new causal dependencies: the latest seen change of each other incarnation,
+    /// listed only if it has advanced since the author's previous frame. Fails if the header is invalid.
     pub fn seen(&self) -> Result<Vec<(ReplicaId, u64)>, FrameError> {
         Self::seen_by(&self.bytes)
     }

@@ -18,7 +18,7 @@ fn database_number(text: &[u8]) -> Result<usize> {
         .ok_or(OUT_OF_RANGE)
 }
 
-/// Returns the stored name that the key with another stored name has in the database with a number.
+/// Translates the stored name `name` into the stored name of the same key in database `number`.
 pub(crate) fn name_in(store: &Store, number: &[u8], name: &[u8]) -> Result<Vec<u8>> {
     let database = store.database(database_number(number)?)?;
     Ok(database.name_of(key_at(name)).into_owned())

@@ -191,7 +191,8 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     )
 }
 
-/// Replaces the content of a key with that of another one. Returns false if that one has none.
+/// Replaces the content of `to` with a copy of the content of `from`. Returns false if `from` does not
+/// exist.
 ///
 /// Like Redis, this raises `new` even if it replaces a key.
 fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
@@ -231,7 +232,8 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     true
 }
 
-/// Moves the content of a key to another one, and raises an event for each. Returns false if there is none.
+/// Moves the content of one key to another, and raises a keyspace event for each key. Returns false if the
+/// source key does not exist.
 pub(crate) fn rename_key(
     store: &mut Store,
     from: &[u8],

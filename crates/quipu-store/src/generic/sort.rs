@@ -97,7 +97,7 @@ impl<'a> Sort<'a> {
         Ok(elements.into_iter().skip(from).take(count).collect())
     }
 
-    /// Sorts elements by themselves, or by the values that a pattern with `*` names.
+    /// Sorts elements by their own values, or by the values of the keys that the `BY` pattern names.
     fn sorted<'b>(
         &self,
         store: &'b Store,

@@ -453,7 +453,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns how much of the content the next chunk of a snapshot takes, as [`chunk_of`] does.
+    /// Returns how much of the content goes into the next snapshot chunk. See [`chunk_of`].
     pub(crate) fn chunk(self, from: u32, room: usize) -> (Option<u32>, usize) {
         match self {
             Self::Object(object) => object.chunk(from, room),
@@ -482,7 +482,8 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns what format 5 has added to the snapshot of a range of cells, if there is any.
+    /// Returns the part of a snapshot that format 5 introduced, for a range of cells. Returns `None` if that
+    /// part is empty.
     pub(crate) fn parts_snapshot(
         self,
         cells: &Range<u32>,

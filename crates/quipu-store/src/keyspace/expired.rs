@@ -4,8 +4,8 @@
 //! are then set aside, so that reads and counts need not look at them. They stay until no site can
 //! have extended their TTL. If a site has, both parts are joined again.
 //!
-//! The cut is made at one expiry: the last effective one after which a value was written. This
-//! depends only on the known changes, not on a clock.
+//! The values are split at the last effective expiry after which a value was written. This depends only on
+//! the known changes, not on a clock.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub(crate) struct Expired {
 }
 
 impl Object {
-    /// Returns the expiry before which all values are set aside, or 0.
+    /// Returns the expiry that hides the values that are set aside, or 0 if there are none.
     #[inline]
     pub(crate) fn hidden_until(&self) -> u64 {
         self.expired.as_ref().map_or(0, |expired| expired.until)
@@ -94,7 +94,8 @@ impl Object {
         (NEVER, bounds)
     }
 
-    /// Sets the older values aside if the next value is written after an expiry.
+    /// Prepares for the write `dot`. If it follows an expiry that has passed, the older values are set aside
+    /// first.
     pub(crate) fn begin(&mut self, dot: Dot, env: Env<'_>) {
         if self.expiries.next(0) > self.expiries.latest(env.history) {
             return;

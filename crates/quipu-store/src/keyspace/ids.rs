@@ -87,7 +87,7 @@ impl Object {
             .collect()
     }
 
-    /// Subtracts the increments that do not count.
+    /// Subtracts the excluded increments, which are duplicates of an id that was already counted.
     fn without_excluded<'a>(&self, visible: Visible<'a>) -> Visible<'a> {
         if let Visible::Sum(sum) = &visible
             && let Some(ids) = self.ids()
@@ -98,7 +98,8 @@ impl Object {
         visible
     }
 
-    /// Returns the units that return to the share of a stock, because another site has made the same sales.
+    /// Returns the units that are refunded to a share of a stock, because another site has made the same
+    /// sales.
     pub(crate) fn refund(&self, share: &[u8]) -> i64 {
         let Some(ids) = self.ids().filter(|ids| ids.excludes()) else {
             return 0;

@@ -14,7 +14,7 @@ use crate::number::Number;
 use crate::types::counter::partial_sum::{INCARNATIONS, PackedSum, PartialSum};
 use crate::types::{Change, Target};
 
-/// How many of the latest pending counters a search looks at.
+/// Maximum number of pending counters, newest first, that a search examines.
 const MAX_SEARCHED: usize = 1024;
 
 impl Keyspace {
@@ -121,7 +121,8 @@ impl Keyspace {
         match (before.as_integer(), total.as_integer()) {
             (Some(before), Some(_)) if !was_pending => self.pending.push((cell, before)),
             _ if !was_pending => self.fractions.push((cell, before)),
-            // The counter can be anywhere in the list. Moving all of them takes less time than many searches.
+            // The counter can be anywhere in the pending list. Moving all entries at once is cheaper than
+            // repeated searches.
             (Some(_), None) => {
                 let pending = self.pending.drain(..);
                 self.fractions
@@ -167,8 +168,9 @@ impl Keyspace {
         self.pending = pending;
     }
 
-    /// Takes the pending increments of a counter, with the sum before them. If it was not among the latest
-    /// counters, all pending increments are taken, because many searches would take long.
+    /// Takes the pending increments of a counter, with its sum before them. If the counter is not among the
+    /// newest pending counters, the increments of all counters are taken, because repeated searches would be
+    /// slow.
     pub(crate) fn take_pending_at(&mut self, key: &[u8]) -> SmallVec<[(u32, Number); 1]> {
         let Some(cell) = self.find(key).filter(|cell| self.is_pending(*cell)) else {
             return SmallVec::new();
@@ -287,7 +289,7 @@ impl Keyspace {
     }
 }
 
-/// Returns the index of a cell, if it is among the latest.
+/// Returns the index of `cell`, searching only the newest [`MAX_SEARCHED`] entries.
 fn find_recent<T>(cells: &[(u32, T)], cell: u32) -> Option<usize> {
     let skipped = cells.len().saturating_sub(MAX_SEARCHED);
     cells[skipped..]

@@ -44,7 +44,7 @@ pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
 pub(crate) use uses::Measure;
 use uses::Uses;
 
-/// Maximum expired keys that are counted at a time.
+/// Maximum number of newly expired keys that are counted in one step.
 const MAX_COUNTED: usize = 1000;
 
 /// The number of keys that are prefetched at a time.
@@ -76,7 +76,8 @@ pub struct Keyspace {
     contents: Contents,
     /// The incarnation that the store writes as.
     me: Incarnation,
-    /// Keys in which only this site can remove what others have left.
+    /// Keys with leftovers: metadata that survived another site's concurrent removal, and that only this
+    /// site can remove.
     leftovers: Vec<Vec<u8>>,
     /// The `[key, field]` pairs that have expiry metadata and no value.
     emptied_fields: Vec<[Vec<u8>; 2]>,
@@ -93,9 +94,10 @@ pub struct Keyspace {
     expired: u64,
     /// The expiry and cell of each key that has an expiry.
     expiries: BTreeSet<(u64, u32)>,
-    /// The [cleanup time](Object::cleanup_time) and cell of each key with marks, or new beside hidden values.
+    /// The [cleanup time](Object::cleanup_time) and cell of each key that has marks, or has new values as
+    /// well as expired ones.
     mixed: BTreeSet<(u64, u32)>,
-    /// The latest expiry that a key has had beside a concurrent one which never comes.
+    /// The latest finite expiry that a concurrent "never expires" has overridden on any key.
     latest_overridden: u64,
     fields: FieldIndex,
     /// The keys in which fields have expired, with the number of those fields, until the store
@@ -103,7 +105,7 @@ pub struct Keyspace {
     expired_fields: Vec<(Vec<u8>, usize)>,
     with_ids: CountersWithIds,
     edited: EditedStrings,
-    /// The cells of the states in which sites may have different contents under one id.
+    /// The cells of the CRDT states for which sites may hold different contents under the same writer id.
     disputed: BTreeSet<u32>,
     /// The cells of the counters with own increments that are in no frame yet, and the sums before these.
     pending: Vec<(u32, i64)>,
@@ -352,7 +354,8 @@ impl Keyspace {
         batches.flatten()
     }
 
-    /// Expects the key of the command at `index` in the latest call of [`Keyspace::find_cells`].
+    /// Sets the likely cell of the next command's key, from entry `index` of the latest
+    /// [`Keyspace::find_cells`] call.
     #[inline]
     pub fn expect_cell(&mut self, index: usize) {
         self.expected = self.ahead.get(index).copied().unwrap_or(u32::MAX);
@@ -509,7 +512,7 @@ impl Keyspace {
         std::mem::take(&mut self.written)
     }
 
-    /// Returns the keys in which other sites may have left something that only this one can remove.
+    /// Returns the keys that may have leftovers of a concurrent removal, which only this site can remove.
     pub(crate) const fn leftovers(&mut self) -> &mut Vec<Vec<u8>> {
         &mut self.leftovers
     }
@@ -729,7 +732,7 @@ impl Keyspace {
         });
     }
 
-    /// Lets the next clones of a key's collections share their entries with it.
+    /// Makes a key's collections copy-on-write, so that the following clones are cheap.
     pub(crate) fn share(&mut self, key: &[u8]) {
         let has_parts = |content: Content<'_>| match content {
             Content::Counter(_) => false,
@@ -764,7 +767,7 @@ impl Keyspace {
         self.lazy_free = lazy_free;
     }
 
-    /// Returns all keys that are visible now and not at another time, or the reverse, and maybe some others.
+    /// Returns a superset of the keys whose visibility at `time` differs from their visibility now.
     pub(crate) fn depending_on_time(&self, time: u64) -> Vec<Vec<u8>> {
         let mut names = self.expired(time.min(self.now), time.max(self.now));
 
@@ -823,7 +826,8 @@ impl Keyspace {
         self.expiries.range((from, 0)..).map(|(_, cell)| *cell)
     }
 
-    /// Returns the expiry and the cell of the key that expires after another one, or of the first.
+    /// Returns the (expiry, cell) entry that follows `other` in the index of expiries, or the first entry
+    /// for `None`.
     pub(crate) fn expiring_after(&self, other: Option<(u64, u32)>) -> Option<(u64, u32)> {
         let start = other.map_or(Bound::Unbounded, Bound::Excluded);
         self.expiries
@@ -832,12 +836,14 @@ impl Keyspace {
             .copied()
     }
 
-    /// Returns the allocated memory that the next keys will use: that of removed ones, and what is reserved.
+    /// Returns the allocated memory that new keys can reuse: the cells of removed keys, and reserved
+    /// capacity.
     pub fn spare_memory(&self) -> usize {
         self.table.spare() + self.contents.spare()
     }
 
-    /// Returns true if some key has an expiry, values that one has hidden, or an overridden one that needs a mark.
+    /// Returns true if some key has an expiry, values hidden by an expiry, or an overridden expiry that
+    /// needs a mark.
     #[inline]
     pub(crate) fn has_expiries(&self) -> bool {
         !self.expiries.is_empty()

@@ -175,7 +175,8 @@ impl Object {
         self.expiries.next(self.hidden_until())
     }
 
-    /// Returns true if only `me` can remove the rest: leftovers, or an expiry after `passed` without a value.
+    /// Returns true if the object has metadata that only the incarnation `me` can remove: leftovers of a
+    /// concurrent removal, or an expiry later than `passed` on a key without a value.
     pub(crate) fn has_leftovers(&self, me: Incarnation, passed: u64) -> bool {
         let is_own = |expiry: &Expiry| expiry.dot.incarnation() == me && expiry.until > passed;
         let expired = self.expired.as_ref();
@@ -526,7 +527,7 @@ pub(crate) fn chunk_of<'a>(
 
 /// Snapshots.
 impl Object {
-    /// Returns how much of the object the next chunk of a snapshot takes, as [`chunk_of`] does.
+    /// Returns how much of the object goes into the next snapshot chunk. See [`chunk_of`].
     pub(crate) fn chunk(&self, from: u32, room: usize) -> (Option<u32>, usize) {
         chunk_of(
             &self.all_parts().map(|part| &**part),
@@ -558,7 +559,8 @@ impl Object {
         }
     }
 
-    /// Returns what format 5 has added to the snapshot of a range of cells, if there is any.
+    /// Returns the part of a snapshot that format 5 introduced, for a range of cells. Returns `None` if that
+    /// part is empty.
     pub(crate) fn parts_snapshot(
         &self,
         cells: &Range<u32>,
@@ -609,7 +611,7 @@ impl Object {
         })
     }
 
-    /// Adds content of a snapshot. `name` converts the dots of the snapshot into those of this store.
+    /// Adds the content of a snapshot. `name` translates its dots to the incarnation indexes of this store.
     pub(crate) fn restore(
         &mut self,
         snapshot: ObjectSnapshot<'_>,

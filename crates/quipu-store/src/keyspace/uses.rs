@@ -11,7 +11,8 @@ const BLOCK: usize = 4096;
 /// The resolution of time stamps.
 const UNIT_MS: u64 = 100;
 
-/// The stamp when the measure was chosen. Lower ones are for restored keys, idle for up to two years.
+/// The stamp of the moment at which the measure was chosen. Lower stamps are for restored keys, which can
+/// have been idle for up to two years.
 const START_STAMP: u32 = 600 * (1 << 20) + 1;
 
 /// A key is reported to other sites at most once in this time, however often it is read.
@@ -251,7 +252,7 @@ impl Keyspace {
         }
     }
 
-    /// Returns the milliseconds since a key was last used, or since the time began to count.
+    /// Returns the milliseconds since a key was last used, or since recording began if it has not been used.
     pub(crate) fn idle(&self, key: &[u8]) -> u64 {
         let stamp = self
             .find(key)
@@ -270,14 +271,14 @@ impl Keyspace {
             .map_or(0, |cell| self.uses.count(cell, self.now))
     }
 
-    /// Forgets the uses of a removed key, whose cell another one will get.
+    /// Clears the stamp of a removed key, because its cell will be reused.
     pub(super) fn forget_uses(&mut self, cell: u32) {
         if self.uses.stamp(cell) != 0 {
             self.uses.set(cell, 0);
         }
     }
 
-    /// Returns how slowly counts of uses grow, and the minutes after which they fall by one.
+    /// Returns `lfu-log-factor` and `lfu-decay-time`.
     pub const fn counting(&self) -> [u32; 2] {
         [self.uses.factor, self.uses.decay]
     }
@@ -288,7 +289,7 @@ impl Keyspace {
         self.uses.decay = decay;
     }
 
-    /// Keeps the next commands from changing idle times and frequencies, as `CLIENT NO-TOUCH` does.
+    /// Sets whether commands leave idle times and frequencies unchanged, for `CLIENT NO-TOUCH`.
     #[inline]
     pub const fn set_no_touch(&mut self, is_on: bool) {
         self.uses.is_no_touch = is_on;

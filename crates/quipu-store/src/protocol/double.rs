@@ -1,16 +1,16 @@
 //! Doubles as Redis 7.4 writes them: the fewest digits that are read as the same number, in Redis's notation.
 //!
-//! Redis finds its digits with Grisu2, which gives needless ones to a few numbers that are almost halfway between two
-//! doubles. They are left out here.
+//! Redis uses Grisu2, which emits extra digits for a few numbers that are almost halfway between two
+//! doubles. This module omits those extra digits.
 
-/// The largest size of a number that is always written as an integer: 2^62.
+/// The largest magnitude up to which a whole number is written as an integer: 2^62.
 const MAX_INTEGER: f64 = 4_611_686_018_427_387_904.0;
 
 /// The most decimal places, or zeros at the end of an integer, that need no exponent.
 const MAX_PLACES: usize = 6;
 const MAX_ZEROS: usize = 7;
 
-/// Numbers of these sizes never have an exponent.
+/// Numbers with a magnitude in this range are never written with an exponent.
 const PLAIN: std::ops::Range<f64> = 0.001..10_000.0;
 
 pub(crate) fn text_of(value: f64) -> String {

@@ -196,7 +196,8 @@ enum Capacity {
 }
 
 impl Recording {
-    /// Records a reply if the recording then has at most about `limit` bytes or one part. False if not.
+    /// Records a reply. Returns false if the recording would then exceed about `limit` bytes, unless it has
+    /// only one part.
     pub fn within(&mut self, limit: usize, reply: impl FnOnce(&mut Self)) -> bool {
         let begin = self.0.len();
         self.1 = Capacity::Until(limit);
@@ -310,7 +311,7 @@ impl ReplyPart<'_> {
     }
 }
 
-// Frames contain the place of a part in this list, so a new one goes to the end.
+// Frames encode a part by its index in this list, so add new parts only at the end.
 reply_parts! {
     Status = status(text: &'a str),
     Error = error(text: &'a str),

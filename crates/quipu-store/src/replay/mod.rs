@@ -24,7 +24,7 @@ use crate::types::SortedSet;
 use crate::types::stream::id::Id;
 use state::is_held;
 
-/// The reason for which the IDs that deduplicate `XADD` are counted as left out.
+/// The reason that is reported when the IDs that deduplicate `XADD` are skipped.
 pub const PRODUCER_IDS: &str = "IDs with which a stream deduplicates XADD";
 
 const REORDERED: &str =
@@ -141,7 +141,7 @@ const SPLITTERS: &[(&[&str], Splitter)] = &[
     }),
 ];
 
-/// A command of the source, with the content that it meets here.
+/// A command of the source, together with the current content of its key in this store.
 struct SourceCall<'s, 'a> {
     store: &'s Store,
     /// The name, the first key, and the rest.

@@ -4,7 +4,8 @@
 //! replayed expiry is therefore *held*. It is stored with its highest bit set, so that every site sees an
 //! expiry that never comes. Its site releases it when the replay ends, or at its next start.
 //!
-//! The source never sees what Quipu's clients change. The store records those that a replay would undo.
+//! The source never sees the changes that Quipu's own clients make. The store records such a change if a
+//! replayed command would otherwise undo it.
 
 use std::collections::BTreeMap;
 

@@ -23,10 +23,11 @@ const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scrip
 
 const ALWAYS_REPLICATED: &str = "ERR all writes are logged and replicated here: call redis.set_repl(redis.REPL_ALL) before a write";
 
-/// The work of a command, as the number of bytes that are written in the same time.
+/// The cost of calling a command, expressed as the number of bytes that could be written in the same time.
 const COMMAND_COST: usize = 3200;
 
-/// The work for an argument of a command, and for one that is a fraction, in the unit of [`COMMAND_COST`].
+/// The cost of an argument, and the cost of a fractional number as an argument, in the unit of
+/// [`COMMAND_COST`].
 const ARG_OVERHEAD: usize = 64;
 const FRACTION_COST: usize = 1024;
 
@@ -82,7 +83,8 @@ pub(super) struct Context<'a> {
     gauges: Option<Gauges>,
     /// The time at which this slice began.
     begin: Duration,
-    /// The commands since the clock was last read. One that can be slow counts as [`MAX_UNTIMED`].
+    /// The number of commands since the clock was last read. A potentially slow command counts as
+    /// [`MAX_UNTIMED`] commands.
     untimed: u32,
     is_overdue: bool,
 }
@@ -371,7 +373,7 @@ fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, E
     let mut digits = Vec::new();
     for number in values.clone().filter_map(Value::number) {
         digits.reserve(32);
-        // The sum turns -0 into 0, which commands accept as an integer.
+        // Adding 0.0 turns -0 into 0, which commands accept as an integer.
         if let Some(integer) = as_integer(number + 0.0) {
             digits.extend_from_slice(itoa::Buffer::new().format(integer).as_bytes());
         } else {

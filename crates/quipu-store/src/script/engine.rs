@@ -50,7 +50,8 @@ pub(super) struct Interpreter {
     programs: BTreeMap<Hash, Compiled>,
     /// The names `KEYS` and `ARGV`.
     names: [Value; 2],
-    /// The name `redis` and its value, and its value for libraries.
+    /// The string `redis`, the `redis` table for scripts, and the `redis` table for libraries that are
+    /// loading.
     redis: [Value; 3],
     /// The library to which the interpreter belongs. `None` if it is for scripts.
     library: Option<LibraryState>,
@@ -170,8 +171,8 @@ pub(super) fn unload(store: &Store, hash: &Hash) {
 }
 
 impl Interpreter {
-    /// Creates an interpreter. It draws no number from the generator: whether a store needs a new interpreter depends
-    /// on earlier stores of the thread, and a simulation must not.
+    /// Creates an interpreter without advancing `rng`. Whether a new interpreter is needed depends on the
+    /// stores that ran on this thread earlier, and that must not affect a deterministic simulation.
     fn new(rng: &fastrand::Rng) -> Box<Self> {
         let mut machine = Machine::new(rng.get_seed());
         let redis = library::install(&mut machine);

@@ -9,7 +9,7 @@ use crate::script::state::hash;
 pub(super) const NOT_LOADING: &str =
     "ERR redis.register_function can only be called on FUNCTION LOAD command";
 
-/// The time for hashing a byte, as the number of bytes that are copied in the same time.
+/// The cost of hashing one byte, expressed as the number of bytes that could be copied in the same time.
 const HASH_COST: usize = 8;
 
 /// The functions that the [context](super::context::Context) implements.
@@ -97,7 +97,8 @@ static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
 });
 
 /// Adds `redis` and `os` to the global variables, and prevents changes of all tables that scripts share.
-/// Returns the name `redis`, its value, and its value for libraries.
+/// Returns the string `redis`, the `redis` table for scripts, and the `redis` table for libraries that are
+/// loading.
 pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let globals = machine.globals();
     let factory = machine.factory();

@@ -48,7 +48,8 @@ const SLICE_STEPS: u64 = 1_000_000;
 /// Maximum number of steps of a script that runs without a pause. They take less than a second.
 const MAX_STEPS_WITHOUT_PAUSE: u64 = 50 * SLICE_STEPS;
 
-/// Maximum time of a script, and of one without pauses. Only slow commands reach these before the steps end.
+/// The time limits of a script that may pause, and of a script that may not. Only scripts that call slow
+/// commands reach these limits before the step limits.
 const MAX_TIME: Duration = Duration::from_mins(1);
 const MAX_TIME_WITHOUT_PAUSE: Duration = Duration::from_secs(3);
 

@@ -28,8 +28,8 @@ pub(super) struct Registry {
 }
 
 impl Registry {
-    /// Begins a library, whose functions go into `callbacks`. `redis` has that name, its value, and its value for
-    /// libraries.
+    /// Starts loading a library, whose functions go into `callbacks`. `redis` holds the string `redis`, the
+    /// table for scripts, and the table for libraries that are loading.
     pub(super) fn open(
         globals: Table,
         [name, redis, for_libraries]: [Value; 3],
@@ -46,7 +46,7 @@ impl Registry {
         }
     }
 
-    /// Ends the library. Its functions see what scripts see.
+    /// Finishes loading the library. From now on its functions see the same `redis` table as scripts do.
     pub(super) fn close(&self) {
         let [name, redis] = self.redis.clone();
         self.globals.set(&name, redis);

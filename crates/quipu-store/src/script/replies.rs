@@ -10,8 +10,8 @@ const MAX_DEPTH: usize = 500;
 /// Maximum size of a reply. A table can contain another one, or a long text, many times.
 const MAX_REPLY_BYTES: usize = 256 << 20;
 
-/// The size that a value counts in a reply beside its text, and what a table and a double add. Writing a
-/// reply cannot pause, so these follow the time that it takes.
+/// The size that each value adds to a reply besides its text, and the extra sizes of a table and of a
+/// double. Writing a reply cannot pause, so these sizes are proportional to the time that it takes.
 const VALUE_COST: usize = 64;
 const TABLE_COST: usize = 192;
 const DOUBLE_COST: usize = 768;
@@ -298,7 +298,7 @@ pub(super) fn reply(value: Option<&Value>, types: Types, out: &mut dyn Output) {
     }
 }
 
-/// Returns what a value leaves of `room` bytes in a reply, if it fits.
+/// Subtracts the reply size of `value` from `room`. Returns `None` if the value does not fit.
 fn room_after(value: &Value, room: usize, depth: usize) -> Option<usize> {
     let room = room.checked_sub(VALUE_COST)?;
     let table = match value {

@@ -1,4 +1,4 @@
-//! The results of requests to homes.
+//! The results of requests that were forwarded to a home.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ const KEPT_AFTER_RESTART: u64 = 60_000;
 /// The requests that have a result.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Answers {
-    /// The requests by the incarnation that asked.
+    /// The answered requests, by the incarnation that sent them.
     answered: BTreeMap<ReplicaId, Answered>,
     /// New results of this incarnation's requests.
     #[serde(skip)]
@@ -91,7 +91,8 @@ impl Answers {
 struct Answered {
     /// All requests before this number are finished.
     before: u64,
-    /// The ranges of later requests that have a result. One client can wait long while others get theirs.
+    /// The ranges of later request numbers that have a result. There can be gaps, because one client may
+    /// block while others get their results.
     ranges: BTreeMap<u64, u64>,
     /// The time since which only other incarnations of the site have got results.
     #[serde(skip)]

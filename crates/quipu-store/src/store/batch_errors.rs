@@ -1,4 +1,4 @@
-//! The errors that the execution of an outbox's batch shows, such as `WRONGTYPE`.
+//! Errors such as `WRONGTYPE` that occur while a batch from an outbox executes.
 //!
 //! The site that runs the transaction stores them at its end, so they are as durable as the source's position. The last
 //! command of the transaction has the number of the new position, and each earlier one a number less.

@@ -10,10 +10,11 @@ use crate::causal::{Dot, History, interval};
 use crate::keyspace::EditConflict;
 use crate::types::{Change, Scalar, Target};
 
-/// The progress that a group of sites has in common.
+/// The progress that every site of a group has reached.
 #[derive(Clone, Debug, Default)]
 pub struct CommonProgress {
-    /// The changes that all of them have. This store must have everything that they had by then.
+    /// The changes that all of these sites have. This store must also have every change that they had at
+    /// that point, so that these changes are causally stable.
     pub version: VersionVector,
     /// The time that their clocks had reached by then. None of them can still set an earlier expiry.
     pub time: u64,
@@ -26,9 +27,9 @@ impl CommonProgress {
     }
 }
 
-/// Folds the edits of some strings. `all` is the progress of all `others`, the members, and `present` that of the
-/// linked ones. The latter counts once the edits take much memory. If sites can join unnoticed, `preceding` has the
-/// changes that they get before they write.
+/// Folds the edits of some strings. `all` is the progress of all other members (`others`), and `present` is
+/// the progress of the linked members only. `present` is used once the edits take too much memory. If sites
+/// can join unnoticed, `preceding` has the changes that they receive before they write.
 ///
 /// Returns the strings that may differ between sites, and whose changes all present sites have. Each comes with a
 /// site that has changed it. One member must [rewrite them](rewrite_string).

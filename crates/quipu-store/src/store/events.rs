@@ -197,7 +197,7 @@ impl KeyEvents {
 
     /// Returns true if an event of this site belongs in its frames.
     ///
-    /// Read replicas cannot declare a filter. The site's own one stands in for them.
+    /// Read replicas cannot declare a filter, so this site's own filter is used on their behalf.
     pub(super) fn is_needed_elsewhere(&self, origin: EventOrigin) -> bool {
         let is_for_replicas = self.filter.has_remote_writes && self.includes(origin.class);
         origin.class != EXPIRED

@@ -1,9 +1,10 @@
 //! Removing keys when memory is full.
 //!
-//! An eviction is a `DEL` by this site: it removes, at all sites, what this one had seen. A site cannot drop
-//! a key only for itself, because sites with the same changes have the same content. A full site therefore
-//! evicts for the others as well, and respects their use of keys: sites exchange which keys are read, a
-//! key counts as used when a change of another site arrives, and a write that this site had not seen stays.
+//! An eviction is a `DEL` by this site: it removes, at all sites, what this site had seen. A site cannot
+//! drop a key only for itself, because sites with the same changes have the same content. A full site
+//! therefore evicts for the others as well, and respects their use of keys: sites exchange which keys are
+//! read, a key counts as used when a change of another site arrives, and a write that this site had not seen
+//! stays.
 //!
 //! The candidates are found as in Redis. A few random keys are sampled for each eviction, and the best ones
 //! so far are remembered. This comes close to the true order, and needs no list of all keys.
@@ -108,7 +109,7 @@ pub struct EvictionPool {
     policy: Policy,
     /// Number of keys that are sampled for each one that is removed.
     samples: usize,
-    /// The rank and the cell of the next keys to remove, the first of them at the end.
+    /// The rank and the cell of each eviction candidate, with the best candidate last.
     pool: Vec<(u32, u32)>,
     /// The expiry and the cell of the key that the sweep has examined last. The expiry is 0 if all keys can go.
     swept: Option<(u64, u32)>,
@@ -148,7 +149,7 @@ impl EvictionPool {
         }
     }
 
-    /// Returns true if the next attempts can find a key to remove, although the last one has not.
+    /// Returns true if further attempts may still find a key to evict, although the last attempt found none.
     pub fn is_searching(&self, keys: &Keyspace) -> bool {
         self.misses < self.sweep_length(keys)
     }
@@ -246,7 +247,7 @@ impl EvictionPool {
         }
 
         while let Some((rank, cell)) = self.pool.pop() {
-            // The key may have been used since, or the cell has another one.
+            // The key may have been used since it was sampled, or its cell may now hold another key.
             if keys.rank(cell) <= rank && self.may_evict(keys, cell) {
                 return Some(cell);
             }

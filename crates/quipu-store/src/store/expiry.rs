@@ -1,7 +1,8 @@
 //! Expiries, and the removal of what they hide.
 //!
-//! A site writes to an expired key before all sites know that it has expired. It first marks the key, so
-//! every site can tell new values from old. These stay while a site may have prolonged them.
+//! A site may write to an expired key before all sites know that it has expired. It first marks the key, so
+//! that every site can tell new values from old ones. The old values are kept as long as some site may have
+//! extended their TTL.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

@@ -130,7 +130,8 @@ impl Fences {
         self.raise_uncertainty(Uncertainty::LostSeries);
     }
 
-    /// Returns the first token of a new series of `me`, unless the present one is certainly above all others.
+    /// Returns the first token of a new series of `me`. Returns `None` if the current series is certainly
+    /// above all other series.
     pub(super) fn next_series(
         &mut self,
         history: &History,

@@ -258,7 +258,7 @@ pub(super) fn free(
             timing.until
         };
 
-        // One site is enough. The others take over only after a delay.
+        // Only one site needs to remove the field. The other sites take over after a delay.
         let is_turn = time.saturating_add(TAKEOVER_DELAY) <= until
             || time <= until && expiry_dots(field).any(|dot| dot.incarnation() == me);
         let is_over = || {
@@ -362,7 +362,7 @@ fn stored_expiry(store: &Store, key: &[u8], field: &[u8]) -> Option<u64> {
     Some(timing(&*with_expiry(store, key, field)?)?.until)
 }
 
-/// Returns a field if it follows the rules of keys.
+/// Returns a field if its expiries follow the same rules as the expiries of keys (since format 7).
 fn timed<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
     with_expiry(store, key, field).filter(|scalar| is_timed(scalar))
 }

@@ -1,8 +1,8 @@
 //! `FLUSHALL` as one change.
 //!
-//! The change removes everything that its author had seen. A store that knows more continues with an empty
-//! content, and applies again what the author had not seen. For this it remembers its latest frames: an
-//! author lacks only what is in flight, if [`Recent::allow_flush`] is used as described there.
+//! A flush removes everything that its author had seen. A store that has seen more clears its data and
+//! reapplies the frames that the author had not seen. It keeps its recent frames for this. They suffice if
+//! the conditions of [`Recent::allow_flush`] hold.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -21,7 +21,7 @@ pub struct Recent {
     frames: VecDeque<Frame>,
     size: usize,
     max: usize,
-    /// For each incarnation, the number up to which flushes have removed its changes.
+    /// For each incarnation, the highest change number that a flush has removed.
     removed: Vec<u64>,
     /// True if there is no other site that could flush.
     is_unused: bool,
@@ -56,22 +56,24 @@ impl Recent {
         }
     }
 
-    /// Takes over the limit of a replaced store. This one may lack frames that the others have forgotten.
+    /// Keeps the replaced store's size limit. Disables single-change flushes, because this store may lack
+    /// frames that its peers no longer keep.
     pub(super) const fn take_over_from(&mut self, old: &Self) {
         self.may_flush = false;
         self.max = old.max;
     }
 
     /// Allows `FLUSHALL` to be one change instead of one for each key. Every other site must be linked, and
-    /// this one must have had everything that they had at some time since its start. Otherwise another site
-    /// might no longer remember what this one lacks, and would need a snapshot of the content.
+    /// this site must have caught up with each of them once since it started. Otherwise a peer may no longer
+    /// keep the frames that this site lacks, and would need a snapshot to apply the flush.
     pub const fn allow_flush(&mut self, is_allowed: bool) {
         self.may_flush = is_allowed;
     }
 
-    /// Forgets the oldest frames that no flush of another site can need. `is_known_by_all` is called with an
-    /// incarnation and the number of its change: all sites must have the change, and this one everything that
-    /// they did before they had it. A site that `is_alone` remembers no frames until the next call.
+    /// Drops the oldest frames that are causally stable: every site has them, and this site has every
+    /// concurrent change. No later flush can need them. `is_known_by_all` tests this for an incarnation and
+    /// a change number. If `is_alone` is true, the site also stops keeping its own frames until the next
+    /// call.
     pub fn forget(&mut self, is_known_by_all: impl Fn(ReplicaId, u64) -> bool, is_alone: bool) {
         self.is_unused = is_alone;
         let is_known = |frame: &mut Frame| is_known_by_all(frame.incarnation, frame.last);
@@ -93,7 +95,7 @@ impl Recent {
         self.max
     }
 
-    /// Returns the number up to which flushes have removed the changes of each incarnation.
+    /// Returns, for each incarnation, the highest change number that a flush has removed.
     pub(super) fn removed(&self) -> &[u64] {
         &self.removed
     }
@@ -102,7 +104,7 @@ impl Recent {
         self.frames.iter()
     }
 
-    /// Returns the keys whose strings the frames patch.
+    /// Returns the keys for which the kept frames contain a [`Change::Patch`].
     pub(super) fn patched_keys(&self) -> BTreeSet<Vec<u8>> {
         let frames = self
             .frames
@@ -137,7 +139,8 @@ impl Recent {
         }
     }
 
-    /// Forgets what a flush has removed: the changes up to these numbers, by incarnation.
+    /// Drops the frames that a flush has removed. `seen` has the highest removed change number of each
+    /// incarnation.
     pub(super) fn remove(&mut self, seen: &[u64], history: &History) {
         self.removed.resize(self.removed.len().max(seen.len()), 0);
         for (removed, seen) in self.removed.iter_mut().zip(seen) {
@@ -155,7 +158,7 @@ impl Recent {
         self.size = self.frames.iter().map(|frame| frame.bytes.len()).sum();
     }
 
-    /// Returns true if the frames contain all known changes unseen by a flush's author, except removed ones.
+    /// Returns true if the kept frames cover every change that survives this flush.
     pub(super) fn has_unseen(&self, flush: &Header, history: &History) -> bool {
         let Some(mut numbers) = seen_at(history, flush) else {
             return false;
@@ -189,7 +192,7 @@ pub(super) fn seen_at(history: &History, header: &Header) -> Option<Vec<u64>> {
     Some(seen)
 }
 
-/// Updates the changes that an author had seen, by incarnation, with those that a header names.
+/// Updates `seen`, the latest seen change of each incarnation, with the dependencies in a frame's header.
 pub(super) fn add_seen(seen: &mut Vec<u64>, history: &History, header: &Header) {
     seen.resize(history.all_known().len(), 0);
     for (id, number) in &header.seen {

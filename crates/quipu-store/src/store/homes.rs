@@ -26,7 +26,8 @@ use crate::types::{Change, Home, ModeChoice};
 /// The name of the site in a change that removes the home of a prefix. No site can have it.
 const REMOVED: &str = "\0";
 
-/// The time for which entries may still follow the one that has ended a Raft group by consent, in milliseconds.
+/// How long further entries may still arrive after the entry that ended a Raft group by consent, in
+/// milliseconds.
 const LAST_ENTRIES_WITHIN: u64 = 60_000;
 
 /// The site at which an operator has forced a move.
@@ -146,7 +147,7 @@ impl HomeMap {
             .then_some(group.node)
     }
 
-    /// Makes these the homes of a draft that writes as `group`: a copy of those of its source.
+    /// Copies the homes of `source` into a draft that writes as `group`.
     pub(crate) fn copy_for_draft(&mut self, source: &Self, group: ReplicaId) {
         let Self {
             revision,
@@ -421,7 +422,7 @@ impl HomeMap {
     }
 
     fn of_key(&self, key: &[u8]) -> Option<(&[u8], &Home)> {
-        // Of the prefixes of one key, the longest is the last in order.
+        // Among the prefixes that match a key, the longest sorts last.
         let mut homes = self.by_prefix.iter();
         // `memcmp` is slow for an empty vector, whose address is not mapped.
         homes
@@ -580,7 +581,8 @@ impl Store {
         true
     }
 
-    /// Returns true if a site is this one, the elected home, its leader, or linked.
+    /// Returns true if `site` is this site, the elected home, the leader of the elected home, or a linked
+    /// site.
     pub fn is_present(&self, site: &str) -> bool {
         let is_leader = self
             .draft

@@ -24,7 +24,8 @@ pub(crate) fn prolong(store: &mut Store, name: &[u8]) {
 
 /// Returns the keys of some stores that `home` must prolong before its clock jumps, or `None` if they are too many.
 pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeSet<Vec<u8>>> {
-    // A slewed clock would make up for the whole lag by then, so the jump takes no more from a later TTL.
+    // A slewed clock would have caught up by this time, so the jump does not shorten a later TTL any more
+    // than slewing would.
     let slewed = home
         .now
         .saturating_add(home.lag.saturating_mul(SLEW_INTERVAL));

@@ -1,4 +1,5 @@
-//! Values that a store lacks. It has a patch of a string, but a concurrent change had replaced its base.
+//! String values that a store lacks: it received a patch, but a concurrent change had already replaced the
+//! value that the patch applies to.
 
 use std::collections::BTreeSet;
 
@@ -64,7 +65,7 @@ mod tests {
     use crate::testing::{apply, call, frames_of, id, old_store, restored, say};
     use crate::{Cursor, OLDEST, Store};
 
-    /// The last format in which sites that have others write patches.
+    /// The last format in which sites with peers write patches.
     const PATCHING: u8 = crate::format::EDITS - 1;
 
     #[test]

@@ -255,8 +255,8 @@ impl Store {
         }
     }
 
-    /// Takes over the clock, the format, the settings, the watched keys and missing values of a store that
-    /// this one replaces. The watched keys count as changed.
+    /// Takes over the clock, the format, the settings, the watched keys and the missing values of `old`,
+    /// which this store replaces. The watched keys count as changed.
     pub fn take_over_from(&mut self, old: &mut Self) {
         self.seal();
         self.now = old.now;
@@ -301,7 +301,7 @@ impl Store {
         self.events.follow_leader(&source.events);
     }
 
-    /// Replaces the history by a copy of that of `source`, so that both use the same incarnation indexes.
+    /// Replaces the history by a copy of `source`'s history, so that both use the same incarnation indexes.
     /// The caller must replace the keys too, because their dots have the old indexes.
     pub(crate) fn copy_history(&mut self, source: &mut Self) {
         self.me = source.history.index_of(self.id());
@@ -345,7 +345,8 @@ impl Store {
         Ok(())
     }
 
-    /// Switches to a format that every site reads. It never goes back, because its content may need it.
+    /// Switches to a format that every site can read. The format never decreases, because the stored data
+    /// may need the newer format.
     pub fn write_format(&mut self, format: u8) {
         if format > self.format {
             self.seal();
@@ -416,7 +417,8 @@ impl Store {
         }
     }
 
-    /// Sets a wrong clock back, however little. Keys that it has hidden too early appear again.
+    /// Moves the clock back to correct it, even by a step that [`Self::set_time`] would ignore. Keys that
+    /// expired too early become visible again.
     pub fn set_time_back(&mut self, now: u64) {
         self.seal();
         self.now = self.now.min(now.saturating_sub(self.lag));
@@ -496,20 +498,20 @@ impl Store {
             .unwrap_or(0)
     }
 
-    /// Returns how often one change has removed everything. Keys then have other positions in a
-    /// [snapshot](Store::snapshot_chunk), which must begin again.
+    /// Returns the number of single-change flushes so far. A flush moves keys to other cells, so an
+    /// unfinished [snapshot](Store::snapshot_chunk) must restart when this number changes.
     pub const fn flushes(&self) -> u64 {
         self.flushes
     }
 
-    /// Sets whether a site that [`Self::settle`] has not named may receive the content. If so, this
-    /// store writes changes that merge with concurrent ones, even if it has no other member.
+    /// Sets whether a site that was not passed to [`Self::settle`] may receive a copy of the data. If so,
+    /// this store writes changes that merge with concurrent changes, even if it has no other member.
     pub const fn expect_others(&mut self, are_expected: bool) {
         self.history.expects_others = are_expected;
     }
 
-    /// Sets the other members, and compacts the metadata of the changes that all of them have seen.
-    /// An elected home counts as a member.
+    /// Sets the other members, and recomputes which changes are causally stable, so that their metadata can
+    /// be compacted. An elected home counts as a member.
     pub fn settle(&mut self, others: &[NodeName]) {
         let group = self.homes.awaited_raft_group(self.now);
         let ended = self.homes.ended_raft_group(self.now);
@@ -522,8 +524,8 @@ impl Store {
     }
 
     /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters
-    /// grow. Every member must have all changes of `known_by_all`, and this store must have had everything
-    /// that the members had by then.
+    /// grow. `known_by_all` must be causally stable: every member has these changes, and this store has
+    /// every change that the members had at that point.
     pub fn fold_previous_incarnations(&mut self, known_by_all: &VersionVector) {
         self.known_by_all = self
             .history
@@ -533,9 +535,10 @@ impl Store {
             .collect();
     }
 
-    /// Forgets some of the ids whose retention time is over. All `others`, the members, must have
-    /// the changes of `known_by_all`, and this store everything that they had by then. While a
-    /// forgotten site may return, an id stays until that site has reported seeing it.
+    /// Forgets some of the ids whose retention time is over. `others` are the other members. `known_by_all`
+    /// must be causally stable: every member has these changes, and this store has every change that the
+    /// members had at that point. While a forgotten site may return, an id stays until that site has
+    /// reported seeing it.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
         let history = &self.history;
         let group = self.homes.awaited_raft_group(self.now);
@@ -736,7 +739,8 @@ impl Store {
         length.unwrap_or(0)
     }
 
-    /// Returns the estimated size of a state of the library, in bytes. Returns 0 for any other key.
+    /// Returns the estimated size of a CRDT state of `quipu-crdt` under a key, in bytes. Returns 0 for any
+    /// other key.
     pub(crate) fn state_size(&self, name: &[u8]) -> usize {
         self.get(name)
             .and_then(Content::part::<Generations>)

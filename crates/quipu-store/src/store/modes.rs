@@ -15,7 +15,7 @@ pub(super) type ModeChoices = BTreeMap<Vec<u8>, ModeChoice>;
 pub(super) struct ModeTable {
     /// The mode of keys that have none of the prefixes.
     default: Mode,
-    /// The prefixes in order. Of those that one key has, the longest is the last.
+    /// The prefixes, sorted. Among the prefixes that match a key, the longest is the last.
     prefixes: Vec<(Vec<u8>, Mode)>,
     /// A Bloom filter of the prefixes' first two bytes. Most keys need no search.
     filter: [bool; 256],

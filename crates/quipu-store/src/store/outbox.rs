@@ -6,7 +6,8 @@ use crate::buffer::Rope;
 use crate::frame::{Frame, Header, IncrementWriter};
 use crate::types::Change;
 
-/// Bytes of a frame's changes after which the next one begins. Sites receive and apply a frame as a whole.
+/// The size in bytes at which the open frame is sealed and a new frame begins. Sites receive and apply a
+/// frame as a whole.
 pub(super) const MAX_FRAME_BYTES: usize = 16 << 20;
 
 /// Size of the buffer for changes that is kept for the next frame, in bytes.
@@ -24,7 +25,7 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// Takes the frames that have ended, without the open one. Receiving a frame ends the open one.
+    /// Takes the sealed frames, and leaves the open frame. Receiving a frame seals the open frame.
     pub fn take_sealed(&mut self) -> impl Iterator<Item = Frame> + '_ {
         self.sealed.drain(..)
     }
@@ -66,8 +67,8 @@ impl Outbox {
         self.changes.len() > MAX_FRAME_BYTES
     }
 
-    /// Lets `write` add the increments that end the open frame. Returns the number of all its
-    /// changes, and that of the increments.
+    /// Lets `write` add the increments that end the open frame. Returns the total number of changes in the
+    /// frame, and the number of increments among them.
     pub(super) fn finish(&mut self, write: impl FnOnce(&mut IncrementWriter)) -> (u64, u64) {
         write(&mut self.increments);
         let increments = self.increments.count();

@@ -51,7 +51,7 @@ pub struct Races {
     client: u64,
     /// False while the store is loaded. The frames of the WAL were checked when they arrived.
     is_recovered: bool,
-    /// The number of this site's latest change that has given away units without a generation, or 0.
+    /// The number of this site's latest change that transferred stock units without a generation, or 0.
     legacy_gift: u64,
 }
 
@@ -123,8 +123,8 @@ pub(super) fn record_inexact(
     });
 }
 
-/// Announces to all sites that a transaction at the home has relied on a key, so that they find the
-/// plain writes which it has missed. A strong key has none.
+/// Announces to all sites that a transaction at the home has relied on a key, so that each site can detect
+/// its own plain writes that the transaction missed. A key in the mode `strong` has no plain writes.
 pub fn announce_watched(store: &mut Store, name: &[u8]) {
     if store.format >= WATCHED_KEYS && store.homes.mode_of(name) != Mode::Strong {
         store.append(&Change::Watched {

@@ -11,7 +11,8 @@ use crate::types::raft_group::{ELECTED, Position, RaftGroup, Term, Voter};
 /// The number of voters with which a Raft group begins. Its leader adds further ones.
 const FIRST_VOTERS: usize = 3;
 
-/// The random bits in the id of a Raft group. The others have the epoch of the homes, which orders the Raft groups.
+/// The number of random bits in the id of a Raft group. The remaining bits hold the epoch of the homes,
+/// which orders the Raft groups.
 const RANDOM_BITS: u32 = 40;
 
 /// Starts a Raft group at this site, unless one is active. The site must be the home of all keys, so

@@ -30,10 +30,10 @@ pub enum Receipt {
     Applied,
     /// The changes were already known.
     Known,
-    /// Something that the frame's author had seen has not arrived yet. Receive the frame again later.
+    /// A causal dependency of the frame has not arrived yet. Pass the frame in again later.
     Early,
-    /// The frame removes everything that its author had seen. The store knows more, and no longer remembers
-    /// all of that. It needs the content of a site that has applied the frame.
+    /// The frame is a flush, and the store no longer keeps all the frames that it would have to reapply
+    /// afterwards. It needs a snapshot from a site that has applied the flush.
     Forgotten,
 }
 
@@ -140,7 +140,8 @@ impl Store {
         }
     }
 
-    /// Returns true if writes repeat their expiries. A site without others meets no concurrent removal.
+    /// Returns true if writes repeat their expiries. A site without peers need not, because no removal can
+    /// be concurrent.
     pub(super) fn retains_expiries(&self) -> bool {
         self.format >= RETAINED_EXPIRIES && !self.history.is_alone()
     }
@@ -446,8 +447,8 @@ impl Store {
         Ok(Receipt::Applied)
     }
 
-    /// Applies a frame although something that its author had seen is lost everywhere. The store counts that
-    /// as known from now on. Fails if the bytes are not a frame. The content is then unchanged.
+    /// Applies a frame although some of its causal dependencies are lost at all sites. The store treats the
+    /// lost changes as known from now on. Fails and changes nothing if the bytes are not a frame.
     pub fn receive_after_loss(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let Parsed { header, .. } = Parsed::parse(frame)?;
         let previous = (header.incarnation, header.first - 1);
@@ -654,7 +655,8 @@ impl Store {
         seen[usize::from(incarnation)] = number;
         self.recent.remove(&seen, &self.history);
 
-        // What the remembered patches were made on is removed, so their values are carried over.
+        // The flush removes the base values of the patches in the recent frames, so carry the patched values
+        // over.
         let keys = self.recent.patched_keys().into_iter();
         let values: Vec<_> = keys
             .map(|key| (patched(&self.keys, &self.history, &key), key))
@@ -667,7 +669,7 @@ impl Store {
         }
     }
 
-    /// Applies the remembered frames to the empty content. What preceded them is gone, and has no effect.
+    /// Reapplies the recent frames to the empty keyspace after a flush.
     fn apply_again(&mut self) {
         let recent = std::mem::take(&mut self.recent);
         let known = self.history.all_known().to_vec();
@@ -742,7 +744,7 @@ impl Store {
         self.missing.contains(name)
     }
 
-    /// Writes out the values of a key that only this store and others with the same patches have.
+    /// Replicates the full values of a patched key, for sites that could not apply the patches.
     pub fn write_out(&mut self, key: &[u8]) {
         for (of, value) in patched(&self.keys, &self.history, key) {
             // Nothing changes for the clients of this site.
@@ -754,7 +756,8 @@ impl Store {
         }
     }
 
-    /// Replaces the missing values of a key, which nobody has, with the value that readers see.
+    /// Replaces the missing values of a key with the value that readers see. This is for values that no site
+    /// has any more.
     pub fn replace_missing_values(&mut self, key: &[u8]) {
         let visible = self
             .string(key)

@@ -1,8 +1,8 @@
 //! Saving the content as an RDB file while it changes.
 //!
 //! The file shows the content of one moment. Keys are written in the order of their cells, in chunks, and
-//! clients are served between them. Before a key changes that is not written yet, its value is. So a save
-//! needs memory only for the names of the keys that have changed meanwhile.
+//! clients are served between them. If a key is about to change before its turn, its old value is written
+//! first. So a save needs memory only for the names of the keys that have changed meanwhile.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,8 @@ pub(super) struct Save {
     cell: u32,
     /// Keys in this cell or a later one are newer than the save.
     end: u32,
-    /// The names that are not written when their cell comes: their keys have changed or are new.
+    /// The keys to skip when the scan reaches their cell: they were written early because they changed, or
+    /// they are newer than the save.
     done: BTreeSet<Vec<u8>>,
     /// Bytes that are written and not taken yet.
     bytes: Vec<u8>,

@@ -65,7 +65,7 @@ struct HeadExtension<'a> {
 struct SnapshotChunk<'a> {
     /// The ids of the incarnations that changes in this chunk refer to by index.
     ids: Vec<ReplicaId>,
-    /// True if the first key has further cells of the previous chunk's last one.
+    /// True if the first key of this chunk continues the last key of the previous chunk.
     continues: bool,
     #[serde(borrow)]
     keys: Vec<(&'a Bytes, ObjectSnapshot<'a>)>,
@@ -74,7 +74,8 @@ struct SnapshotChunk<'a> {
 /// The content unknown to format 4, with its key's index in the chunk. If any, it follows the chunk.
 type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
 
-/// The edits of strings, each with its index in the [`ChunkExtension`]. If any, they follow that. Since format 7.
+/// The edits of strings, each with its index in the [`ChunkExtension`]. If there are any, they are encoded
+/// after the extension. Since format 7.
 type ChunkEdits<'a> = Vec<(usize, [Option<Cow<'a, EditLog>>; 2])>;
 
 /// The approximate size of a chunk, in bytes.

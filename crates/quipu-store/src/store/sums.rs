@@ -1,4 +1,4 @@
-//! The increments of other incarnations that a change takes with it.
+//! The sums of other incarnations' increments that a removal or a fold must list.
 //!
 //! A removal names the sums that its author had seen, so that concurrent increments stay. A fold replaces the
 //! sums of a site's earlier incarnations by one, so that restarts do not make counters grow.

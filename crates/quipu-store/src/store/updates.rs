@@ -16,7 +16,8 @@ use crate::keyspace::Content;
 use crate::types::string::expiry::TimedField;
 use crate::types::{Change, Fields, Target};
 
-/// Maximum memory for the remembered updates, in bytes. A removal leaves further ones, and reports a race.
+/// Maximum memory for the remembered updates, in bytes. Updates beyond the limit survive a concurrent
+/// removal, which is reported as a race.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Estimated memory of an update apart from its names, in bytes.
@@ -107,7 +108,8 @@ pub(crate) fn update<T>(
     at: Target<'_>,
     write: impl FnOnce(&mut Store) -> T,
 ) -> T {
-    // A draft decides in one order, and so has the Redis that a replay follows.
+    // Updates need no record if writes are totally ordered, as in a draft or in the stream of a followed
+    // Redis.
     let is_ordered = store.history.is_alone() || store.draft.is_on() || store.replay.is_running();
     if is_ordered {
         return write(store);

@@ -267,9 +267,10 @@ impl Store {
         has_expiry
     }
 
-    /// Removes what has expired in at most `max` keys and `max` fields, and returns the larger number. All present members must
-    /// have reached the time `until`, and have all changes of `known_by_all` since then at the latest. So
-    /// none can still prolong an expiry that is among these changes. Other keys stay.
+    /// Removes what has expired in at most `max` keys and `max` fields, and returns the larger of the two
+    /// counts. Every present member's clock must have reached `until`, and each must have had all changes of
+    /// `known_by_all` by then. No present member can then still extend an expiry that is among these
+    /// changes. Keys with other expiries stay.
     ///
     /// Absent members have received nothing since the time `since`, which is 0 if there are none. They can
     /// prolong what they know, so older values and expiries stay as well.
@@ -288,7 +289,7 @@ impl Store {
             .find(&self.keys, since, until, max, |time, object| {
                 let is_own =
                     |expiry: &Expiry| expiry.dot.incarnation() == self.me && !expiry.is_retained();
-                // One site is enough. The others take over only after a delay.
+                // Only one site needs to remove the key. The other sites take over after a delay.
                 let is_due = self.format < TIMED
                     || time + TAKEOVER_DELAY <= until
                     || object.expiries.iter().any(is_own);
@@ -422,7 +423,7 @@ impl Store {
         self.before_change(at.key);
         let scalar = match self.keys.content(at.key) {
             None | Some(Content::Counter([_])) => return,
-            // What has expired is not worth it.
+            // An expired counter is not worth folding.
             Some(content) if content.expiry() <= self.now => return,
             Some(Content::Object(object)) if object.expired.is_some() => return,
             // The sum would hide which increments it contains.

@@ -21,7 +21,8 @@ use crate::types::string::expiry::{FieldChange, UntimedExpiry};
 /// One change of one key. Its author numbers it. It removes only what its author had seen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Change<'a> {
-    /// The sum of the author's increments is now `total`. It has grown by `by` since its previous one.
+    /// Increments a counter. `total` is the new sum of the author's increments, and `by` is the difference
+    /// from the author's previous sum.
     Increment {
         #[serde(borrow)]
         at: Target<'a>,
@@ -210,7 +211,7 @@ pub(crate) enum Change<'a> {
 /// The site that runs the coordinated commands for the keys with a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Home {
-    /// The number of moves of homes, with this one. Of two concurrent moves, the higher epoch wins.
+    /// The number of moves of homes, including this move. Of two concurrent moves, the higher epoch wins.
     pub epoch: u64,
     /// The name of the site, or an empty one if every site decides by itself.
     pub site: String,
@@ -222,10 +223,11 @@ pub struct Home {
     pub(crate) lag: u64,
 }
 
-/// An operator's choice of a mode. Of two concurrent ones the greater wins: the stronger mode, in one epoch.
+/// An operator's choice of a mode. Of two concurrent choices, the higher epoch wins, and within one epoch
+/// the stronger mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct ModeChoice {
-    /// The number of choices for the prefix, with this one.
+    /// The number of choices for the prefix, including this choice.
     pub(crate) epoch: u64,
     /// `None` lets the next shorter prefix apply.
     pub(crate) mode: Option<Mode>,

@@ -118,7 +118,8 @@ impl Expiry {
         self.since & !(RETAINED | RANKED)
     }
 
-    /// Returns true if this expiry is ranked, and cancels the longer one of an earlier value.
+    /// Returns true if this expiry is ranked and cancels `other`, a longer expiry that was set for an
+    /// earlier value.
     const fn overrules(&self, other: &Self) -> bool {
         let is_longer = other.start() < self.until && self.until < other.until;
         self.is_ranked() && is_longer && !other.is_retained() && other.rank() < self.rank()
@@ -147,7 +148,7 @@ impl Expiries {
         self.0.last().map_or(0, |expiry| expiry.until)
     }
 
-    /// Returns the expiry, if there is exactly one and it counts.
+    /// Returns the expiry, if there is exactly one and it is effective.
     #[inline]
     pub(crate) fn only(&self) -> Option<&Expiry> {
         match &self.0[..] {
@@ -166,7 +167,7 @@ impl Expiries {
         }
     }
 
-    /// Returns the first expiry after `time` that counts, or [`NEVER`].
+    /// Returns the first effective expiry after `time`, or [`NEVER`].
     #[inline]
     pub(crate) fn next(&self, time: u64) -> u64 {
         match &self.0[..] {
@@ -183,7 +184,7 @@ impl Expiries {
         }
     }
 
-    /// Returns the last expiry up to `time` that counts, or 0.
+    /// Returns the last effective expiry up to `time`, or 0.
     pub(crate) fn last(&self, time: u64) -> u64 {
         if self.0.iter().all(|expiry| expiry.until > time) {
             return 0;
@@ -205,7 +206,7 @@ impl Expiries {
             .unwrap_or(0)
     }
 
-    /// Returns the expiries that count: those that no other one had extended in time.
+    /// Returns the effective expiries: those that no other expiry extended before they passed.
     fn counting(&self) -> impl Iterator<Item = u64> {
         let is_extended = |one: &Expiry| {
             self.0

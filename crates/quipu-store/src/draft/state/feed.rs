@@ -9,7 +9,7 @@ use crate::frame::Frame;
 /// Maximum size of the queued frames, in bytes. Beyond it, the draft copies its keys again.
 const MAX_QUEUED_BYTES: usize = 64 << 20;
 
-/// The number of changes from which a frame is not examined at each tick.
+/// A frame with at least this many changes is a bulk frame, which is too expensive to examine at each tick.
 const BULK_CHANGES: u64 = 20_000;
 
 /// A frame, and the latest change of each incarnation that its author had seen.
@@ -116,7 +116,7 @@ impl Feed {
         self.group == Some(incarnation)
     }
 
-    /// Begins to feed an empty draft of a Raft group, or no draft.
+    /// Resets the feed for a new, empty draft that writes as `group`. `None` turns the feed off.
     pub(super) fn restart(&mut self, group: Option<ReplicaId>) {
         self.interrupt();
         self.group = group;

@@ -39,7 +39,8 @@ pub(crate) struct Draft {
     /// The host's monotonic clock at the last [`trim()`].
     trimmed: u64,
     sweep: LeftoverSweep,
-    /// The host's count of allocated bytes, and the sum by which copies have raised it since [`release`].
+    /// The host's function for reading the allocated bytes, and the total that copies of keys have added
+    /// since [`release`].
     allocated: Option<fn() -> u64>,
     copied: u64,
 }
@@ -82,7 +83,7 @@ pub fn new(
     source.seal();
     let mut draft = Store::new(group, seed);
     draft.draft.leader = Some(source.id().node);
-    // A draft is rebuilt after a flush, so it remembers no frames for that.
+    // A draft is rebuilt after a flush, so it needs no recent frames to reapply.
     draft.recent.forget(|_, _| true, true);
 
     let mut time = source.homes.group_time(group);
@@ -161,8 +162,8 @@ pub fn end(mut draft: Store, source: &mut Store) {
 
 /// Frees all copies at once, between two batches. The next [`enter`] copies the needed keys again.
 ///
-/// No count can tell which memory belongs to the draft, because it shares some with its source. A host therefore
-/// calls this before it treats its memory as full.
+/// The draft's memory cannot be measured exactly, because the draft shares some of it with its source. A
+/// host therefore calls this before it treats its memory as full.
 pub fn release(draft: &mut Store, source: &mut Store) {
     source.feed.interrupt();
     draft.keys = Keyspace::new(source.keys.seed(), draft.me());

@@ -29,7 +29,8 @@ const SWEEP_STEP: u32 = 2000;
 
 /// The search for leftovers that only the Raft group can remove, in the keys that the draft does not hold.
 ///
-/// The change that left them may have arrived under another leader, so no list of such keys would be complete.
+/// The change that produced a leftover may have arrived under another leader, so a list of the affected keys
+/// would be incomplete.
 #[derive(Default)]
 pub(super) struct LeftoverSweep {
     /// The next cell of the source.
@@ -52,7 +53,7 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
     draft.draft.trimmed = now;
     draft.history.times.forget_as(&source.history.times);
 
-    // Each of these steps takes time by the number of held keys, and a bulk frame pins nearly all of them.
+    // Each of these steps is linear in the number of held keys, and a bulk frame pins nearly all of them.
     if !draft.draft.open.iter().any(CausalFrame::is_bulk) {
         pin(draft, source);
         drop_idle(draft, source, now);

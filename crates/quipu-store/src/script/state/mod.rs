@@ -58,7 +58,7 @@ pub struct Scripts {
     allows_oom: bool,
     /// The host's limit for all memory, if it has one.
     max_memory: Option<usize>,
-    /// The libraries of functions, once they were needed after a change of the reserved key.
+    /// The function libraries. They are read lazily, and again after each change of the reserved key.
     libraries: OnceLock<Libraries>,
     /// Its address distinguishes the variables of this site's libraries from those of other stores.
     identity: Arc<()>,
@@ -127,7 +127,8 @@ impl Scripts {
         self.libraries.get_or_init(|| Libraries::read(fields()))
     }
 
-    /// Exchanges everything that belongs to the site with another store. Libraries belong to the content.
+    /// Swaps the site-local script state with another store. Function libraries are replicated data, so they
+    /// are not swapped.
     pub(crate) fn swap_shared(&mut self, other: &mut Self) {
         std::mem::swap(self, other);
         std::mem::swap(&mut self.libraries, &mut other.libraries);

@@ -1,7 +1,7 @@
 //! Writes of this site that survive a received removal, although they may have relied on the removed value.
 //!
-//! The record of [updates](crate::store::updates) ends with its incarnation. Any string or field that an earlier
-//! one has written may therefore be an update.
+//! The record of [updates](crate::store::updates) is lost on restart. Any string or field that an earlier
+//! incarnation wrote may therefore be an update.
 //!
 //! A [stock](crate::types::stock) from before format 6 has no marker whose removal would void a concurrent gift.
 
@@ -57,8 +57,8 @@ pub(in crate::store) fn report_survivors(
     }
 }
 
-/// Returns true if a change is an unseen one of this site. Those of the running incarnation count only if a gift
-/// without a generation is among them.
+/// Returns true if a change was made by this site and the author had not seen it. Changes of the running
+/// incarnation count only if they include a stock transfer without a generation.
 fn may_survive(store: &Store, author: &Author<'_>, dot: Dot) -> bool {
     let is_suspect =
         dot.incarnation() != store.me || store.races.legacy_gift > author.seen_of(store.me);

@@ -120,7 +120,8 @@ impl Ids {
         self.examined.0 > 0 || now.abs_diff(self.examined.1) >= time / 16
     }
 
-    /// Forgets the next ids whose increments satisfy `is_over`. `sum_of` returns the sum with an increment.
+    /// Forgets the next ids whose increments satisfy `is_over`. `sum_of` returns the partial sum that
+    /// contains an increment.
     pub(crate) fn forget(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let from = self.examined.0;
         let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
@@ -420,7 +421,7 @@ impl Container for Ids {
         }
     }
 
-    /// An id that both stores have counted counts once.
+    /// An id that both stores have counted is counted only once.
     fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64) {
         let mut all = Self::new(seed);
 

@@ -71,8 +71,8 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
     Ok(new)
 }
 
-/// Returns the fields that a hash lacks, if one change can write all pairs. That change names no increments, so
-/// neither these fields nor expired content may have any.
+/// Returns the fields that the hash does not have yet, if a single change can write all pairs. Such a change
+/// lists no increments, so neither these fields nor expired content may contain increments.
 fn new_plain_fields<'a>(
     store: &Store,
     key: &[u8],

@@ -7,14 +7,16 @@
 //!
 //! A share belongs to a directory and not a name: a copy has the same name, and must not sell the same units.
 //!
-//! A removal takes only what its author had seen, so the receiving half of a concurrent gift survives it.
-//! Since format 6, each unit therefore belongs to a *generation*. The first `ADD` writes its marker, a field
-//! such as `@18bcfe5680071c3f09a2d4b6`, and the names of its shares end with that. Whatever removes a unit
-//! also removes the marker, which is never written again. Shares without their marker cannot be sold.
+//! `DEL` removes only what its author had seen, so units that are transferred concurrently would survive it
+//! at the receiver. Since format 6, each unit therefore belongs to a *generation*. The first `ADD` writes
+//! its marker, a field such as `@18bcfe5680071c3f09a2d4b6`, and the names of its shares end with that.
+//! Whatever removes a unit also removes the marker, which is never written again. Shares without their
+//! marker cannot be sold.
 //!
 //! Two sites can each take units for a sale that a client has retried. Since format 7, the stock therefore
-//! remembers the [ids](super::counter::ids) of its sales. All sites exclude the same one of the two, so its units
-//! return to a share of its site. That needs no further change, and no site can do it twice.
+//! remembers the [ids](super::counter::ids) of its sales. Every site deterministically ignores the same
+//! duplicate, which returns its units to the site that took them. That needs no further change, and no site
+//! can do it twice.
 //!
 //! `writes.rs` reads, sells and moves units, and `commands.rs` has `QUIPU.STOCK`.
 
@@ -33,7 +35,7 @@ const DIGITS: usize = 12;
 /// The data directories from whose shares sites sell.
 #[derive(Clone, Debug, Default)]
 pub struct Directories {
-    /// The numbers of this site's directory, and of those that it has replaced.
+    /// The ids of this site's data directory, and of the directories that it has replaced.
     own: Vec<u64>,
     /// The directory of each site that was linked since the start.
     others: BTreeMap<String, u64>,
@@ -119,7 +121,7 @@ impl StockShare {
 }
 
 impl Directories {
-    /// Creates the state of a site whose directory has no number yet.
+    /// Uses `incarnation` as the directory id until [`Self::set_own`] is called.
     pub(crate) fn new(number: u64) -> Self {
         Self {
             own: vec![number],
@@ -127,19 +129,19 @@ impl Directories {
         }
     }
 
-    /// Sets the numbers of this site's data directory, and of those that it has replaced. The site must know
-    /// every sale from the shares of these directories, and no other site may use them. Without this call,
-    /// each incarnation has a new directory.
+    /// Sets the ids of this site's data directory, and of the directories that it has replaced. The site
+    /// must know every sale from the shares of these directories, and no other site may use them. Without
+    /// this call, each incarnation has a new directory id.
     pub fn set_own(&mut self, numbers: Vec<u64>) {
         self.own = numbers;
     }
 
-    /// Returns the number of this site's data directory.
+    /// Returns the id of this site's data directory.
     pub fn own(&self) -> u64 {
         self.own.first().copied().unwrap_or(0)
     }
 
-    /// Records the number of a linked site's data directory.
+    /// Records the id of a linked site's data directory.
     pub fn set_other(&mut self, site: &str, number: u64) {
         self.others.insert(site.to_owned(), number);
     }
@@ -155,7 +157,8 @@ impl Directories {
         self.own.contains(&directory)
     }
 
-    /// Returns the directory of another site. An earlier release has none.
+    /// Returns the directory id of another site. Returns `None` for an unknown site, and for a site whose
+    /// release reports no directory id (0).
     fn of_site(&self, site: &str) -> Option<u64> {
         self.others
             .get(site)
@@ -249,7 +252,8 @@ pub(crate) fn is_stock(fields: &Fields) -> bool {
     names.any(|field| field.is_ok_and(|field| share_of(field, 0).is_some()))
 }
 
-/// Returns true if a change of `site` that passes a test has added to another site's share without a generation.
+/// Returns true if a change for which `matches` holds has added to a pre-format-6 share of a site other than
+/// `site`.
 pub(crate) fn has_old_gift(fields: &Fields, site: &str, test: impl Fn(Dot) -> bool) -> bool {
     fields.counters().any(|(field, counter)| {
         let share = std::str::from_utf8(field)

@@ -90,9 +90,9 @@ pub(crate) fn count_once(store: &mut Store, key: &[u8], id: Digest, by: i64) {
 /// A position in a source of events: a number, or two with a hyphen, as the ids of streams.
 type SourcePosition = (u64, u64);
 
-/// `QUIPU.FROM source [position [AFTER previous]]`: records that the events up to a position are counted.
-/// Replies with null if they are already, or if others than the `previous` ones were counted before. Without
-/// a position, replies with the last one.
+/// `QUIPU.FROM source [position [AFTER previous]]`: records that the events up to `position` are counted.
+/// Replies with null if they were counted already, or if the stored position is not `previous`. Without a
+/// position, replies with the stored position.
 pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let known = store.string(args[0])?.map(std::borrow::Cow::into_owned);
     let last = known.as_deref().map_or(Ok((0, 0)), parse_position)?;

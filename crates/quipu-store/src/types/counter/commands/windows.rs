@@ -116,7 +116,7 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
 
     store.open_for_write(key);
     increment_field(store, key, begin.to_string().as_bytes(), Number::from(by));
-    // Another site can have removed the field meanwhile, so each bucket brings it again.
+    // Another site may have removed the length field meanwhile, so each new bucket writes it again.
     if options.seconds != window.seconds || is_new && options.seconds != DEFAULT_SECONDS {
         store.write_field(key, LENGTH_FIELD, options.seconds.to_string().as_bytes());
     }
@@ -127,7 +127,7 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, sum)
 }
 
-/// Removes the buckets that are over, and prolongs the key until the new one is.
+/// Removes the buckets that have left the window, and extends the key's TTL to cover the new bucket.
 fn begin_bucket(
     store: &mut Store,
     key: &[u8],

@@ -11,10 +11,11 @@ use crate::types::StreamEntry;
 use crate::types::stream::Stream;
 use crate::types::stream::id::{Arrival, Id};
 
-/// Maximum number of entries for a client that has waited, unless it says otherwise.
+/// Maximum number of entries for a blocked client that gave no `COUNT`.
 const MAX_ENTRIES: usize = 1000;
 
-/// The byte between an id and the number of an arrival, instead of an id. Clients do not write it.
+/// A blocked `XREAD` is retried with each id rewritten to `ID\0NUMBER` (see `with_positions` in
+/// `blocking.rs`). This is the separator. Clients do not send this form.
 pub(crate) const SEPARATOR: char = '\0';
 
 const UNBALANCED: ErrorReply = ErrorReply::new(
@@ -89,7 +90,8 @@ pub(crate) fn last_entry<'a>(store: &'a Store, key: &[u8]) -> Option<StreamEntry
         .next()
 }
 
-/// Returns the position after which `XREAD` reads: that of an id, or what arrived last for `$`.
+/// Returns the position after which `XREAD` reads: the arrival of the given id, or the latest arrival for
+/// `$`.
 pub(crate) fn position_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arrival> {
     let stream = store.part::<Stream>(key)?;
     if text == b"$" || text == b"+" {
