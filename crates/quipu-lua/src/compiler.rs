@@ -1,8 +1,8 @@
 //! Compiles the syntax tree to bytecode.
 //!
-//! Each local variable has a register. Expressions are computed in the registers after them. Inner functions
-//! copy the variables that they use. Those that are also assigned are in cells of their own, which the
-//! register refers to.
+//! Each local variable has a register. Expressions are computed in the registers after them. Closures
+//! capture variables by copy. A captured variable that is also assigned lives in a shared cell instead, and
+//! its register refers to the cell.
 
 mod expressions;
 

@@ -29,7 +29,7 @@ use names::Names;
 /// Number of instructions between two checks of the time and memory limits.
 const BATCH_SIZE: i64 = 1024;
 
-/// A machine that runs one program after the other. They share the global variables.
+/// A Lua virtual machine. It runs programs one after another, and they share the global variables.
 #[expect(
     clippy::struct_excessive_bools,
     reason = "they do not depend on each other"
@@ -169,13 +169,15 @@ impl Machine {
         self.shared.names.all().intern(name.as_bytes()).into()
     }
 
-    /// Protects a value from collections, which empty the tables that neither a global variable nor the program holds.
+    /// Adds a value to the roots of the cycle collector. Otherwise a collection empties every table that
+    /// neither a global variable nor the running program can reach.
     pub fn keep(&mut self, value: Value) {
         self.kept.push(value);
     }
 
-    /// Prepares for programs that share [kept](Self::keep) values. The settings of `cjson` then last too, and
-    /// cycles are freed only after memory use has grown by half, because a collection visits all values.
+    /// Enables state that outlives a program, for programs that share [kept](Self::keep) values. The
+    /// settings of `cjson` then persist too. Cycles are freed only after memory use has grown by half,
+    /// because a collection visits all values.
     pub const fn keep_state(&mut self) {
         self.keeps_state = true;
     }

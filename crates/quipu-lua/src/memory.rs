@@ -21,7 +21,8 @@ const MIN_PRUNE_LEN: usize = 1 << 10;
 /// Bytes of memory that cost as much time as one step.
 const BYTES_PER_STEP: usize = 16;
 
-/// The same for a plain copy within the CPU's cache, and the size up to which a copy counts as such.
+/// The bytes that a plain copy within the CPU cache moves in one step, and the maximum size of a copy that
+/// is charged at this rate.
 const COPIED_PER_STEP: usize = 256;
 const MAX_CACHED: usize = 1 << 20;
 
@@ -165,7 +166,7 @@ impl Meter {
         self.used.get()
     }
 
-    /// Allows this many bytes beyond those in use.
+    /// Sets the memory limit to `bytes` more than is in use now.
     pub(crate) fn allow(&self, bytes: usize) {
         self.limit.set(self.used.get().saturating_add(bytes));
         self.gc_threshold
@@ -328,7 +329,7 @@ impl Meter {
         used <= self.limit.get()
     }
 
-    /// Drops a value that another one has held, without a deep recursion.
+    /// Drops a value that was nested in another value, without deep recursion.
     #[inline]
     pub(crate) fn release(&self, value: Value) {
         if value.is_nested() {

@@ -9,8 +9,8 @@ pub(crate) const DIGITS: usize = 14;
 const INTEGER_STEPS: usize = 4;
 pub(crate) const FRACTION_STEPS: usize = 64;
 
-/// 1.5 * 2^52. The sum of this and a number below 2^51 is rounded to an integer, and has that number in its
-/// lowest bits.
+/// 1.5 * 2^52. Adding this to a number below 2^51 rounds the number to an integer, which then appears in the
+/// lowest bits of the sum.
 pub(crate) const ROUNDER: f64 = 6_755_399_441_055_744.0;
 
 /// Rounds down. `f64::floor` is a call into a library unless the program is built for newer CPUs.
@@ -101,7 +101,8 @@ fn parse_hex(text: &[u8]) -> Option<f64> {
         if bits >> 60 == 0 {
             bits = bits << 4 | digit;
         } else {
-            // The number is rounded once, at the end. A digit without room can only break a tie.
+            // The number is rounded once, at the end. Digits that do not fit can only break a tie, so keep a
+            // sticky bit.
             bits |= u64::from(digit != 0);
             scale = scale.saturating_add(4);
         }
@@ -140,7 +141,8 @@ pub(crate) fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
     (!digits.is_empty()).then_some(integer as f64)
 }
 
-/// Returns a number without its fraction. Numbers that do not fit become the smallest one, as on most CPUs in C.
+/// Truncates a number to an integer. A number that does not fit becomes `i64::MIN`, as a C cast does on most
+/// CPUs.
 pub fn to_integer(number: f64) -> i64 {
     // 2^63
     const END: f64 = 9_223_372_036_854_775_808.0;

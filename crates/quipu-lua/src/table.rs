@@ -96,8 +96,8 @@ impl Table {
         }
     }
 
-    /// Returns a field of this table, or of the first few that it inherits from through the metamethod
-    /// `index`. `None` if more is needed, such as a call.
+    /// Returns a field of this table, following the metamethod `index` through at most `depth` tables.
+    /// Returns `None` if the lookup needs the slow path, such as a metamethod call.
     pub(crate) fn inherited(&self, key: &Text, index: &Text, depth: usize) -> Option<Value> {
         let parts = self.0.parts.borrow();
         match parts.field(key) {
@@ -127,8 +127,8 @@ impl Table {
         self.0.parts.borrow().field_with(key, &self.0.meter).clone()
     }
 
-    /// Returns the text with these bytes from a table in which strings are their own keys. Adds it if it is
-    /// new.
+    /// Interns a string in this table, which maps each string to itself. Returns the existing string, or
+    /// adds a new one.
     pub(crate) fn intern(&self, bytes: &[u8]) -> Text {
         if let Value::Text(text) = self.get_text(bytes) {
             return text;
@@ -186,7 +186,8 @@ impl Table {
         Ok(())
     }
 
-    /// Returns the number of elements: an index with a value, after which there is none.
+    /// Returns the length as Lua's `#` does: a border, which is an index with a value that is followed by
+    /// `nil`.
     #[inline]
     pub fn len(&self) -> usize {
         let parts = self.0.parts.borrow();

@@ -29,7 +29,8 @@ struct TextBody {
     bytes: SmallVec<[u8; MAX_INLINE_LEN]>,
     /// 0 until it is needed.
     hash: Cell<u32>,
-    /// The entry in which a table last had this key. Tables that are built alike have it in the same one.
+    /// The index of the entry at which a table last had this key. Tables that are built alike have the key
+    /// at the same index.
     hint: Cell<u32>,
     meter: Rc<Meter>,
 }

@@ -53,7 +53,7 @@ pub(crate) enum Continuation {
         to: usize,
         count: u8,
     },
-    /// The truth of the first result decides about the next instruction.
+    /// The truth value of the first result decides whether the next instruction is skipped.
     Compare {
         is: bool,
     },

@@ -1,7 +1,7 @@
 //! Streams.
 //!
-//! The entries are in listpacks of up to a hundred. The first elements of each are the names of the fields of its first entry, and
-//! entries with the same ones have only their values.
+//! The entries are stored in listpacks of up to a hundred. Each listpack starts with the field names of its
+//! first entry. Entries with the same field names store only their values.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub type Id = (u64, u64);
 
 /// The entry is removed.
 const REMOVED: i64 = 1;
-/// The entry has the names of the first one.
+/// The entry has the same field names as the first entry of its listpack.
 const SAME_NAMES: i64 = 2;
 
 /// The content of a stream.
@@ -41,7 +41,7 @@ pub struct Group {
     pub name: Vec<u8>,
     /// The last id that was delivered.
     pub last: Id,
-    /// The number of entries that were ever added up to this one, if it is known.
+    /// The group's `entries-read`: the number of entries that were ever added up to `last`, if it is known.
     pub read: Option<u64>,
     /// The consumers, each with the time at which it was last seen.
     pub consumers: Vec<(Vec<u8>, u64)>,
@@ -150,7 +150,7 @@ impl Group {
             ..Self::default()
         };
         if kind >= type_byte::STREAM_2 {
-            // The highest number stands for an unknown one.
+            // `u64::MAX` means that the number is unknown.
             group.read = Some(rest.number()?).filter(|read| *read <= i64::MAX.cast_unsigned());
         }
 

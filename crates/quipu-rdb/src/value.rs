@@ -6,7 +6,7 @@ use crate::packs::{Element, intset, listpack, ziplist};
 use crate::stream::Stream;
 use crate::text::Cursor;
 
-/// The type bytes of values. Valkey and Redis use the number 22 for different ones.
+/// The type bytes of values. Valkey and Redis use the number 22 for different types.
 pub mod type_byte {
     /// A string.
     pub const STRING: u8 = 0;

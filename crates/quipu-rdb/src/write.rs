@@ -15,7 +15,7 @@ pub const REDIS_7_0: u16 = 10;
 pub const REDIS_7_4: u16 = 12;
 
 /// A writer of an RDB file. Between its keys, it has [databases](put_database), [expiries](put_expiry) and
-/// [libraries](put_library). A key comes between the mark and the content of its value.
+/// [libraries](put_library). Each key is written between the type byte and the content of its value.
 pub struct Writer<W> {
     file: W,
     sum: Checksum,
@@ -97,7 +97,7 @@ const MAX_NODE_ENTRIES: usize = 100;
 const MAX_NODE_BYTES: usize = 4096;
 
 impl Stream {
-    /// Adds the stream after its mark, [`STREAM_2`](crate::type_byte::STREAM_2).
+    /// Appends the stream. The caller writes its type byte, [`STREAM_2`](crate::type_byte::STREAM_2).
     pub fn write_to(&self, bytes: &mut Vec<u8>) {
         let mut nodes: Vec<(Id, Pack)> = Vec::new();
         let mut texts = self.texts.iter();
@@ -168,7 +168,8 @@ fn raw((ms, count): Id) -> Vec<u8> {
     [ms.to_be_bytes(), count.to_be_bytes()].concat()
 }
 
-/// A listpack with entries, all with the names of the first one or with their own.
+/// A listpack of stream entries. Each entry either shares the field names of the first entry, or has its
+/// own.
 #[derive(Default)]
 struct Pack {
     names: Vec<Vec<u8>>,

@@ -33,7 +33,7 @@
 //! addition stays. There are no tombstones and no joins of states. The content depends only on the known
 //! frames, not on the order of concurrent ones. The exception is a long string that two sites change at the
 //! same time: each may lack the other's value until that one [writes it out](Store::write_out). `FLUSHALL` is
-//! one change, after which a store applies again what the author [had not seen](Recent::allow_flush).
+//! one change, after which a store applies again what the author [had not seen](RecentFrames::allow_flush).
 //!
 //! A new site receives a [snapshot](Store::snapshot_head) and then frames.
 //!
@@ -134,8 +134,8 @@ pub use store::raft_group::{RaftGroupReport, continue_raft_group, elect_home, ha
 pub use store::{
     Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap,
     KeyEvent, KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt,
-    Recent, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, TooManyStarts, Ttl, UnknownPolicy,
-    Watches, fold_edits, mark_string_conflicting, raise_expired, rewrite_string,
+    RecentFrames, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, TooManyStarts, Ttl,
+    UnknownPolicy, Watches, fold_edits, mark_string_conflicting, raise_expired, rewrite_string,
 };
 pub use types::change::Home;
 pub use types::counter::source::OUTBOX_PREFIX;

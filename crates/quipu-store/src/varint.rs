@@ -49,8 +49,8 @@ fn read_long(bytes: &[u8]) -> (u64, usize) {
     (0, usize::MAX)
 }
 
-/// Takes a number from the beginning of bytes that this store has encoded. Invalid ones are read as 0, and end
-/// the bytes.
+/// Takes a number from the beginning of bytes that this store has encoded. Invalid bytes yield 0, and
+/// consume the rest of the slice.
 #[inline]
 pub(crate) fn take(bytes: &mut &[u8]) -> u64 {
     read(bytes).unwrap_or_else(|| {
@@ -59,7 +59,7 @@ pub(crate) fn take(bytes: &mut &[u8]) -> u64 {
     })
 }
 
-/// Maps small numbers of both signs to small ones without a sign: the zigzag encoding.
+/// Zigzag encoding: maps signed numbers of small magnitude to small unsigned numbers.
 pub(crate) const fn zigzag(number: i64) -> u64 {
     (number << 1 ^ number >> 63).cast_unsigned()
 }

@@ -62,7 +62,7 @@ impl Book {
             let mut store = Store::new(id(name), 7);
             store.write_format(FORMAT);
             store.set_time(1_000_000);
-            store.recent.limit(0);
+            store.recent.set_max_bytes(0);
             store
         });
         let rng = Rng::with_seed(1);

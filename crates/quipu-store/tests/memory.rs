@@ -21,7 +21,7 @@ const KEYS: usize = 16_000;
 fn empty_store() -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
     store.write_format(FORMAT);
-    store.recent.limit(0);
+    store.recent.set_max_bytes(0);
     for command in [b"SADD", b"SREM"] {
         execute(
             &mut store,

@@ -92,8 +92,8 @@ impl Compiler<'_> {
 
     /// Returns the operands of one instruction.
     ///
-    /// In Lua, an instruction reads a local variable from its register, so it sees what a call in a later operand
-    /// has assigned. Variables in cells are therefore read last.
+    /// In Lua, an instruction reads a local variable from its register when it executes, so it sees an
+    /// assignment made by a call in a later operand. To match this, variables in cells are read last.
     fn operands<const N: usize>(&mut self, exprs: [&Expr; N]) -> Result<[u16; N], SyntaxError> {
         let mut operands = [0; N];
         for is_late in [false, true] {

@@ -151,9 +151,9 @@ impl<'a> Matcher<'a> {
 
     /// Returns the next position at which a match can begin, after a failed attempt.
     ///
-    /// If a pattern such as `(.-):` fails at the first byte of a run of its class, it fails at the others
-    /// too: it would try its rest at the same positions. Skipping them makes the search linear. That does not
-    /// hold for back references.
+    /// If a pattern such as `(.-):` fails at the first byte of a run of its class, it also fails at the
+    /// other bytes of the run, because it would try the rest of the pattern at the same positions. Skipping
+    /// the run makes the search linear. This does not hold for patterns with back references.
     fn next_begin(&self) -> usize {
         match self.leading {
             Some((class, Some(b'*' | b'+' | b'-')))

@@ -193,7 +193,7 @@ fn match_text(call: &mut Call<'_>) -> Result<(), Error> {
 enum Output {
     /// The captures, or the match itself.
     Captures,
-    /// The same for `gmatch`, with a list that receives the position of the next search.
+    /// Like `Captures`, for `gmatch`. The list receives the position at which the next search starts.
     Next(Table),
     /// The first and the last position of the match, and the captures.
     Positions,

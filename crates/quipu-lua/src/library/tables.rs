@@ -135,8 +135,8 @@ fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
 
 /// Checks the arguments of `sort`, and returns the number of elements that are left to sort.
 ///
-/// Numbers, or strings, in their natural order need no function of the program. They are sorted here, and none
-/// is left.
+/// A list of only numbers or only strings, without a comparison function, needs no call into the program. It
+/// is sorted here, and the result is 0.
 pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
     if table.is_readonly() && table.len() > 1 {

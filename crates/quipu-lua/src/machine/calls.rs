@@ -79,8 +79,8 @@ impl Machine {
         }
     }
 
-    /// Calls a native function for an instruction. This is [`call_native`](Self::call_native) for its most
-    /// frequent case.
+    /// Calls a native function from a call instruction. This is the fast path of
+    /// [`call_native`](Self::call_native).
     #[inline]
     fn call_plain(
         &mut self,
@@ -219,8 +219,8 @@ impl Machine {
         count - parameters
     }
 
-    /// Creates a function that calls the first value, a native function, with the others before its own
-    /// arguments.
+    /// Creates a partial application: a function that calls the native function `values[0]` with the
+    /// remaining values, followed by its own arguments.
     pub(crate) fn bind(&self, values: Box<[Value]>) -> Value {
         Value::Function(Closure::new(Rc::clone(&self.idle.proto), values))
     }
@@ -360,7 +360,8 @@ impl Machine {
         }
     }
 
-    /// Uses the outcome of a native function: the number of its results, or the task that will give them.
+    /// Handles the outcome of a native function: either the number of its results, or a task that will
+    /// produce them.
     #[inline]
     fn end_native(
         &mut self,
@@ -587,7 +588,7 @@ impl Machine {
         self.finish(host, at + skipped, count + 1 - skipped, then)
     }
 
-    /// Exchanges the thread that runs with another one.
+    /// Swaps the running thread with `other`.
     fn switch(&mut self, other: &mut Thread) {
         self.thread.measure();
         std::mem::swap(&mut self.thread, other);

@@ -238,7 +238,7 @@ impl Machine {
         if event == Event::Le
             && let Some(function) = common(Event::Lt)
         {
-            // x <= y is not y < x.
+            // Without `__le`, `x <= y` is evaluated as `not (y < x)`.
             return self.call_event(
                 host,
                 function,

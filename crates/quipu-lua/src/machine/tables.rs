@@ -26,8 +26,8 @@ impl Shared {
         }
     }
 
-    /// Reads an element, also from the first few tables that `__index` names. `None` if more is needed, such
-    /// as a call.
+    /// Reads an element, following `__index` through the first few tables. Returns `None` if the lookup
+    /// needs the slow path, such as a metamethod call.
     #[inline(never)]
     pub(super) fn inherited(&self, object: &Value, key: &Value) -> Option<Value> {
         let index = self.names.event(Event::Index);

@@ -88,7 +88,7 @@ impl Parser<'_> {
         Ok(left)
     }
 
-    /// Counts a new node above all that the current expression has so far, or fails at the limit.
+    /// Adds one level to the height of the current expression's tree, or fails at the limit.
     fn add_level(&mut self) -> Result<(), SyntaxError> {
         self.height += 1;
         if self.height > MAX_HEIGHT {

@@ -314,7 +314,8 @@ impl Parts {
             .map_or(&Value::Nil, |at| &self.entries[at].1)
     }
 
-    /// Returns the entry that the hint of a key names, if it has this very key.
+    /// Returns the entry at the key's cached position (its hint), if that entry has the same string object
+    /// as its key.
     #[inline]
     pub(super) fn hinted(&self, key: &Text) -> Option<usize> {
         let at = key.hint();

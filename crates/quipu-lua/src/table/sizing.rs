@@ -159,7 +159,7 @@ impl Parts {
         self.measure(meter);
     }
 
-    /// Returns an index with a value after which there is none, or 0.
+    /// Returns a border: an index with a value that is followed by `nil`, or 0.
     #[inline(never)]
     pub(super) fn border(&self, meter: &Meter) -> usize {
         let size = self.array_size as usize;

@@ -62,7 +62,7 @@ pub(crate) fn collect_garbage(
     // A site writes before this one knows it as a member. Through a shared log it can join without any link.
     let writers: Vec<_> = peers.with_recently_linked(others, cx.store.now()).collect();
     cx.store.expect_others(shared_log.is_some());
-    cx.store.settle(&writers);
+    cx.store.update_stable(&writers);
     if cx.store.keys.has_ids() && !cx.replica.clock().is_unverified() {
         cx.store
             .forget_ids(others, &peers.known_by_all(others, cx.store));
@@ -78,7 +78,7 @@ pub(crate) fn collect_read_only(
 ) {
     drop(cx.store.keys.take_read());
     drop(cx.store.keys.take_lazy_free());
-    cx.store.settle(members);
+    cx.store.update_stable(members);
     if cx.store.keys.has_ids() {
         cx.store.forget_ids(members, &VersionVector::default());
     }

@@ -368,7 +368,7 @@ mod tests {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
         paris.store.recent.allow_flush(true);
         // Nothing is remembered in memory.
-        tokyo.store.recent.limit(0);
+        tokyo.store.recent.set_max_bytes(0);
         tokyo.cx().commit();
         let frames = ["SET k v", "FLUSHALL", "SET k v", "FLUSHALL"]
             .map(|line| write(&mut paris.store, line));

@@ -254,7 +254,7 @@ impl World {
         let mut opened = opened.expect("an empty directory is not corrupt");
         opened.store.set_time(wall.0);
         if !matches!(self.class.event, Event::Forget | Event::Split) {
-            opened.store.recent.limit(RECENT);
+            opened.store.recent.set_max_bytes(RECENT);
         }
         // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the engine.
         if self.class.event == Event::Cut && !self.class.cuts_power && !self.class.shared_log {

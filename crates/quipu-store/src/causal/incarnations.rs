@@ -19,8 +19,8 @@ pub(crate) type Incarnation = u16;
 /// earlier [position](History::position).
 const MAX_LOST_CHANGES: u64 = 1 << 24;
 
-/// Minimum time between two computations of [`Settled`].
-const SETTLE_INTERVAL_MS: u64 = 1000;
+/// Minimum time between two computations of [`Stable`].
+const STABLE_INTERVAL_MS: u64 = 1000;
 
 /// How long a forgotten site can still return and remove what it had seen.
 const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
@@ -106,7 +106,7 @@ pub(crate) struct History {
     #[serde(skip)]
     pub(crate) times: Times,
     #[serde(skip)]
-    settled: Settled,
+    stable: Stable,
     /// True if a site that this store does not know may have a copy of the content and write to it.
     #[serde(skip)]
     pub(crate) expects_others: bool,
@@ -115,10 +115,10 @@ pub(crate) struct History {
 /// The causally stable changes: all other sites had seen them in their latest frames, so all later
 /// frames have seen them too.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Settled {
+pub(crate) struct Stable {
     /// True if there are no other sites.
     is_alone: bool,
-    /// The number of the latest settled change of each incarnation, by index.
+    /// The number of the latest stable change of each incarnation, by index.
     row: Vec<u64>,
     /// A generation counter, incremented whenever `row` changes.
     number: u64,
@@ -128,18 +128,18 @@ pub(crate) struct Settled {
     members: Option<usize>,
 }
 
-impl Settled {
-    /// Returns true if every change is settled, because there are no other sites.
+impl Stable {
+    /// Returns true if every change is stable, because there are no other sites.
     pub(crate) const fn is_all(&self) -> bool {
         self.is_alone
     }
 
-    /// Returns the generation, which changes whenever the set of settled changes does.
+    /// Returns the generation, which changes whenever the set of stable changes does.
     pub(crate) const fn number(&self) -> u64 {
         self.number
     }
 
-    /// Returns true if the change is settled.
+    /// Returns true if the change is stable.
     pub(crate) fn has(&self, dot: Dot) -> bool {
         self.is_alone
             || self
@@ -215,10 +215,10 @@ impl History {
         self.seen.push(Vec::new());
         self.inherited.push(u64::MAX);
 
-        // Nothing is settled until we learn what the new incarnation has seen.
-        self.settled = Settled {
-            number: self.settled.number + 1,
-            ..Settled::default()
+        // Nothing is stable until we learn what the new incarnation has seen.
+        self.stable = Stable {
+            number: self.stable.number + 1,
+            ..Stable::default()
         };
         index
     }
@@ -389,20 +389,20 @@ impl History {
         }
     }
 
-    /// Recomputes [`Settled`] from what all other sites had seen in their latest frames.
+    /// Recomputes [`Stable`] from what all other sites had seen in their latest frames.
     ///
     /// The other sites are the members `others`, and the sites forgotten less than a month ago,
-    /// which may return. The site `ended` never returns. A change is not settled until every site's
+    /// which may return. The site `ended` never returns. A change is not stable until every site's
     /// clock has reached its time, because a site could still set an expiry that hides part of it.
-    pub(crate) fn settle(
+    pub(crate) fn update_stable(
         &mut self,
         me: Incarnation,
         others: &[NodeName],
         ended: Option<NodeName>,
         now: u64,
     ) {
-        let is_recent = now.abs_diff(self.settled.time) < SETTLE_INTERVAL_MS;
-        if is_recent && self.settled.members == Some(others.len()) {
+        let is_recent = now.abs_diff(self.stable.time) < STABLE_INTERVAL_MS;
+        if is_recent && self.stable.members == Some(others.len()) {
             return;
         }
 
@@ -433,18 +433,18 @@ impl History {
                 self.seen_of(by, incarnation)
             }
         };
-        let last_settled = |incarnation: Incarnation| {
+        let last_stable = |incarnation: Incarnation| {
             let seen_by_all = min_over_sites(&|by| seen(by, incarnation));
             seen_by_all.min(self.times.last_before(incarnation, time))
         };
         let row: Vec<u64> = (0..)
             .zip(&self.ids)
-            .map(|(incarnation, _)| last_settled(incarnation))
+            .map(|(incarnation, _)| last_stable(incarnation))
             .collect();
 
-        let number = self.settled.number + u64::from(row != self.settled.row);
+        let number = self.stable.number + u64::from(row != self.stable.row);
         let is_alone = sites.is_empty();
-        self.settled = Settled {
+        self.stable = Stable {
             is_alone,
             row,
             number,
@@ -453,10 +453,10 @@ impl History {
         };
     }
 
-    /// Returns true if there was no other site at the latest [`Self::settle`], none has appeared
+    /// Returns true if there was no other site at the latest [`Self::update_stable`], none has appeared
     /// since, and none is expected.
     pub(crate) const fn is_alone(&self) -> bool {
-        self.settled.is_alone && self.settled.row.len() == self.ids.len() && !self.expects_others
+        self.stable.is_alone && self.stable.row.len() == self.ids.len() && !self.expects_others
     }
 
     /// Returns true if some site that is not a member was forgotten less than a month ago.
@@ -479,8 +479,8 @@ impl History {
             .of(Dot::new(incarnation, self.known(incarnation).max(1)))
     }
 
-    pub(crate) const fn settled(&self) -> &Settled {
-        &self.settled
+    pub(crate) const fn stable(&self) -> &Stable {
+        &self.stable
     }
 
     /// Returns the version vector of all known changes.
@@ -527,7 +527,7 @@ impl History {
         }
     }
 
-    /// Copies the source's known and settled changes. Call [`Self::follow_times`] first.
+    /// Copies the source's known and stable changes. Call [`Self::follow_times`] first.
     ///
     /// What other incarnations had seen is not copied: a draft folds no sums, and each frame
     /// carries that information.
@@ -536,11 +536,11 @@ impl History {
             self.known[at] = source.known[at];
         }
 
-        if source.settled.is_alone {
+        if source.stable.is_alone {
             // The source computed this before it knew of the Raft group.
-            self.settled = Settled::default();
-        } else if self.settled.number != source.settled.number {
-            self.settled.clone_from(&source.settled);
+            self.stable = Stable::default();
+        } else if self.stable.number != source.stable.number {
+            self.stable.clone_from(&source.stable);
         }
     }
 }
@@ -612,9 +612,9 @@ impl History {
             }
         }
 
-        self.settled = Settled {
-            number: self.settled.number + 1,
-            ..Settled::default()
+        self.stable = Stable {
+            number: self.stable.number + 1,
+            ..Stable::default()
         };
         Some(Sides {
             ours: Known(ours),

@@ -6,5 +6,5 @@
 mod incarnations;
 mod times;
 
-pub(crate) use incarnations::{Author, Dot, History, Incarnation, Known, Settled, Sides};
+pub(crate) use incarnations::{Author, Dot, History, Incarnation, Known, Sides, Stable};
 pub(crate) use times::{HELD, INTERVAL, NEVER, interval, real_expiry};

@@ -587,8 +587,8 @@ fn what_the_source_hides_is_alive_in_a_draft_whose_clock_trails() {
     );
 }
 
-/// Returns true if a change of tokyo is settled at paris, once all sites have written after it.
-fn is_settled_after(cluster: &mut Cluster, millis: u64) -> bool {
+/// Returns true if a change of tokyo is stable at paris, once all sites have written after it.
+fn is_stable_after(cluster: &mut Cluster, millis: u64) -> bool {
     cluster.plain(1, "SET k v");
     cluster.sync();
     let dot = crate::causal::Dot::new(
@@ -603,15 +603,15 @@ fn is_settled_after(cluster: &mut Cluster, millis: u64) -> bool {
     (0..3).for_each(|site| _ = cluster.plain(site, "SET k v"));
     cluster.sync();
     cluster.tick(1000);
-    cluster.sites[0].history.settled().has(dot)
+    cluster.sites[0].history.stable().has(dot)
 }
 
 #[test]
-fn changes_settle_once_the_raft_group_has_seen_them_or_has_ended_by_consent() {
+fn changes_become_stable_once_the_raft_group_has_seen_them_or_has_ended_by_consent() {
     const DAY: u64 = 24 * 60 * 60 * 1000;
     let mut cluster = Cluster::new();
     assert!(
-        !is_settled_after(&mut cluster, 31 * DAY),
+        !is_stable_after(&mut cluster, 31 * DAY),
         "the Raft group is active, however old its last entry is"
     );
 
@@ -628,9 +628,9 @@ fn changes_settle_once_the_raft_group_has_seen_them_or_has_ended_by_consent() {
         assert_eq!(reply, ok());
         cluster.commit_all();
         cluster.reload(0);
-        assert!(!is_settled_after(&mut cluster, 1000), "{line}");
-        assert_eq!(is_settled_after(&mut cluster, 60_000), is_soon, "{line}");
-        assert!(is_settled_after(&mut cluster, 31 * DAY), "{line}");
+        assert!(!is_stable_after(&mut cluster, 1000), "{line}");
+        assert_eq!(is_stable_after(&mut cluster, 60_000), is_soon, "{line}");
+        assert!(is_stable_after(&mut cluster, 31 * DAY), "{line}");
     }
 }
 

@@ -351,7 +351,7 @@ impl Object {
             }
             Change::Bit { key, at, digit } => {
                 self.change_scalar_dyn(&Target::key(key), env, &|scalar| {
-                    scalar.set_bit(author, *at, *digit, env.history.settled());
+                    scalar.set_bit(author, *at, *digit, env.history.stable());
                 });
             }
             Change::Edit { time, edit, .. } => {

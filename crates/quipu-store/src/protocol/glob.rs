@@ -15,7 +15,7 @@ pub fn fits(pattern: &[u8], text: &[u8]) -> bool {
         }
         let next = text
             .get(from)
-            .and_then(|character| one(&pattern[at..], *character));
+            .and_then(|character| match_element(&pattern[at..], *character));
         match (next, retry) {
             (Some(length), _) => {
                 at += length;
@@ -32,18 +32,18 @@ pub fn fits(pattern: &[u8], text: &[u8]) -> bool {
 }
 
 /// Returns the length of the first element of the pattern if it matches the character.
-fn one(pattern: &[u8], character: u8) -> Option<usize> {
+fn match_element(pattern: &[u8], character: u8) -> Option<usize> {
     match pattern {
         [b'?', ..] => Some(1),
         [b'\\', meant, ..] => (*meant == character).then_some(2),
-        [b'[', rest @ ..] => class(rest, character).map(|length| length + 1),
+        [b'[', rest @ ..] => match_class(rest, character).map(|length| length + 1),
         [plain, ..] => (*plain == character).then_some(1),
         [] => None,
     }
 }
 
 /// Matches a character against a class, after its `[`. An open class ends with the pattern, as in Redis.
-fn class(pattern: &[u8], character: u8) -> Option<usize> {
+fn match_class(pattern: &[u8], character: u8) -> Option<usize> {
     let (negated, mut at) = if pattern.first() == Some(&b'^') {
         (true, 1)
     } else {

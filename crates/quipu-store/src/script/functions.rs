@@ -34,7 +34,7 @@ pub(super) fn is_name(name: &str) -> bool {
 }
 
 /// Reads the line `#!lua name=...`, and returns the name of the library.
-fn name_of(text: &[u8]) -> Result<String> {
+fn parse_library_name(text: &[u8]) -> Result<String> {
     let line = text
         .strip_prefix(b"#!")
         .ok_or("ERR Missing library metadata")?;
@@ -96,7 +96,7 @@ fn load_library(store: &mut Store, options: &[&[u8]], text: &[u8], out: &mut dyn
         return Err(format!("ERR Unknown option given: {option}").into());
     }
     store.require(LIBRARIES_FORMAT, "functions")?;
-    let name = name_of(text)?;
+    let name = parse_library_name(text)?;
     if options.is_empty() && store.libraries().all().contains_key(&name) {
         return Err(format!("ERR Library '{name}' already exists").into());
     }
@@ -130,7 +130,7 @@ fn restore_libraries(
     let codes = libraries(dump).ok_or("ERR DUMP payload version or checksum are wrong")?;
     let mut new = Vec::new();
     for code in codes {
-        let name = name_of(&code)?;
+        let name = parse_library_name(&code)?;
         if !(flushes || replaces) && store.libraries().all().contains_key(&name) {
             return Err(format!("ERR Library {name} already exists").into());
         }

@@ -56,7 +56,7 @@ pub fn fold_edits(
     let is_seen_by_group = |dot| group.is_none_or(|group| history.has_seen(group, dot));
     let is_at_present = |dot| present.has(dot, history) && is_seen_by_group(dot);
     let is_at_all = |dot| {
-        history.settled().has(dot)
+        history.stable().has(dot)
             || !others_may_return && all.has(dot, history) && is_seen_by_group(dot)
     };
     let precedes_joins = |dot: Dot| {

@@ -2,7 +2,7 @@
 //!
 //! A flush removes everything that its author had seen. A store that has seen more clears its data and
 //! reapplies the frames that the author had not seen. It keeps its recent frames for this. They suffice if
-//! the conditions of [`Recent::allow_flush`] hold.
+//! the conditions of [`RecentFrames::allow_flush`] hold.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -17,32 +17,32 @@ const MAX_KEPT_BYTES: usize = 1 << 20;
 
 /// The latest frames that no flush has removed, in the order in which they were applied.
 #[derive(Clone, Debug)]
-pub struct Recent {
+pub struct RecentFrames {
     frames: VecDeque<Frame>,
     size: usize,
     max: usize,
     /// For each incarnation, the highest change number that a flush has removed.
-    removed: Vec<u64>,
+    flushed_up_to: Vec<u64>,
     /// True if there is no other site that could flush.
-    is_unused: bool,
+    is_alone: bool,
     may_flush: bool,
 }
 
-impl Default for Recent {
+impl Default for RecentFrames {
     fn default() -> Self {
         Self::restored(Vec::new(), Vec::new())
     }
 }
 
-impl Recent {
-    pub(super) fn restored(removed: Vec<u64>, frames: Vec<Frame>) -> Self {
+impl RecentFrames {
+    pub(super) fn restored(flushed_up_to: Vec<u64>, frames: Vec<Frame>) -> Self {
         let size = frames.iter().map(|frame| frame.bytes.len()).sum();
         Self {
             frames: frames.into(),
             size,
             max: MAX_KEPT_BYTES,
-            removed,
-            is_unused: false,
+            flushed_up_to,
+            is_alone: false,
             may_flush: true,
         }
     }
@@ -52,7 +52,7 @@ impl Recent {
         Self {
             max: usize::MAX,
             may_flush: self.may_flush,
-            ..Self::restored(self.removed.clone(), frames)
+            ..Self::restored(self.flushed_up_to.clone(), frames)
         }
     }
 
@@ -75,7 +75,7 @@ impl Recent {
     /// a change number. If `is_alone` is true, the site also stops keeping its own frames until the next
     /// call.
     pub fn forget(&mut self, is_known_by_all: impl Fn(ReplicaId, u64) -> bool, is_alone: bool) {
-        self.is_unused = is_alone;
+        self.is_alone = is_alone;
         let is_known = |frame: &mut Frame| is_known_by_all(frame.incarnation, frame.last);
         while let Some(oldest) = self.frames.pop_front_if(is_known) {
             self.size -= oldest.bytes.len();
@@ -96,8 +96,8 @@ impl Recent {
     }
 
     /// Returns, for each incarnation, the highest change number that a flush has removed.
-    pub(super) fn removed(&self) -> &[u64] {
-        &self.removed
+    pub(super) fn flushed_up_to(&self) -> &[u64] {
+        &self.flushed_up_to
     }
 
     pub(super) fn frames(&self) -> impl DoubleEndedIterator<Item = &Frame> {
@@ -118,7 +118,7 @@ impl Recent {
 
     /// Adds a frame of this site, unless no other site could flush.
     pub(super) fn add_own(&mut self, frame: &Frame) {
-        if !self.is_unused {
+        if !self.is_alone {
             self.add(frame.clone());
         }
     }
@@ -126,11 +126,11 @@ impl Recent {
     pub(super) fn add(&mut self, frame: Frame) {
         self.size += frame.bytes.len();
         self.frames.push_back(frame);
-        self.limit(self.max);
+        self.set_max_bytes(self.max);
     }
 
     /// Limits the size of the remembered frames, in bytes.
-    pub fn limit(&mut self, max: usize) {
+    pub fn set_max_bytes(&mut self, max: usize) {
         self.max = max;
         while self.size > self.max
             && let Some(oldest) = self.frames.pop_front()
@@ -142,8 +142,9 @@ impl Recent {
     /// Drops the frames that a flush has removed. `seen` has the highest removed change number of each
     /// incarnation.
     pub(super) fn remove(&mut self, seen: &[u64], history: &History) {
-        self.removed.resize(self.removed.len().max(seen.len()), 0);
-        for (removed, seen) in self.removed.iter_mut().zip(seen) {
+        self.flushed_up_to
+            .resize(self.flushed_up_to.len().max(seen.len()), 0);
+        for (removed, seen) in self.flushed_up_to.iter_mut().zip(seen) {
             *removed = (*removed).max(*seen);
         }
 
@@ -151,7 +152,7 @@ impl Recent {
             let incarnation = history
                 .find(frame.incarnation)
                 .map_or(usize::MAX, usize::from);
-            self.removed
+            self.flushed_up_to
                 .get(incarnation)
                 .is_none_or(|removed| frame.last > *removed)
         });
@@ -159,19 +160,20 @@ impl Recent {
     }
 
     /// Returns true if the kept frames cover every change that survives this flush.
-    pub(super) fn has_unseen(&self, flush: &Header, history: &History) -> bool {
+    pub(super) fn can_replay_after(&self, flush: &Header, history: &History) -> bool {
         let Some(mut numbers) = seen_at(history, flush) else {
             return false;
         };
-        for (number, removed) in numbers.iter_mut().zip(&self.removed) {
+        for (number, removed) in numbers.iter_mut().zip(&self.flushed_up_to) {
             *number = (*number).max(*removed);
         }
 
         for frame in &self.frames {
-            if let Some(incarnation) = history.find(frame.incarnation)
-                && let number = &mut numbers[usize::from(incarnation)]
-                && frame.first <= *number + 1
-            {
+            let Some(incarnation) = history.find(frame.incarnation) else {
+                continue;
+            };
+            let number = &mut numbers[usize::from(incarnation)];
+            if frame.first <= *number + 1 {
                 *number = (*number).max(frame.last);
             }
         }

@@ -74,7 +74,7 @@ pub(crate) use events::class;
 pub use events::{EventFilter, KeyEvent, KeyEvents, raise_expired};
 pub use eviction::{EvictionOrder, EvictionPool, Policy, UnknownPolicy};
 use expiry::{ExpirySweep, FieldSweeps};
-pub use flush::Recent;
+pub use flush::RecentFrames;
 pub use homes::{Forced, HomeMap};
 pub use locks::SLEW_INTERVAL;
 use missing::{MissingValues, patched};
@@ -134,7 +134,7 @@ pub struct Store {
     /// The changes of this site that the host has not taken yet.
     pub outbox: Outbox,
     /// The frames that a flush of another site may need.
-    pub recent: Recent,
+    pub recent: RecentFrames,
     /// The policy for full memory.
     pub eviction: EvictionPool,
     /// The keys that clients watch or wait for.
@@ -220,7 +220,7 @@ impl Store {
         Self {
             keys: Keyspace::new(seed, 0),
             outbox: Outbox::default(),
-            recent: Recent::default(),
+            recent: RecentFrames::default(),
             eviction: EvictionPool::default(),
             watches: Watches::default(),
             tracking: ReadTracker::default(),
@@ -504,7 +504,7 @@ impl Store {
         self.flushes
     }
 
-    /// Sets whether a site that was not passed to [`Self::settle`] may receive a copy of the data. If so,
+    /// Sets whether a site that was not passed to [`Self::update_stable`] may receive a copy of the data. If so,
     /// this store writes changes that merge with concurrent changes, even if it has no other member.
     pub const fn expect_others(&mut self, are_expected: bool) {
         self.history.expects_others = are_expected;
@@ -512,7 +512,7 @@ impl Store {
 
     /// Sets the other members, and recomputes which changes are causally stable, so that their metadata can
     /// be compacted. An elected home counts as a member.
-    pub fn settle(&mut self, others: &[NodeName]) {
+    pub fn update_stable(&mut self, others: &[NodeName]) {
         let group = self.homes.awaited_raft_group(self.now);
         let ended = self.homes.ended_raft_group(self.now);
         let others: Vec<NodeName> = others
@@ -520,7 +520,8 @@ impl Store {
             .copied()
             .chain(group.map(|group| group.node))
             .collect();
-        self.history.settle(self.me, &others, ended, self.now);
+        self.history
+            .update_stable(self.me, &others, ended, self.now);
     }
 
     /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters
@@ -557,7 +558,7 @@ impl Store {
         };
         let is_over = |dot: Dot| {
             history.time(dot).saturating_add(self.id_retention) <= self.now
-                && (!others_may_return && is_known(dot) || history.settled().has(dot))
+                && (!others_may_return && is_known(dot) || history.stable().has(dot))
         };
         self.keys.forget_ids(self.id_retention, &is_over);
     }

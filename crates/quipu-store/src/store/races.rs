@@ -52,7 +52,7 @@ pub struct Races {
     /// False while the store is loaded. The frames of the WAL were checked when they arrived.
     is_recovered: bool,
     /// The number of this site's latest change that transferred stock units without a generation, or 0.
-    legacy_gift: u64,
+    legacy_transfer: u64,
 }
 
 impl Races {
@@ -63,7 +63,7 @@ impl Races {
             budget: Budget::default(),
             client: 0,
             is_recovered: false,
-            legacy_gift: 0,
+            legacy_transfer: 0,
         }
     }
 
@@ -162,8 +162,8 @@ pub(super) fn record_updated(store: &mut Store, key: &[u8], field: Option<&[u8]>
 }
 
 /// Records that the latest change has given another site units of a stock without a generation.
-pub(crate) fn record_legacy_gift(store: &mut Store) {
-    store.races.legacy_gift = store.last_number();
+pub(crate) fn record_legacy_transfer(store: &mut Store) {
+    store.races.legacy_transfer = store.last_number();
 }
 
 /// Counts a race that was not found through a claim.

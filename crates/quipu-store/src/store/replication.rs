@@ -408,7 +408,7 @@ impl Store {
         }
 
         if parsed.changes.iter().any(Change::is_flush)
-            && !self.recent.has_unseen(header, &self.history)
+            && !self.recent.can_replay_after(header, &self.history)
         {
             return Ok(Receipt::Forgotten);
         }
@@ -640,7 +640,7 @@ impl Store {
 
         let receipt = self.receive(frame);
         if receipt == Ok(Receipt::Applied) {
-            self.recent.limit(before.max());
+            self.recent.set_max_bytes(before.max());
         } else {
             self.recent = before;
         }

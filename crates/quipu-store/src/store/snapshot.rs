@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::Store;
-use super::flush::Recent;
+use super::flush::RecentFrames;
 use super::homes::HomeMap;
 use super::races::{RaceKind, record_inexact};
 use super::save::Save;
@@ -107,7 +107,7 @@ impl Store {
             .map(|frame| Bytes::new(&frame.bytes))
             .collect();
         let flushes = HeadExtension {
-            removed: self.recent.removed().to_vec(),
+            removed: self.recent.flushed_up_to().to_vec(),
             recent,
         };
         bytes.encode(&(
@@ -209,7 +209,7 @@ impl Store {
         let frames = recent
             .into_iter()
             .map(|frame| Frame::from_bytes(frame.to_vec()));
-        store.recent = Recent::restored(removed, frames.collect::<Result<_, _>>()?);
+        store.recent = RecentFrames::restored(removed, frames.collect::<Result<_, _>>()?);
         store.me = store.history.index_of(me);
         store.keys = Keyspace::new(seed, store.me);
         store.format = format;

@@ -25,10 +25,27 @@ const SITES: usize = 3;
 /// The history of counters, for the specification: increments, and commands that clear them.
 #[derive(Default)]
 struct CounterHistory {
-    /// Key, site, number among the site's operations, and the increment.
-    increments: Vec<(usize, usize, usize, i64)>,
-    /// Key, site, number, and how many operations of each site the clearing one had seen.
-    clears: Vec<(usize, usize, usize, [usize; SITES])>,
+    increments: Vec<Increment>,
+    clears: Vec<Clear>,
+}
+
+/// An `INCRBY` of a counter.
+struct Increment {
+    key: usize,
+    site: usize,
+    /// The number of the operation among those of its site.
+    sequence: usize,
+    by: i64,
+}
+
+/// A `DEL` or `FLUSHALL` of a counter.
+struct Clear {
+    key: usize,
+    site: usize,
+    /// The number of the operation among those of its site.
+    sequence: usize,
+    /// The number of operations of each site that the author had seen.
+    seen: [usize; SITES],
 }
 
 struct Site {
@@ -68,6 +85,12 @@ fn list_command(rng: &mut fastrand::Rng, key: &str) -> String {
 fn stream_command(rng: &mut fastrand::Rng, key: &str) -> String {
     let [id, other] = [rng.u8(1..6), rng.u8(1..6)];
     match rng.u8(..16) {
+        0 | 1 => format!("XADD {key} * f {id}"),
+        2 => format!("XADD {key} {id}-{other} f {id} g {other}"),
+        3 => format!("XADD {key} MAXLEN 2 {id}-* f {other}"),
+        4 => format!("XDEL {key} {id}-{other} {other}-{id}"),
+        5 => format!("XTRIM {key} MINID {id}"),
+        6 => format!("XTRIM {key} MAXLEN {id}"),
         8 => format!("XGROUP CREATE {key} g {id}"),
         9 => format!("XGROUP SETID {key} g {id}-{other}"),
         10 => format!("XGROUP DESTROY {key} g"),
@@ -76,12 +99,6 @@ fn stream_command(rng: &mut fastrand::Rng, key: &str) -> String {
         13 => format!("XACK {key} g {id}-{other} {other}-{id}"),
         14 => format!("XAUTOCLAIM {key} g c{id} 0 {other} COUNT 1"),
         15 => format!("XGROUP DELCONSUMER {key} g c{id}"),
-        0 | 1 => format!("XADD {key} * f {id}"),
-        2 => format!("XADD {key} {id}-{other} f {id} g {other}"),
-        3 => format!("XADD {key} MAXLEN 2 {id}-* f {other}"),
-        4 => format!("XDEL {key} {id}-{other} {other}-{id}"),
-        5 => format!("XTRIM {key} MINID {id}"),
-        6 => format!("XTRIM {key} MAXLEN {id}"),
         _ => format!("XSETID {key} {}-{other}", 10 * id),
     }
 }
@@ -123,15 +140,12 @@ impl Cluster {
 
     fn operate(&mut self, site: usize) -> String {
         if self.sites[site].store.format() == FORMAT && self.rng.bool() {
-            return self.expire(site);
+            return self.operate_with_expiries(site);
         }
         let key = self.rng.usize(..2);
         let other = self.rng.u8(..4);
         let number = self.rng.i64(-5..9);
         let command = match self.rng.u8(..41) {
-            35.. => ids::command(&mut self.rng, &format!("i{key}")),
-            31.. => stream_command(&mut self.rng, &format!("x{key}")),
-            27.. => list_command(&mut self.rng, &format!("l{key}")),
             0..=4 => format!("INCRBY c{key} {number}"),
             5 | 6 => format!("DEL c{key}"),
             7 => format!("SADD s{key} m{other} m{}", other + 1),
@@ -151,60 +165,59 @@ impl Cluster {
             22..=24 => format!("SETBIT b{key} {} 1", 5 * other),
             25 if other < 2 => format!("DEL b{key}"),
             25 => format!("{} b{key} text", if number > 0 { "SET" } else { "APPEND" }),
-            26 => return self.settle(site),
+            26 => return self.update_stable(site),
+            27..=30 => list_command(&mut self.rng, &format!("l{key}")),
+            31..=34 => stream_command(&mut self.rng, &format!("x{key}")),
+            35.. => ids::command(&mut self.rng, &format!("i{key}")),
             _ => format!("INCRBYFLOAT k{key} 0.{other}"),
         };
 
         let here = &mut self.sites[site];
         here.seen[site] += 1;
-        let made = here.seen[site];
+        let sequence = here.seen[site];
+        let seen = here.seen;
+        let clear = |key| Clear {
+            key,
+            site,
+            sequence,
+            seen,
+        };
         if command.starts_with("INCRBY c") {
-            self.history.increments.push((key, site, made, number));
+            self.history.increments.push(Increment {
+                key,
+                site,
+                sequence,
+                by: number,
+            });
         } else if command.starts_with("DEL c") {
-            self.history.clears.push((key, site, made, here.seen));
+            self.history.clears.push(clear(key));
         } else if command == "FLUSHALL" {
-            self.history
-                .clears
-                .extend((0..2).map(|key| (key, site, made, here.seen)));
+            self.history.clears.extend((0..2).map(clear));
         }
         let reply = say(&mut here.store, &command);
         format!("s{site}: {command} -> {reply:?}")
     }
 
     /// Lets a site forget the dots of bits that all others have seen.
-    fn settle(&mut self, site: usize) -> String {
+    fn update_stable(&mut self, site: usize) -> String {
         let others = (0..SITES).filter(|other| *other != site);
         let others: Vec<_> = others
             .map(|other| NodeName::new(&format!("s{other}")))
             .collect();
-        self.sites[site].store.settle(&others);
-        format!("s{site} settles")
+        self.sites[site].store.update_stable(&others);
+        format!("s{site} updates its stable changes")
     }
 
     /// Lets time pass at a site, or changes a key with expiries. Removals of expired values may come too
     /// early: the sites must converge all the same.
-    fn expire(&mut self, site: usize) -> String {
-        self.seal(site);
+    fn operate_with_expiries(&mut self, site: usize) -> String {
+        self.collect_frames(site);
         let key = self.rng.usize(..2);
         let part = self.rng.u8(..3);
         let number = self.rng.u64(1..9);
         let store = &mut self.sites[site].store;
         let now = store.now();
         let command = match self.rng.u8(..36) {
-            28..=30 => format!("HPEXPIRE f{key} {} FIELDS 2 f{part} f0", 1000 * number),
-            31 => format!(
-                "HSETEX f{key} PX {} FIELDS 1 f{part} {number}",
-                1000 * number
-            ),
-            32 => format!("HSETEX f{key} KEEPTTL FIELDS 1 f{part} {number}"),
-            33 => format!("HPERSIST f{key} FIELDS 1 f{part}"),
-            34 => format!("HDEL f{key} f{part}"),
-            35 => format!("HINCRBY f{key} f0 {number}"),
-            24 => stream_command(&mut self.rng, &format!("e{key}")),
-            25..28 => stream_command(&mut self.rng, &format!("p{key}")),
-            19 => list_command(&mut self.rng, &format!("e{key}")),
-            20..=22 => list_command(&mut self.rng, &format!("p{key}")),
-            23 => format!("PEXPIRE p{key} {}", 1000 * number),
             0..=3 => {
                 store.set_time(now + 1000 * number);
                 return format!("s{site}: {number} seconds pass");
@@ -228,10 +241,24 @@ impl Cluster {
             12 if part == 0 => format!("APPEND e{key} {number}"),
             12 => format!("SET e{key} {number}"),
             13 if part == 0 => format!("DEL e{key} f{key}"),
+            13 => format!("PERSIST e{key}"),
             16 => format!("ZADD e{key} {number} m{part}"),
             17 => format!("ZINCRBY e{key} {number} m{part}"),
             18 => format!("ZINCRBY f{key} {number} m{part}"),
-            13 => format!("PERSIST e{key}"),
+            19 => list_command(&mut self.rng, &format!("e{key}")),
+            20..=22 => list_command(&mut self.rng, &format!("p{key}")),
+            23 => format!("PEXPIRE p{key} {}", 1000 * number),
+            24 => stream_command(&mut self.rng, &format!("e{key}")),
+            25..28 => stream_command(&mut self.rng, &format!("p{key}")),
+            28..=30 => format!("HPEXPIRE f{key} {} FIELDS 2 f{part} f0", 1000 * number),
+            31 => format!(
+                "HSETEX f{key} PX {} FIELDS 1 f{part} {number}",
+                1000 * number
+            ),
+            32 => format!("HSETEX f{key} KEEPTTL FIELDS 1 f{part} {number}"),
+            33 => format!("HPERSIST f{key} FIELDS 1 f{part}"),
+            34 => format!("HDEL f{key} f{part}"),
+            35 => format!("HINCRBY f{key} f0 {number}"),
             _ if part == 0 => format!("PEXPIRE f{key} {}", 1000 * number),
             _ => format!("PEXPIRE e{key} {}", 1000 * number),
         };
@@ -239,7 +266,7 @@ impl Cluster {
         format!("s{site} at {now}: {command} -> {reply:?}")
     }
 
-    fn seal(&mut self, site: usize) {
+    fn collect_frames(&mut self, site: usize) {
         let here = &mut self.sites[site];
         here.frames.extend(
             here.store
@@ -251,8 +278,8 @@ impl Cluster {
     /// Delivers some of another site's frames in order. Some may arrive before frames that they depend on.
     fn deliver(&mut self, to: usize) -> String {
         let from = (to + self.rng.usize(1..SITES)) % SITES;
-        self.seal(from);
-        self.seal(to);
+        self.collect_frames(from);
+        self.collect_frames(to);
         let until = self.sites[from]
             .frames
             .len()
@@ -260,16 +287,16 @@ impl Cluster {
 
         let mut line = format!("s{to} reads s{from}:");
         for index in self.sites[to].read[from]..until {
-            let (frame, made) = self.sites[from].frames[index].clone();
+            let (frame, sequence) = self.sites[from].frames[index].clone();
             // Changes caused by the previous frame go into a frame of their own.
-            self.seal(to);
+            self.collect_frames(to);
             let receipt = self.sites[to].store.receive(&frame.bytes).unwrap();
             line.extend([" ", &index.to_string(), " ", &format!("{receipt:?}")]);
             if receipt == Receipt::Early {
                 break;
             }
             self.sites[to].read[from] = index + 1;
-            self.sites[to].seen[from] = made;
+            self.sites[to].seen[from] = sequence;
         }
         line
     }
@@ -278,7 +305,7 @@ impl Cluster {
     fn heal(&mut self) {
         // Frames of one round can cause more, in which sites drop increments removed by others.
         for _ in 0..100 {
-            (0..SITES).for_each(|site| self.seal(site));
+            (0..SITES).for_each(|site| self.collect_frames(site));
             let has = |to: usize, from: usize| {
                 to == from || self.sites[to].read[from] == self.sites[from].frames.len()
             };
@@ -324,14 +351,15 @@ impl CounterHistory {
         let clears: Vec<_> = self
             .clears
             .iter()
-            .filter(|(at, site, made, _)| *at == key && *made <= known[*site])
+            .filter(|clear| clear.key == key && clear.sequence <= known[clear.site])
             .collect();
-        let alive = self.increments.iter().filter(|(at, site, made, _)| {
-            *at == key
-                && *made <= known[*site]
-                && !clears.iter().any(|(_, _, _, seen)| *made <= seen[*site])
+        let alive = self.increments.iter().filter(|increment| {
+            let is_cleared = clears
+                .iter()
+                .any(|clear| increment.sequence <= clear.seen[increment.site]);
+            increment.key == key && increment.sequence <= known[increment.site] && !is_cleared
         });
-        alive.map(|(_, _, _, increment)| increment).sum()
+        alive.map(|increment| increment.by).sum()
     }
 }
 
@@ -357,8 +385,7 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
     for seed in 0..300 {
         let mut cluster = Cluster::new(seed);
         (0..40).for_each(|_| _ = cluster.step());
-        cluster.seal(0);
-        let version = cluster.sites[0].store.version();
+        cluster.collect_frames(0);
         let mut snapshot =
             Store::restore(id("copy", 1), 3, &cluster.sites[0].store.snapshot_head()).unwrap();
 
@@ -375,23 +402,27 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
                     Cluster::deliver
                 };
                 act(&mut cluster, 0);
-                cluster.seal(0);
+                cluster.collect_frames(0);
             }
         }
 
         let mut frames = cluster.frames();
         // Both get all frames repeatedly: known ones are skipped, early ones wait, and some cause more.
-        while snapshot.version() != cluster.sites[0].store.version()
-            || version == snapshot.version()
-        {
+        loop {
             let source = &mut cluster.sites[0].store;
-            let moved = apply_possible(source, &frames) + apply_possible(&mut snapshot, &frames);
+            let applied = apply_possible(source, &frames) + apply_possible(&mut snapshot, &frames);
+            let before = frames.len();
             frames.extend(source.take_frames().chain(snapshot.take_frames()));
-            if moved == 0 && snapshot.version() == source.version() {
+            if applied == 0 && frames.len() == before {
                 break;
             }
         }
 
+        assert_eq!(
+            snapshot.version(),
+            cluster.sites[0].store.version(),
+            "seed {seed}"
+        );
         assert_eq!(
             snapshot.dump(),
             cluster.sites[0].store.dump(),
@@ -449,7 +480,7 @@ fn a_clock_that_was_wrong_can_be_corrected() {
 }
 
 #[test]
-fn a_site_that_is_filled_keeps_its_own_clock() {
+fn a_site_restored_from_a_snapshot_keeps_its_own_clock() {
     let [mut ahead, mut old] = [1, 2].map(|incarnation| Store::new(id("s", incarnation), 7));
     ahead.set_time(1_030_000);
     old.set_time(1_000_000);
@@ -463,8 +494,13 @@ fn many_changes_of_one_command_become_several_frames() {
     let [mut store, mut other] = [1, 2].map(|incarnation| Store::new(id("s", incarnation), 7));
     let name = "x".repeat(MAX_FRAME_BYTES / 10);
     (0..30).for_each(|key| _ = say(&mut store, &format!("SET {name}{key} v")));
+    apply(&mut other, &frames_of(&mut store));
+
+    // The flush must delete each key with a change of its own.
+    store.recent.allow_flush(false);
     say(&mut store, "FLUSHALL");
     let frames = frames_of(&mut store);
+    assert!(frames.len() > 1);
     assert!(
         frames
             .iter()

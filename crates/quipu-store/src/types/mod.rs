@@ -1,6 +1,7 @@
 //! The data types. Each has a directory with its state, its writes and its commands.
 //!
-//! The state is one key's content, below the keyspace. Writes and commands use the store, above it.
+//! A type's state is the content of one key, and lies in a layer below the keyspace. Its writes and commands
+//! use the store, and lie in layers above it.
 //!
 //! - `string/`, `counter/`: scalars, which every key can have without further memory.
 //! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`, `state/`: each implements [`Part`], and is listed below.
@@ -120,7 +121,8 @@ fn put_texts<'a>(bytes: &mut Vec<u8>, texts: impl Iterator<Item = &'a [u8]>) {
     }
 }
 
-/// Returns true if the other store of a merge knows more changes of a dot's incarnation, and so is newer.
+/// Returns true if the other store of a merge knows more changes of the dot's incarnation than this store
+/// does.
 fn is_behind(dot: Dot, sides: &Sides) -> bool {
     sides.ours.of(dot.incarnation()) < sides.theirs.of(dot.incarnation())
 }
@@ -171,7 +173,8 @@ fn small_vec<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result
 pub(crate) struct ApplyContext<'a> {
     pub(crate) author: &'a Author<'a>,
     pub(crate) history: &'a History,
-    /// The author's latest mark. Its earlier increments are in another sum: the key had expired.
+    /// The change number of the author's latest mark on the key. Its increments before the mark belong to
+    /// another sum, because the key had expired.
     pub(crate) mark: u64,
     /// The seed of new hash tables.
     pub(crate) seed: u64,

@@ -11,10 +11,10 @@ pub const ELECTED: &str = "(elected)";
 /// The state of a Raft group. Each change of it repeats all fields, and the greatest state wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RaftGroup {
-    /// The incarnation that every leader writes as. A later group has a greater one, and replaces
-    /// this one.
+    /// The incarnation that every leader writes as. A later Raft group has a greater id, and replaces this
+    /// group.
     pub id: ReplicaId,
-    /// The number of states before this one.
+    /// The number of earlier states of this Raft group.
     pub(crate) revision: u64,
     /// The term of the latest entry.
     pub term: Term,
@@ -28,9 +28,10 @@ pub struct Voter {
     /// The site's name.
     #[serde(with = "name")]
     pub name: NodeName,
-    /// The number of its data directory. Another directory may have forgotten votes, so it is another voter.
+    /// The id of the site's data directory. With another directory the site may have forgotten its votes, so
+    /// it counts as a different voter.
     pub directory: u64,
-    /// True if the site has no content, and never leads.
+    /// True if the site is a witness: it votes, but stores no data and never leads.
     pub is_witness: bool,
 }
 

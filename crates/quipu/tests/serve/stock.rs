@@ -53,7 +53,7 @@ fn each_unit_is_sold_once_and_at_every_site() {
     tokyo.kill();
     let mut client = paris.client();
     client.until("QUIPU.STOCK TAKE tickets 1", |reply| {
-        reply == "-UNREACHABLE 0 left here; no link to tokyo (4)"
+        reply == "-UNREACHABLE 0 left at reachable sites; no link to tokyo (4)"
     });
 
     tokyo.restart();

@@ -85,7 +85,7 @@ fn requests_that_no_home_has_seen_leave_nothing_behind() {
             assert!(!pair.sites[TOKYO].end_waiting(local));
             pair.forward(task("LPOP none"));
         }
-        pair.sites[PARIS].store.recent.limit(0);
+        pair.sites[PARIS].store.recent.set_max_bytes(0);
         pair.sites[PARIS].store.snapshot_head().len()
     };
     let (before, after) = (size_after(10), size_after(200));

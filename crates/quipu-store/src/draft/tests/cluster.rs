@@ -172,7 +172,7 @@ impl Cluster {
                 .into_iter()
                 .filter(|name| *name != own)
                 .map(NodeName::new);
-            self.sites[site].settle(&others.collect::<Vec<_>>());
+            self.sites[site].update_stable(&others.collect::<Vec<_>>());
         }
         self.draft.set_time(self.wall(self.leader));
         draft::trim(&mut self.draft, &mut self.sites[self.leader], self.elapsed);

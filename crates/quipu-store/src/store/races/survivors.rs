@@ -3,7 +3,7 @@
 //! The record of [updates](crate::store::updates) is lost on restart. Any string or field that an earlier
 //! incarnation wrote may therefore be an update.
 //!
-//! A [stock](crate::types::stock) from before format 6 has no marker whose removal would void a concurrent gift.
+//! A [stock](crate::types::stock) from before format 6 has no marker whose removal would void a concurrent transfer.
 
 use super::{RaceKind, report};
 use crate::causal::{Author, Dot, Incarnation};
@@ -11,7 +11,7 @@ use crate::database::RESERVED;
 use crate::frame::{Parsed, keys_of};
 use crate::keyspace::Content;
 use crate::store::Store;
-use crate::types::stock::has_old_gift;
+use crate::types::stock::has_legacy_transfer;
 use crate::types::{Change, Fields, Scalar};
 
 /// Counts the writes that the removals in a frame leave. Call it before the frame is applied. `seen` is what the
@@ -61,7 +61,7 @@ pub(in crate::store) fn report_survivors(
 /// incarnation count only if they include a stock transfer without a generation.
 fn may_survive(store: &Store, author: &Author<'_>, dot: Dot) -> bool {
     let is_suspect =
-        dot.incarnation() != store.me || store.races.legacy_gift > author.seen_of(store.me);
+        dot.incarnation() != store.me || store.races.legacy_transfer > author.seen_of(store.me);
     is_suspect
         && !author.has_seen(dot)
         && store.history.are_of_one_site(dot.incarnation(), store.me)
@@ -108,5 +108,6 @@ fn has_survivor(store: &Store, author: &Author<'_>, key: &[u8], field: Option<&[
     }
     Content::object(content).is_some_and(|object| is_written(&object.scalar))
         || fields.is_some_and(|fields| fields.iter().any(|(_, scalar)| is_written(&scalar)))
-        || fields.is_some_and(|fields| has_old_gift(fields, store.id().node.as_str(), survives))
+        || fields
+            .is_some_and(|fields| has_legacy_transfer(fields, store.id().node.as_str(), survives))
 }

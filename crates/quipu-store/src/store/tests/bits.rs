@@ -12,7 +12,7 @@ fn a_bit_needs_no_dot_once_all_sites_have_written_after_it() {
     let others = [tokyo.id().node];
     (0..100).for_each(|bit| _ = say(&mut paris, &format!("SETBIT k {bit} {}", bit % 2)));
     pass(&mut paris, &mut tokyo);
-    paris.settle(&others);
+    paris.update_stable(&others);
     say(&mut paris, "SETBIT k 100 1");
     assert!(
         size_of_bits(&paris) > 50 * 16,
@@ -24,7 +24,7 @@ fn a_bit_needs_no_dot_once_all_sites_have_written_after_it() {
         say(store, "INCR n");
     }
     pass(&mut tokyo, &mut paris);
-    paris.settle(&others);
+    paris.update_stable(&others);
     say(&mut paris, "SETBIT k 102 1");
     assert!(size_of_bits(&paris) < 50, "{}", size_of_bits(&paris));
     assert_eq!(say(&mut paris, "BITCOUNT k"), Reply::Integer(52));
@@ -35,7 +35,7 @@ fn a_bit_needs_no_dot_once_all_sites_have_written_after_it() {
 #[test]
 fn a_site_without_others_stores_a_string_as_it_is() {
     let mut paris = store("paris", 1);
-    paris.settle(&[]);
+    paris.update_stable(&[]);
     say(&mut paris, &format!("SET k {}", "x".repeat(1000)));
     (0..4000).for_each(|bit| _ = say(&mut paris, &format!("SETBIT k {} {}", 2 * bit, bit % 2)));
     assert_eq!(size_of_bits(&paris), 1000);
@@ -47,7 +47,7 @@ fn a_site_without_others_stores_a_string_as_it_is() {
 #[test]
 fn bits_of_an_unknown_site_can_still_be_removed() {
     let [mut paris, mut tokyo] = pair();
-    paris.settle(&[]);
+    paris.update_stable(&[]);
     say(&mut paris, "SETBIT k 1 1");
     say(&mut tokyo, "SETBIT k 2 1");
     pass(&mut tokyo, &mut paris);

@@ -339,7 +339,7 @@ fn a_site_that_has_applied_an_edit_lacks_no_value() {
 #[test]
 fn bits_that_outlive_the_deletion_by_a_restored_site_are_reported_and_equal_everywhere() {
     let mut paris = store("paris", 1);
-    paris.settle(&[]);
+    paris.update_stable(&[]);
     say(&mut paris, "SETBIT k 1 1");
     frames_of(&mut paris);
     let mut copy = restored(&paris, "tokyo", 1);

@@ -10,7 +10,7 @@ fn say_at(store: &mut Store, time: u64, lines: &str) {
     say_all(store, lines);
 }
 
-/// Lets a site that counts on no other one remove what has expired.
+/// Removes what has expired at a site that assumes it has no peers.
 fn expire_alone(store: &mut Store, time: u64) {
     store.set_time(time);
     store.expire(0, time, &store.version(), 10);

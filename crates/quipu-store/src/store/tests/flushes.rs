@@ -33,7 +33,7 @@ fn a_flush_is_one_small_change_and_leaves_what_its_author_had_not_seen() {
 #[test]
 fn a_store_that_has_forgotten_too_much_keeps_its_content() {
     let [mut paris, mut tokyo] = pair();
-    tokyo.recent.limit(100);
+    tokyo.recent.set_max_bytes(100);
     (0..100).for_each(|key| {
         say(&mut tokyo, &format!("SET k{key} v"));
         tokyo.take_frames().for_each(drop);

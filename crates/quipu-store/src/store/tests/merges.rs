@@ -35,7 +35,7 @@ fn a_merge_gives_the_same_content_as_the_frames() {
             .map(|_| cluster.step())
             .collect();
         (0..30).for_each(|turn| trace.push(cluster.operate(turn % 2)));
-        (0..SITES).for_each(|site| cluster.seal(site));
+        (0..SITES).for_each(|site| cluster.collect_frames(site));
 
         let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
         let [mut merged, mut replayed] = [one; 2].map(|one| restored(one, "copy", 1));

@@ -65,8 +65,8 @@ impl Fields {
         }
     }
 
-    /// Writes values in place of those that the author had seen. The author must have seen no
-    /// increments of other incarnations in these fields.
+    /// Replaces the values that the author had seen in these fields. The author must have seen no increments
+    /// of other incarnations in these fields.
     pub(crate) fn write(
         &mut self,
         fields: &[(&Bytes, &Bytes)],
@@ -90,8 +90,8 @@ impl Fields {
         }
     }
 
-    /// Returns whether a field exists, or `None` if it has more than one written value: increments, an expiry or
-    /// concurrent values.
+    /// Returns whether a field exists. Returns `None` if the field is more than one plain value: it has
+    /// increments, an expiry or concurrent values.
     #[inline]
     pub(crate) fn has_plain(&self, field: &[u8]) -> Option<bool> {
         let is_plain = match self {
@@ -193,7 +193,7 @@ impl Fields {
         put_number(bytes, pairs.len() as u64);
         for (name, value) in pairs {
             if let Some(first) = first {
-                // Expiries count from the first one, and 0 stands for none.
+                // Each expiry is stored relative to the earliest expiry. 0 means no expiry.
                 put_number(bytes, expiry(name).map_or(0, |until| until - first + 1));
             }
             put_text(bytes, name);

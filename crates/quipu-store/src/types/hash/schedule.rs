@@ -1,7 +1,7 @@
 //! The fields of one hash in the order of their expiries.
 //!
-//! An expired field stays in the table until no site can have extended its TTL. Meanwhile its cell is not among
-//! those with a value, so that counts and scans need no filter.
+//! An expired field stays in the table until no site can have extended its TTL. Meanwhile its cell is left
+//! out of the set of visible cells, so that counts and scans need no filter.
 
 use std::collections::BTreeSet;
 

@@ -52,7 +52,7 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         store.part(args[0])?
     };
 
-    // With the hash of Redis, an HLL can move there and back while elements are added.
+    // Using Redis's hash function lets an HLL be copied to Redis and back without counting elements twice.
     let is_legacy =
         store.format() < TIMED || known.is_some_and(|hll| hll.has_legacy_hash(&store.history));
     let mut registers = Hll::default();
@@ -155,7 +155,7 @@ mod tests {
         ] {
             assert_eq!(say(&mut store, command), Reply::Integer(reply), "{command}");
         }
-        // A change of single bytes would take the registers apart.
+        // Editing single bytes would corrupt the registers.
         assert!(matches!(say(&mut store, "APPEND k x"), Reply::Error(_)));
         call(&mut store, &[b"SET", b"copy", &bytes]);
         say(&mut store, "PFMERGE copy k");

@@ -1,8 +1,8 @@
 //! `HyperLogLog` sketches (HLLs), which estimate the number of distinct elements.
 //!
-//! Each incarnation adds to a share of its own. Registers cannot be taken apart, so a removal that has not
-//! seen all of a share removes nothing of it. Only its own incarnation can drop a removed share, because that
-//! incarnation may still add to it. `commands.rs` has `PFADD` and its relatives.
+//! Each incarnation adds to a share of its own. Single additions cannot be subtracted from the registers, so
+//! a removal that has not seen all of a share leaves the whole share. Only its own incarnation can drop a
+//! removed share, because that incarnation may still add to it. `commands.rs` has `PFADD` and its relatives.
 
 pub(crate) mod commands;
 
@@ -65,8 +65,8 @@ impl HllShare {
         self.last.number() > self.removed
     }
 
-    /// Returns this share with the removals of another store, which knows no more of its additions.
-    /// Returns `None` if that store has dropped it.
+    /// Returns this share after applying the removals that `other` knows. `other` must not know newer
+    /// additions to the share. Returns `None` if `other` has dropped the share.
     fn merged(&self, other: &HllShares, known: &Known) -> Option<Self> {
         // After a flush, a share begins with the first addition that the flush had not seen.
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
@@ -95,7 +95,8 @@ impl HllShares {
         &mut self.shares
     }
 
-    /// Adds registers to the author's share. If that has nothing after `mark`, a new share begins.
+    /// Adds registers to the author's share. Starts a new share if the current share has no addition after
+    /// `mark`.
     pub(crate) fn add(&mut self, dot: Dot, registers: &Hll, mark: u64) {
         let own = self
             .shares_mut()

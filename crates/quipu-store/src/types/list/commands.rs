@@ -69,8 +69,8 @@ fn keeps_positions(store: &Store, out: &dyn Output) -> bool {
     store.format() >= POPPED_POSITIONS && out.keeps_positions()
 }
 
-/// Puts the elements in the recorded reply of a pop back at their positions, so that the list has the order from
-/// before, whichever elements return first. Returns false if the reply has no positions.
+/// Undoes a pop, given its recorded reply. Each element goes back to its original position, so the list
+/// regains its order no matter which pop is undone first. Returns false if the reply has no positions.
 pub fn return_elements(store: &mut Store, name: &[u8], is_head: bool, reply: &[u8]) -> bool {
     let elements = popped_elements(reply).into_iter();
     let values = elements
@@ -176,7 +176,7 @@ fn is_head(arg: &[u8]) -> Result<bool> {
     choice(arg, &[("left", true), ("right", false)]).ok_or(ErrorReply::SYNTAX)
 }
 
-/// `LPUSH`, `RPUSH` and their relatives that need an existing list.
+/// `LPUSH` and `RPUSH`, and `LPUSHX` and `RPUSHX`, which need an existing list.
 pub(crate) fn push(
     store: &mut Store,
     args: Args<'_>,
@@ -308,7 +308,8 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     llen(store, args, out)
 }
 
-/// `LREM key count element`: removes the first elements with a value, the last if negative, or all.
+/// `LREM key count element`: removes the first `count` matching elements. A negative count removes from the
+/// tail, and 0 removes all matches.
 pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, count, value] = *args else {
         return Err(ErrorReply::SYNTAX);
@@ -387,7 +388,7 @@ fn move_element(
     store.part::<List>(to)?;
     require_format(store)?;
 
-    // A list whose only element goes round is empty for a moment, and must keep its expiry.
+    // Rotating a list of one element empties it for a moment, but the list must keep its expiry.
     store.open_for_write(to);
     let taken = take_element(store, from, from_head, |it| it.value().to_vec())?;
     if let Some(value) = &taken {
@@ -523,7 +524,8 @@ fn cut_elements(store: &mut Store, key: &[u8], ranges: Spans) {
     }
 }
 
-/// Removes the elements between positions for a command whose reply shows that it has removed them.
+/// Removes the elements between positions, and records the removal for the race detector. For commands whose
+/// reply reveals that they removed these elements.
 fn claim_elements(store: &mut Store, key: &[u8], ranges: Spans) {
     let first = ranges.first().map(|(first, _)| first.clone());
     cut_elements(store, key, ranges);

@@ -45,7 +45,7 @@ pub(crate) enum ListChange<'a> {
     Cut(#[serde(deserialize_with = "super::small_vec")] Spans),
 }
 
-/// Ranges of positions, each with its first one, and its last one if that is another.
+/// Inclusive ranges of positions, as (first, last). `last` is `None` for a single position.
 pub(crate) type Spans = Few<(ListPosition, Option<ListPosition>)>;
 
 /// Reading.

@@ -13,7 +13,7 @@ use crate::varint::{read, unzigzag, write, zigzag};
 
 // The encodings of a position in a chunk.
 
-/// The position is that of the previous element with the next index.
+/// The previous element's position, with the index increased by one.
 const SAME: u8 = 0;
 /// The author's next change, at the same time.
 const NEXT: u8 = 1;
@@ -24,7 +24,7 @@ const OTHER: u8 = 3;
 /// The whole position follows.
 const WHOLE: u8 = 4;
 
-/// The gap between the times of two steps, where nothing limits it.
+/// The gap between the times of two steps, if no neighbour limits it.
 const GAP: i64 = 1 << 32;
 
 /// One step of a position.
@@ -40,7 +40,8 @@ pub(crate) struct Step {
     pub(crate) index: u32,
 }
 
-/// A path of steps. Nearly all have one. A path comes before its extensions.
+/// The position of an element: a path of steps, which nearly always has length 1. A path sorts before every
+/// longer path that starts with it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct ListPosition {
     pub(crate) first: Step,
@@ -63,7 +64,8 @@ pub(crate) fn mark_of(author: ReplicaId) -> u32 {
 }
 
 impl Step {
-    /// Returns the step of a push at an end of a list: by the clock, or a little beyond the present end.
+    /// Returns the step for a push at one end of a list. Its time is the clock's, or slightly beyond the
+    /// current end if the clock would not sort there.
     pub(crate) fn beyond(
         end: Option<Self>,
         is_head: bool,
@@ -217,7 +219,8 @@ fn follows(
 }
 
 impl ListPosition {
-    /// Returns a position between two neighbours: beside the left one if there is room, or else extending it.
+    /// Returns a position between two neighbours: a sibling of `left` if there is room, and otherwise `left`
+    /// with an extra step.
     pub(crate) fn between(left: &Self, right: &Self, author: u32, number: i64) -> Self {
         let mut path = left.path();
         let other = right.path();

@@ -15,7 +15,8 @@ use crate::store::class::SET;
 use crate::store::{Portable, Store, races};
 use crate::types::{Change, as_bytes, distinct, distinct_names};
 
-/// The factor by which a set must be smaller for a difference to collect its members instead of searching.
+/// A set difference collects the members of a subtracted set, instead of searching in it, if that set is
+/// smaller by this factor.
 pub(crate) const SMALLER: usize = 8;
 
 /// Returns the members of a set, in no particular order.
@@ -263,8 +264,8 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     )
 }
 
-/// Adds members, and returns true if one is new. Adding a known one protects it from concurrent removals,
-/// and wakes no watcher.
+/// Adds members, and returns true if any of them is new. Adding an existing member again protects it from
+/// concurrent removals, but wakes no watcher.
 pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) -> bool {
     let set = store.get(key).and_then(Content::part::<Members>);
     let are_known = set.is_some_and(|set| members.iter().all(|member| set.contains(member)));

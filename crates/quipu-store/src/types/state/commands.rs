@@ -68,7 +68,8 @@ pub(crate) fn since(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     reply(out, delta.encode())
 }
 
-/// `QUIPU.STATE GENERATION key [known]`: replies with the generation, unless the known one was removed.
+/// `QUIPU.STATE GENERATION key [known]`: replies with the key's generation. Fails if the generation `known`
+/// was removed.
 pub(crate) fn generation(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     match args {
         [_] => {}
@@ -76,7 +77,10 @@ pub(crate) fn generation(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         _ => return Err(ErrorReply::MISUSE),
     }
     let creations = creations_at(store, args[0])?;
-    reply(out, (!creations.is_empty()).then(|| name_of(&creations)))
+    reply(
+        out,
+        (!creations.is_empty()).then(|| generation_name(&creations)),
+    )
 }
 
 /// `QUIPU.STATE CHANGES key cursor`: replies with a new cursor, and the delta since the given one. The delta
@@ -136,8 +140,8 @@ fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
     Ok(creations)
 }
 
-/// Fails if this site knows the creation of each named generation, and has none of them any more. A site
-/// that lags or has lost its data cannot know, and accepts the client's copy.
+/// Fails if all generations that the client names were removed: this site knows their creation, but no
+/// longer has them. A site that lags or has lost its data cannot tell, and accepts the client's copy.
 fn check_generation(store: &Store, key: &[u8], known: &[u8]) -> Result {
     let known = parse_name(known)
         .filter(|known| !known.is_empty())
@@ -153,7 +157,7 @@ fn check_generation(store: &Store, key: &[u8], known: &[u8]) -> Result {
 }
 
 /// Returns the name of the generations of a key. It is in hex, because the name of a site can be any text.
-fn name_of(creations: &[Creation]) -> String {
+fn generation_name(creations: &[Creation]) -> String {
     let bytes = postcard::to_allocvec(creations).expect("ids and numbers can always be encoded");
     bytes
         .iter()

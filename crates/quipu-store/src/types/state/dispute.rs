@@ -1,4 +1,4 @@
-//! Two contents under one id, after two clients have written under one writer ID.
+//! Resolves conflicting contents under one id, which arise when two clients write under the same writer ID.
 //!
 //! The library's join keeps the content that it has seen first, so sites would differ for ever. A site that finds
 //! such a *dispute* therefore writes its whole state as a *settlement*, whose content replaces that of others.

@@ -39,7 +39,8 @@ pub(super) struct DeltaSize {
     pub(super) deleted: usize,
 }
 
-/// An estimate that a reader can correct: a rejected delta changes no key. Keys must be `Sync`, hence the lock.
+/// A size estimate with interior mutability, because a rejected delta updates the estimate without changing
+/// the key. Keys must be `Sync`, hence the lock.
 pub(super) struct EstimateCell(Mutex<SizeEstimate>);
 
 impl SizeEstimate {

@@ -52,7 +52,8 @@ impl MeasuredState {
         self.estimate.set(estimate);
     }
 
-    /// Merges another state, whose content wins where both have one under the same id.
+    /// Merges `other` into this state. Where both have content under the same id, the content of `other`
+    /// wins.
     pub(super) fn adopt(&mut self, other: &Self) {
         let ours = std::mem::replace(self, other.clone());
         self.merge(&ours);
@@ -75,7 +76,7 @@ impl MeasuredState {
         self.state.characters_deleted_by(&delta.state).is_none() && self.disputes(delta)
     }
 
-    /// Returns true if this state knows some change of another one.
+    /// Returns true if this state and `other` have a change in common.
     pub(super) fn overlaps(&self, other: &Self) -> bool {
         !matches!(self.state.news(&other.state), Ok(Some(delta)) if delta == other.state)
     }

@@ -38,7 +38,7 @@ use dispute::Dispute;
 use measured::MeasuredState;
 use recent::RecentDeltas;
 
-/// The prefix of the string as which `DUMP` and `SAVE` write a state, because Redis has no such type.
+/// The prefix of the string that `DUMP` and `SAVE` write for a state, because Redis has no such type.
 const DUMP_PREFIX: &[u8] = b"QUIPU.STATE\0";
 
 /// The generations of the state under one key.

@@ -82,7 +82,7 @@ impl fmt::Display for SaleError {
                     .collect();
                 write!(
                     f,
-                    "UNREACHABLE {left} left here; no link to {}",
+                    "UNREACHABLE {left} left at reachable sites; no link to {}",
                     sites.join(", ")
                 )
             }
@@ -99,7 +99,7 @@ struct StockFields {
     generations: Vec<String>,
     /// The shares that can be sold.
     valid: Vec<StockShare>,
-    /// The sum of the other shares. Both halves of a gift cancel out.
+    /// The sum of the other shares. Both halves of a transfer cancel out.
     removed: i64,
 }
 
@@ -116,15 +116,15 @@ struct StockShare {
 impl StockShare {
     /// Returns the name of the share's field.
     fn name(&self) -> String {
-        name_of(&self.site, self.directory, &self.generation)
+        share_field_name(&self.site, self.directory, &self.generation)
     }
 }
 
 impl Directories {
     /// Uses `incarnation` as the directory id until [`Self::set_own`] is called.
-    pub(crate) fn new(number: u64) -> Self {
+    pub(crate) fn new(incarnation: u64) -> Self {
         Self {
-            own: vec![number],
+            own: vec![incarnation],
             ..Self::default()
         }
     }
@@ -132,8 +132,8 @@ impl Directories {
     /// Sets the ids of this site's data directory, and of the directories that it has replaced. The site
     /// must know every sale from the shares of these directories, and no other site may use them. Without
     /// this call, each incarnation has a new directory id.
-    pub fn set_own(&mut self, numbers: Vec<u64>) {
-        self.own = numbers;
+    pub fn set_own(&mut self, ids: Vec<u64>) {
+        self.own = ids;
     }
 
     /// Returns the id of this site's data directory.
@@ -142,8 +142,8 @@ impl Directories {
     }
 
     /// Records the id of a linked site's data directory.
-    pub fn set_other(&mut self, site: &str, number: u64) {
-        self.others.insert(site.to_owned(), number);
+    pub fn set_other(&mut self, site: &str, id: u64) {
+        self.others.insert(site.to_owned(), id);
     }
 
     /// Returns true if units were sold or given away since the last call. The WAL must be synced before
@@ -159,7 +159,7 @@ impl Directories {
 
     /// Returns the directory id of another site. Returns `None` for an unknown site, and for a site whose
     /// release reports no directory id (0).
-    fn of_site(&self, site: &str) -> Option<u64> {
+    fn directory_id_of(&self, site: &str) -> Option<u64> {
         self.others
             .get(site)
             .copied()
@@ -217,16 +217,16 @@ impl Stock {
     }
 }
 
-fn name_of(site: &str, directory: u64, generation: &str) -> String {
+fn share_field_name(site: &str, directory: u64, generation: &str) -> String {
     format!("{site}:{directory:016x}{generation}")
 }
 
 /// Parses the name of a share's field.
-fn share_of(field: &str, count: i64) -> Option<StockShare> {
+fn parse_share(field: &str, count: i64) -> Option<StockShare> {
     let (site, rest) = field.rsplit_once(':')?;
     let (directory, generation) = rest.split_at_checked(16)?;
     let directory = u64::from_str_radix(directory, 16).ok()?;
-    let is_valid = generation.is_empty() || beginning_of(generation).is_some();
+    let is_valid = generation.is_empty() || generation_start(generation).is_some();
     is_valid.then(|| StockShare {
         site: site.into(),
         directory,
@@ -236,7 +236,7 @@ fn share_of(field: &str, count: i64) -> Option<StockShare> {
 }
 
 /// Returns the time at which a generation began, if this is the name of a marker.
-fn beginning_of(marker: &str) -> Option<u64> {
+fn generation_start(marker: &str) -> Option<u64> {
     let digits = marker.strip_prefix('@')?;
     if digits.len() != 2 * DIGITS || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return None;
@@ -249,17 +249,21 @@ pub(crate) fn is_stock(fields: &Fields) -> bool {
     let mut names = fields
         .counters()
         .map(|(field, _)| std::str::from_utf8(field));
-    names.any(|field| field.is_ok_and(|field| share_of(field, 0).is_some()))
+    names.any(|field| field.is_ok_and(|field| parse_share(field, 0).is_some()))
 }
 
 /// Returns true if a change for which `matches` holds has added to a pre-format-6 share of a site other than
 /// `site`.
-pub(crate) fn has_old_gift(fields: &Fields, site: &str, test: impl Fn(Dot) -> bool) -> bool {
+pub(crate) fn has_legacy_transfer(
+    fields: &Fields,
+    site: &str,
+    matches: impl Fn(Dot) -> bool,
+) -> bool {
     fields.counters().any(|(field, counter)| {
         let share = std::str::from_utf8(field)
             .ok()
-            .and_then(|field| share_of(field, 0));
+            .and_then(|field| parse_share(field, 0));
         share.is_some_and(|share| share.generation.is_empty() && share.site != site)
-            && counter.parts().any(|(dot, _)| test(dot))
+            && counter.parts().any(|(dot, _)| matches(dot))
     })
 }

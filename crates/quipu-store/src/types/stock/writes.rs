@@ -4,7 +4,9 @@ use std::ops::Range;
 
 use serde_bytes::Bytes;
 
-use super::{DIGITS, Stock, StockFields, StockShare, beginning_of, name_of, share_of};
+use super::{
+    DIGITS, Stock, StockFields, StockShare, generation_start, parse_share, share_field_name,
+};
 use crate::causal::{Dot, interval};
 use crate::format::{GENERATIONS, REFUNDS};
 use crate::keyspace::Content;
@@ -78,12 +80,12 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
         None => begin_generation(store, name),
     };
 
-    let field = name_of(
+    let field = share_field_name(
         store.id().node.as_str(),
         store.directories.own(),
         &generation,
     );
-    // What is missing was sold from a stock that others had removed.
+    // A negative share comes from sales that were concurrent with a removal of the stock.
     let missing = valid
         .iter()
         .find(|share| share.name() == field)
@@ -151,19 +153,19 @@ pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> boo
     };
 
     for (generation, count) in taken {
-        let field = name_of(site, directory, &generation);
+        let field = share_field_name(site, directory, &generation);
         increment_field(store, name, field.as_bytes(), Number::from(count));
         if generation.is_empty() {
-            races::record_legacy_gift(store);
+            races::record_legacy_transfer(store);
         }
     }
     true
 }
 
-/// Returns the directory of a linked site. An earlier release has none.
+/// Returns the directory id of a linked site, or `None` if its release reports no id.
 pub(crate) fn linked_directory(store: &Store, site: &str) -> Option<u64> {
     if store.is_present(site) {
-        store.directories.of_site(site)
+        store.directories.directory_id_of(site)
     } else {
         None
     }
@@ -213,7 +215,7 @@ pub(crate) fn renew_stock(store: &mut Store, original: &[u8], name: &[u8]) {
     }
     for share in shares.valid {
         store.clear_field(name, share.name().as_bytes());
-        let field = name_of(&share.site, share.directory, &generation);
+        let field = share_field_name(&share.site, share.directory, &generation);
         increment_field(store, name, field.as_bytes(), share.count.into());
     }
 }
@@ -243,7 +245,7 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
     let mut valid = Vec::new();
     for (field, value) in pairs(store, name)? {
         let field = std::str::from_utf8(field).map_err(|_| ErrorReply::WRONG_TYPE)?;
-        if beginning_of(field).is_some() {
+        if generation_start(field).is_some() {
             generations.push(field.to_owned());
         } else {
             let refund = store
@@ -251,7 +253,7 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
                 .object(name)
                 .map_or(0, |object| object.refund(field.as_bytes()));
             let count = parse_integer(&value).unwrap_or(0).saturating_add(refund);
-            valid.push(share_of(field, count).ok_or(ErrorReply::WRONG_TYPE)?);
+            valid.push(parse_share(field, count).ok_or(ErrorReply::WRONG_TYPE)?);
         }
     }
     generations.sort();
@@ -271,8 +273,9 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
     })
 }
 
-/// Returns true if the shares without a generation are what a removal has left of concurrent gifts. Both halves
-/// of a gift cancel out, and no site has a unit that it has added itself.
+/// Returns true if the shares without a generation are only the remains of transfers that were concurrent
+/// with a removal. In that case both halves of each transfer cancel out, and no site has a unit that it
+/// added itself.
 fn is_remnant(store: &Store, name: &[u8], shares: &[StockShare]) -> bool {
     let older = || shares.iter().filter(|share| share.generation.is_empty());
     let fields = store.keys.content(name).and_then(Content::part::<Fields>);
@@ -305,7 +308,8 @@ fn begin_generation(store: &mut Store, name: &[u8]) -> String {
 /// Returns true if this site's clock has reached the beginning of a generation. Until then, an expiry of an
 /// earlier stock could remove a sale, and leave the marker and the units.
 fn has_reached(store: &Store, generation: &str) -> bool {
-    beginning_of(generation).is_none_or(|time| time <= store.now() || time - store.now() > MAX_WAIT)
+    generation_start(generation)
+        .is_none_or(|time| time <= store.now() || time - store.now() > MAX_WAIT)
 }
 
 /// Returns the names of the other members and of all linked sites.

@@ -30,7 +30,7 @@ pub(crate) struct Group {
     pub(crate) birth: u64,
     /// The change that created it.
     pub(super) dot: Dot,
-    /// How often its cursor was set.
+    /// The number of times that the group's cursor was set.
     pub(crate) turn: u64,
     /// The number of the last delivered entry of each incarnation.
     pub(super) delivered: Vec<u64>,
@@ -40,7 +40,7 @@ pub(crate) struct Group {
     pub(crate) last: Id,
     /// The number of entries that were ever added up to the cursor, if it is known.
     pub(crate) read: Option<u64>,
-    /// Everything that arrived at this site up to here is delivered.
+    /// All entries up to this position in this site's arrival order are delivered.
     pub(super) next: Arrival,
     pub(super) consumers: BTreeMap<Vec<u8>, GroupConsumer>,
     pub(crate) pending: PendingList,
@@ -393,7 +393,8 @@ impl Stream {
         elements.map(|(_, entry)| (entry.position(), first_write(&entry).dot))
     }
 
-    /// Returns an arrival up to which a group needs no entry, without a search.
+    /// Returns a lower bound, in arrival order, for the entries that a group has not received. Needs no
+    /// search.
     pub(super) fn start_of(&self, group: &Group) -> Arrival {
         let delivered = if self.authors.are_delivered(group) {
             group.next.max(self.now())
@@ -479,7 +480,7 @@ impl Stream {
     /// Returns the numbers of entries that a group has read and not read, as far as they are known.
     pub(crate) fn reading(&self, group: &Group) -> [Option<u64>; 2] {
         if !self.late.is_empty() {
-            // The ids do not say what was read.
+            // Late entries make ids useless for telling which entries were read.
             let lag = self.lag(group) as u64;
             return [Some(self.added.saturating_sub(lag)), Some(lag)];
         }

@@ -62,8 +62,9 @@ impl Id {
         }
     }
 
-    /// Returns the id of a new entry at a time, if this one is the latest of the stream. `mark` is that of
-    /// the site, or 0 if there are no others. Returns `None` if the time is over or has no further count.
+    /// Returns the id for a new entry at time `ms`, given that `self` is the stream's latest id. `mark` is
+    /// the site's mark, or 0 if there are no other sites. Returns `None` if `ms` is before this id's time,
+    /// or has no count left.
     pub(crate) fn new_at(self, ms: u64, mark: u64) -> Option<Self> {
         let count = match ms.cmp(&self.ms) {
             Ordering::Greater => mark,
@@ -303,12 +304,13 @@ impl SimplePosition for Added {
     }
 }
 
-/// The position of a late entry in the order of arrival: after an entry that was newer.
+/// A position in the order in which entries arrived at this site. An entry is *late* if it arrives after an
+/// entry with a higher id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Arrival {
-    /// The newest id at that time.
+    /// The highest id that had arrived by then.
     pub(crate) top: Id,
-    /// The number of changes that the site knew.
+    /// The number of changes that the site knew by then.
     pub(crate) number: u64,
 }
 

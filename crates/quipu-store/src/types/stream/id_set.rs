@@ -49,7 +49,8 @@ impl IdSet {
 
 /// The time differs from that of the last id. The difference follows.
 const LATER: u8 = 1;
-/// The count is not the next one, which is 0 at a later time. The difference follows.
+/// The count is not the expected one: the previous count plus 1, or 0 if the time has changed. The
+/// difference follows.
 const COUNT: u8 = 2;
 
 impl SimplePosition for Id {

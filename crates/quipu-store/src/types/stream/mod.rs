@@ -1,8 +1,8 @@
 //! The entries of a stream by [id].
 //!
-//! Readers go by the order of arrival, not by id: an entry of another site can be *late*, which means older
-//! than the newest one here. A late entry comes after all that had arrived before it. The order is that of
-//! the site's WAL, so it is the same after a restart.
+//! Readers follow the order of arrival, not the order of ids: an entry of another site can be *late*, which
+//! means that its id is lower than the highest id here. A late entry comes after all that had arrived before
+//! it. The order is that of the site's WAL, so it is the same after a restart.
 //!
 //! `XTRIM` and `XDEL` cut ids out. A concurrent entry stays, like a concurrent push to a list.
 //!
@@ -99,7 +99,7 @@ impl Stream {
         self.entries.len()
     }
 
-    /// Returns the id after which the next one has to come.
+    /// Returns the stream's last id. A new entry must have a higher id.
     pub(crate) fn last_id(&self) -> Id {
         self.lasts
             .iter()
@@ -281,7 +281,7 @@ fn unpacked(top: Id, mut bytes: &[u8]) -> Id {
 
 /// Changes.
 impl Stream {
-    /// Adds an entry. `number` is that of its arrival.
+    /// Adds an entry. `number` is its arrival number.
     fn add(&mut self, id: Id, texts: &[&(impl AsRef<[u8]> + ?Sized)], dot: Dot, number: u64) {
         // A lower number means that the entry is replayed after a restart.
         if number > self.arrived {
@@ -395,7 +395,7 @@ impl Part for Stream {
             StreamChange::SetLast { id, added, removed } => {
                 self.set_last(*id, author);
                 if self.entries.is_empty() {
-                    // What comes next is not late, even if the last id was higher before.
+                    // Later entries must not count as late, even if the last id was higher before.
                     self.top = *id;
                 }
                 self.added = added.unwrap_or(self.added);

@@ -1,6 +1,6 @@
 //! The pending entries of a consumer group, by id and by consumer.
 //!
-//! A pending entry is put by a delivery or a claim, and cut by its acknowledgement. An entry that somebody
+//! A delivery or a claim adds a pending entry, and an acknowledgement removes it. An entry that somebody
 //! claims while another site acknowledges it stays pending.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ pub(crate) struct Pending<'a> {
 /// The pending entries of a group.
 #[derive(Clone, Default)]
 pub(crate) struct PendingList {
-    /// The time of each entry is that of its delivery. The other fields are indexes of this one.
+    /// The pending entries, each with the time of its delivery. The other fields are indexes into them.
     entries: Sequence<Added>,
     /// The ids of each consumer that has some.
     by_consumer: BTreeMap<Vec<u8>, IdSet>,
@@ -161,7 +161,7 @@ impl PendingList {
         }
     }
 
-    /// Adds chunks of a snapshot. `name` converts their dots into those of this store.
+    /// Adds the chunks of a snapshot. `name` translates their dots to the incarnation indexes of this store.
     pub(super) fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
         for chunk in snapshot {
             let new = Sequence::<Added>::renamed(chunk, name);

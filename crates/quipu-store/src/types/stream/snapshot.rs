@@ -25,7 +25,7 @@ pub(crate) struct StreamSnapshot<'a> {
     names: Vec<&'a Bytes>,
     #[serde(borrow)]
     groups: Vec<GroupSnapshot<'a>>,
-    /// Everything else, with the first cells.
+    /// The rest of the stream's state. Only the first part of the stream has it.
     head: Option<StreamHead>,
 }
 
@@ -45,7 +45,7 @@ struct GroupSnapshot<'a> {
     birth: u64,
     #[serde(borrow)]
     pending: Vec<&'a Bytes>,
-    /// Everything else, with the first cells.
+    /// The rest of the group's state. Only the first part of the group has it.
     #[serde(borrow)]
     head: Option<GroupHead<'a>>,
 }
@@ -90,7 +90,7 @@ impl Group {
     }
 
     fn merged(&self, other: &Self, sides: &Sides) -> Self {
-        // The cursor is that of the group that is further ahead.
+        // Take the cursor from the group that is further ahead.
         let (later, earlier) = if (other.turn, other.last) > (self.turn, self.last) {
             (other, self)
         } else {

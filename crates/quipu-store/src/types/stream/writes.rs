@@ -70,7 +70,7 @@ fn change_stream(store: &mut Store, key: &[u8], change: StreamChange<'_>) {
 pub(crate) fn mark_of_ids(store: &Store) -> u64 {
     let me = store.id().node;
     let is_alone =
-        store.history.settled().is_all() || store.history.ids().iter().all(|id| id.node == me);
+        store.history.stable().is_all() || store.history.ids().iter().all(|id| id.node == me);
     if is_alone { 0 } else { site_mark(me) }
 }
 

@@ -1,9 +1,8 @@
 //! The bits of a string that `SETBIT` has changed. They lie on top of the written value.
 //!
-//! A 1 is an addition, and a 0 removes the additions that its author had seen. So two sites can
-//! change different bits of a string, and of a concurrent 1 and 0 the 1 wins. An addition keeps its
-//! dot until it is [settled](Settled). It is then *old*: every later removal has seen it, so only
-//! the bit is stored.
+//! A 1 is an addition, and a 0 removes the additions that its author had seen. So two sites can change
+//! different bits of a string, and of a concurrent 1 and 0 the 1 wins. An addition keeps its dot until it is
+//! [causally stable](Stable). It is then *old*: every later removal has seen it, so only the bit is stored.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -16,7 +15,7 @@ use super::edit::Edit;
 use super::field::BitField;
 use super::value::ScalarWrite;
 use super::{More, Scalar, is_seen};
-use crate::causal::{Author, Dot, History, Known, Settled, Sides};
+use crate::causal::{Author, Dot, History, Known, Sides, Stable};
 use crate::types::Change;
 
 /// The change of one bit.
@@ -31,7 +30,7 @@ pub(crate) enum Digit {
 /// Changed bits. Positions count from the first bit of the string.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Bits {
-    /// The string that follows from the old changes.
+    /// The string that results from the old (causally stable) changes.
     #[serde(with = "serde_bytes")]
     old: Vec<u8>,
     /// The latest old change of each incarnation.
@@ -42,9 +41,9 @@ pub(crate) struct Bits {
     ones: BTreeSet<(u32, Dot)>,
     /// Zeros that keep the string as long as it is.
     ends: BTreeSet<(u32, Dot)>,
-    /// The written values in which a bit is 0 now.
+    /// The bits that were cleared in a written value: the dot of that value, and the position of the bit.
     zeros: BTreeSet<(Dot, u32)>,
-    /// The [number](Settled::number) of the settled changes when old additions were last searched.
+    /// The [number](Stable::number) of the stable changes when old additions were last searched.
     #[serde(skip)]
     searched: u64,
 }
@@ -79,7 +78,8 @@ impl Bits {
         }
     }
 
-    /// Returns true if the author had seen all old changes. Otherwise a snapshot already had its change.
+    /// Returns true if the author had seen all old changes. If not, its change is being replayed onto a
+    /// snapshot that already contains it.
     fn is_old_seen(&self, author: &Author<'_>) -> bool {
         self.marks.iter().all(|mark| is_seen(author, *mark))
     }
@@ -101,8 +101,8 @@ impl Bits {
         self.zeros.retain(|(dot, _)| is_there(*dot));
     }
 
-    /// Moves the settled changes into `old`.
-    fn settle(&mut self, settled: &Settled) {
+    /// Moves the stable changes into `old`.
+    fn compact_stable(&mut self, stable: &Stable) {
         let Self {
             old,
             marks,
@@ -112,7 +112,7 @@ impl Bits {
         } = self;
         for (list, digit) in [(ones, true), (ends, false)] {
             list.retain(|(at, dot)| {
-                let is_old = settled.has(*dot);
+                let is_old = stable.has(*dot);
                 if is_old {
                     if digit || !has(old, *at) {
                         put(old, *at, digit);
@@ -122,7 +122,7 @@ impl Bits {
                 !is_old
             });
         }
-        self.searched = settled.number();
+        self.searched = stable.number();
     }
 
     /// Number of changes that are not old.
@@ -144,7 +144,7 @@ impl Bits {
         self.old.len() + 16 * (self.recent() + self.zeros.len())
     }
 
-    /// Returns the length of the string on a written value.
+    /// Returns the length of the string that results from applying these bits to `write`.
     fn length_on(&self, write: Option<&ScalarWrite>) -> usize {
         let last = self
             .ones
@@ -170,12 +170,13 @@ impl Bits {
             || write.is_some_and(is_written)
     }
 
-    /// Returns the string on a written value.
+    /// Returns the string that results from applying these bits to `write`.
     pub(super) fn on(&self, write: Option<&ScalarWrite>) -> Cow<'_, [u8]> {
         self.part_on(write, 0..self.length_on(write))
     }
 
-    /// Returns some bytes of the string on a written value. They must not go beyond its end.
+    /// Returns a byte range of the string that results from applying these bits to `write`. The range must
+    /// lie within the string.
     fn part_on(&self, write: Option<&ScalarWrite>, bytes: Range<usize>) -> Cow<'_, [u8]> {
         let old = within(&self.old, &bytes);
         if write.is_none() && self.recent() == 0 {
@@ -212,7 +213,8 @@ impl Bits {
         Cow::Owned(part)
     }
 
-    /// Returns true if `test` is true for the last change. The bits are as old as that one.
+    /// Returns true if `test` is true for the last change. For expiry, all bits count as written by that
+    /// change.
     pub(super) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.latest.iter().any(|dot| test(*dot))
     }
@@ -273,7 +275,7 @@ impl Bits {
         self
     }
 
-    /// Drops what the other store knows and no longer has.
+    /// Drops the changes that the other store has seen and removed.
     fn drop_removed(&mut self, other: &Self, known: &Known) {
         if self.marks.iter().all(|mark| known.has(*mark)) {
             let theirs = other.on(None);
@@ -336,13 +338,7 @@ impl Text<'_> {
 
 impl Scalar {
     /// Changes one bit of the string.
-    pub(crate) fn set_bit(
-        &mut self,
-        author: &Author<'_>,
-        at: u32,
-        digit: Digit,
-        settled: &Settled,
-    ) {
+    pub(crate) fn set_bit(&mut self, author: &Author<'_>, at: u32, digit: Digit, stable: &Stable) {
         let edit = Edit::Field(BitField::of_bit(at, digit == Digit::One));
         if self
             .edits_mut()
@@ -363,14 +359,14 @@ impl Scalar {
             .get_or_insert_default();
         bits.change(author, at, digit, writes.into_iter());
 
-        if settled.is_all() || bits.searched != settled.number() {
-            self.settle(settled);
+        if stable.is_all() || bits.searched != stable.number() {
+            self.compact_stable(stable);
         }
         self.tidy();
     }
 
     /// Stores old bits without their dots, and a written value with them if it is old, too.
-    fn settle(&mut self, settled: &Settled) {
+    fn compact_stable(&mut self, stable: &Stable) {
         let Some(More {
             writes,
             bits: Some(bits),
@@ -379,11 +375,11 @@ impl Scalar {
         else {
             return;
         };
-        bits.settle(settled);
+        bits.compact_stable(stable);
 
         let is_alone = bits.recent() == 0 && writes.is_empty();
         let is_old = |write: &mut ScalarWrite| {
-            is_alone && !write.value.is_missing() && settled.has(write.dot)
+            is_alone && !write.value.is_missing() && stable.has(write.dot)
         };
         if let Some(write) = self.write.take_if(is_old) {
             let string = bits.on(Some(&write)).into_owned();
@@ -393,9 +389,9 @@ impl Scalar {
         }
     }
 
-    /// Records a conflict if a change removes old bits, and its author had not seen all of them.
-    /// That author was not a member. It removes only the bits that it had seen, and this store no
-    /// longer knows which these are.
+    /// Records a conflict if a change removes old bits, and its author had not seen all of them. This only
+    /// happens if the author was not a member. It should remove only the bits that it had seen, but this
+    /// store has dropped their dots and cannot tell which they are.
     #[inline]
     pub(crate) fn check_old_bits(
         &mut self,
@@ -424,14 +420,15 @@ impl Scalar {
         }
     }
 
-    /// Returns the bit at a position and the string's byte length, if only changed bits lie on it.
+    /// Returns the bit at a position and the string's length in bytes. Returns `None` unless the string has
+    /// changed bits, and no increments or edits.
     pub(crate) fn bit(&self, at: u32, history: &History) -> Option<(bool, usize)> {
         let bits = self.only_bits()?;
         let write = self.latest(history);
         Some((bits.has_on(write, at), bits.length_on(write)))
     }
 
-    /// Returns the string, if only changed bits lie on it.
+    /// Returns the string. Returns `None` unless it has changed bits, and no increments or edits.
     pub(crate) fn changed_text(&self, history: &History) -> Option<Text<'_>> {
         let bits = self.only_bits()?;
         Some(Text::Changed(bits, self.latest(history)))
@@ -452,7 +449,8 @@ impl Scalar {
         self.bits().map(Cow::Borrowed)
     }
 
-    /// Adds changed bits of a snapshot. `name` converts their dots into those of this store.
+    /// Adds the changed bits of a snapshot. `name` translates their dots to the incarnation indexes of this
+    /// store.
     pub(crate) fn restore_bits(&mut self, bits: Option<Cow<'_, Bits>>, name: &impl Fn(Dot) -> Dot) {
         if let Some(mut bits) = bits.map(Cow::into_owned) {
             bits.rename(name);

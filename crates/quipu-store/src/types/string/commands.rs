@@ -51,7 +51,7 @@ fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result 
     match store.get(key) {
         None => out.null(),
         Some(Content::Counter(partials)) => {
-            // Each of them is below 2^39.
+            // Each partial sum is below 2^39, so the total cannot overflow.
             let sum: i64 = partials.iter().map(PackedSum::total).sum();
             out.bulk(itoa::Buffer::new().format(sum).as_bytes());
         }

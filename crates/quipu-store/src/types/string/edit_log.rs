@@ -1,8 +1,9 @@
 //! The edits of a string, which lie on top of its written value and its bits. Since format 7.
 //!
-//! Every site applies all edits in one order: by time, and then by author. An edit's time is after that of all
-//! edits which its author had seen. The result is therefore that of one Redis, and no edit replaces another.
-//! A removal takes the edits that its author had seen, and the others apply to what is left.
+//! Every site applies all edits in one order: by time, and then by author. An edit's time is after that of
+//! all edits which its author had seen. The result is therefore the same as on a single Redis, and no edit
+//! replaces another. A removal takes the edits that its author had seen, and the others apply to what is
+//! left.
 //!
 //! An edit that arrives out of order undoes the later ones. These are redone on demand, so that a batch of old
 //! edits does not cost quadratic time.
@@ -347,7 +348,8 @@ impl EditLog {
         self
     }
 
-    /// Drops what another store knows and no longer has. It has these marks, and these sorted edits.
+    /// Drops the edits that another store has seen and removed. `marks` and `logged` are that store's marks
+    /// and sorted edits.
     fn drop_removed(&mut self, (marks, logged): &(Vec<Dot>, Vec<Dot>), known: &Known) {
         self.rewind();
         let is_removed =
@@ -512,7 +514,7 @@ impl Scalar {
         self.edits().is_some_and(EditLog::is_alive)
     }
 
-    /// Adds the edits of a snapshot. `name` converts their dots into those of this store.
+    /// Adds the edits of a snapshot. `name` translates their dots to the incarnation indexes of this store.
     pub(crate) fn restore_edits(
         &mut self,
         log: Option<Cow<'_, EditLog>>,

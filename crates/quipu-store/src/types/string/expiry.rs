@@ -48,7 +48,7 @@ pub(crate) struct Timing {
 pub(crate) struct TimedField<'a> {
     scalar: &'a Scalar,
     pub(crate) expiries: Expiries,
-    /// The last expiry that counts and after which a value was written, or 0. It hides all older values.
+    /// The last effective expiry after which a value was written, or 0. It hides all older values.
     pub(crate) hidden_until: u64,
 }
 

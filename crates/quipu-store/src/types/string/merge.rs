@@ -160,10 +160,11 @@ impl Scalar {
 }
 
 impl Increments {
-    /// Returns what is left of this sum after the removals of another store, which knows no more of
-    /// its increments.
+    /// Returns what is left of this sum after the removals that `other` knows. `other` must not know newer
+    /// increments of the sum.
     ///
-    /// That store keeps no trace of a fully removed sum. If that has grown meanwhile, all of it stays.
+    /// A store keeps no tombstone for a fully removed sum. If the sum has grown concurrently, all of it
+    /// therefore stays.
     fn merged(&self, other: &Scalar, known: &Known, sides: &Sides) -> Option<Self> {
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
         let Some(same) = other.increments().iter().find(overlaps) else {

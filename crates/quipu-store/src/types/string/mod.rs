@@ -25,10 +25,10 @@
 //! value, under the increments, and all of them apply.
 //!
 //! *Patches.* Before that, and at a site without others, these commands write a new value. Their frames have
-//! only the difference to the one that the author had read. A concurrent write may have replaced that one
-//! here. The new value is then *missing*, and readers see the previous one, until a site that has the new one
-//! writes it out. Nothing is kept for patches that may still come: a site that returns after a long time could
-//! patch any value that it passes on its way to the newest.
+//! only the difference to the *base*, the value that the author had read. A concurrent write may have
+//! replaced the base at this site. The new value is then *missing*, and readers see the previous value until
+//! a site that has the new value replicates it in full. Nothing is kept for patches that may still come: a
+//! site that returns after a long time could patch any value that it passes on its way to the newest.
 //!
 //! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
 //! - `packed.rs`: the encoding in a block. `merge.rs`: splitting at an expiry, and the merge of two snapshots.
@@ -141,8 +141,9 @@ impl Increments {
         self.last.number() > self.removed.0
     }
 
-    /// Returns true if the incarnation's next increment, with this sum and amount, does not add to the entry.
-    /// A key that has expired begins anew, and the older increments can still be there for other sites.
+    /// Returns true if the incarnation's next increment, with this sum and amount, starts a new entry
+    /// instead of adding to this entry. After an expiry the counter restarts, while other sites may still
+    /// need the older increments.
     fn is_closed(&self, total: &Number, by: &Number, mark: u64) -> bool {
         self.last.number() < mark || total == by && self.total != Number::ZERO
     }
@@ -267,7 +268,8 @@ impl Scalar {
         });
     }
 
-    /// Replaces all that the author had seen by the value of `base`, or an empty one, with `bytes` at `from`.
+    /// Applies a patch: replaces everything that the author had seen with the value of `base`, overwritten
+    /// with `bytes` at offset `from`. Without a base, the patch applies to an empty string.
     pub(crate) fn patch(
         &mut self,
         author: &Author<'_>,
@@ -313,7 +315,7 @@ impl Scalar {
         if let Some(write) = self.take(dot) {
             self.rewind_edits();
             self.insert(ScalarWrite {
-                value: write.value.stated(value),
+                value: write.value.with_full_value(value),
                 ..write
             });
             self.drop_replaced();
@@ -725,7 +727,7 @@ impl Scalar {
         }
     }
 
-    /// Returns all concurrent values, each as readers see it if it is the latest. They see the first.
+    /// Returns all concurrent values, each as readers would see it if it won. The first is the winner.
     pub(crate) fn candidates(&self, history: &History) -> Vec<Visible<'_>> {
         let mut writes: Vec<_> = self.present().collect();
         writes.sort_by_key(|write| std::cmp::Reverse(write.rank(history)));
@@ -772,7 +774,7 @@ impl Scalar {
             .map(|write| clock(write.at))
     }
 
-    /// Returns the write that readers see and the epoch of the home that has decided it, if one has.
+    /// Returns the home's epoch and the dot of the visible write, if a home has decided that write.
     pub(crate) fn claim(&self, history: &History) -> Option<(u64, Dot)> {
         let latest = self.latest(history)?;
         let epoch = latest.at >> CLOCK_BITS;
@@ -835,8 +837,8 @@ fn is_replaced(write: &ScalarWrite) -> bool {
     write.value.state() == Some(ValueState::Replaced)
 }
 
-/// Returns true if the author of a change had seen another one. A snapshot may have a later write of the same
-/// incarnation, and then also the patches that need it.
+/// Returns true if the author of a change had seen the change `dot`. During a replay, the snapshot may
+/// already contain a later write of the author's own incarnation, and the patches that depend on it.
 #[inline]
 pub(crate) fn is_seen(author: &Author<'_>, dot: Dot) -> bool {
     author.has_seen(dot) && !(dot.incarnation() == author.dot.incarnation() && dot > author.dot)

@@ -93,7 +93,7 @@ impl Scalar {
         ))
     }
 
-    /// Returns the score that readers see: that of the writes, plus the sum of all increments.
+    /// Returns the score that readers see: the result of the written scores, plus the sum of all increments.
     pub(crate) fn score(&self) -> Option<f64> {
         if !self.is_alive() {
             return None;

@@ -10,8 +10,8 @@ use crate::causal::{Dot, History};
 /// Longest string, in bytes.
 pub(crate) const MAX_STRING_LEN: usize = 512 << 20;
 
-/// The number of low bits of a write's time that are its author's clock. The bits above hold the epoch of the
-/// home that decided the value, or 0. So it beats concurrent plain ones.
+/// The number of low bits of a write's time that hold its author's clock. The higher bits hold the epoch of
+/// the home that decided the value, or 0. A decided value therefore wins over concurrent plain writes.
 pub(crate) const CLOCK_BITS: u32 = 48;
 
 /// Returns the clock in a write's time.
@@ -109,14 +109,15 @@ pub(crate) enum OtherValue {
     InState(ValueState, Vec<u8>),
 }
 
-/// The reason for which a value is not whole.
+/// The reason why no single frame contains a value in full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ValueState {
     /// The frames have only patches of an earlier value.
     Patched = 1,
     /// This store could not apply the patch, because a concurrent change had replaced its base.
     Missing,
-    /// A missing value replaces this one. Readers see it until that one is there.
+    /// A patch whose result is still missing has replaced this value. Readers keep seeing this value until
+    /// the result arrives.
     Replaced,
     /// The bytes are not a value, but an annotation about the [expiries](super::expiry) of a field.
     Expiry,
@@ -213,8 +214,8 @@ impl Value {
         Self::in_state(ValueState::Patched, value)
     }
 
-    /// Returns the value once a frame has all of it, as `whole`.
-    pub(crate) fn stated(self, whole: &[u8]) -> Self {
+    /// Returns the value after a frame has delivered it in full. `whole` is that frame's copy.
+    pub(crate) fn with_full_value(self, whole: &[u8]) -> Self {
         match self.state() {
             Some(ValueState::Missing) => Self::new(whole),
             Some(ValueState::Patched) if self.bytes().len() < SharedBytes::MIN => {

@@ -34,7 +34,8 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     let hides = !is_plain && store.passed(key) > 0;
 
     let rank = store.rank(key);
-    // The expiry of a decided value needs the epoch, or that of a later plain value would overrule it.
+    // The expiry of a decided value must carry the epoch too. Otherwise the expiry of a later plain write
+    // would overrule it.
     let flag = if rank > 0 && store.format() >= RANKED_EXPIRIES {
         RANKED
     } else {
@@ -58,8 +59,8 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     }
 }
 
-/// Changes a bit, now `old`, of a string of `length` bytes. Sites can change other bits concurrently.
-/// Returns true if the string has changed.
+/// Sets a bit whose current value is `old`, in a string of `length` bytes. Sites can change other bits
+/// concurrently. Returns true if the string has changed.
 pub(crate) fn set_bit(
     store: &mut Store,
     key: &[u8],
@@ -108,7 +109,8 @@ pub(crate) fn set_bit(
     changes
 }
 
-/// Removes an expired string. All its bits are as old as the last, so a new one would bring them back.
+/// Removes an expired string. All its bits count as written at the time of the latest bit, so setting a new
+/// bit would revive them.
 fn drop_expired_string(store: &mut Store, key: &[u8]) {
     let has_string = |object: &Object| object.strings().any(|string| !string.is_empty());
     if store.passed(key) > 0

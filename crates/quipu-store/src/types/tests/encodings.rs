@@ -35,11 +35,11 @@ impl Cluster {
 
     fn call(&mut self, site: usize, line: &str) -> Reply {
         let reply = say(&mut self.stores[site], line);
-        self.settle(site);
+        self.collect_frames(site);
         sorted(reply)
     }
 
-    fn settle(&mut self, site: usize) {
+    fn collect_frames(&mut self, site: usize) {
         let store = &mut self.stores[site];
         if self.has_tables {
             store.keys.expand();
@@ -53,7 +53,7 @@ impl Cluster {
         };
         let receipt = self.stores[to].receive(&frame.bytes).unwrap();
         self.read[to][from] += usize::from(receipt != Receipt::Early);
-        self.settle(to);
+        self.collect_frames(to);
         receipt != Receipt::Early
     }
 
@@ -79,7 +79,7 @@ impl Cluster {
         }
         new.fold_previous_incarnations(&new.version());
         self.stores[site] = new;
-        self.settle(site);
+        self.collect_frames(site);
     }
 }
 
@@ -197,7 +197,7 @@ fn blocks_do_what_tables_do() {
                     trace.push(format!("s{site}: it is {time}"));
                     both.each_mut().map(|cluster| {
                         cluster.stores[site].set_time(time);
-                        cluster.settle(site);
+                        cluster.collect_frames(site);
                         Reply::Null
                     })
                 }

@@ -51,7 +51,8 @@ pub(crate) enum ScoreChange<'a> {
     },
     /// Removes what the author had seen, except the increments of other incarnations.
     Remove(#[serde(borrow, deserialize_with = "super::small_vec")] Few<&'a Bytes>),
-    /// The sum of the author's increments is now `total`. It has grown by `by` since its previous one.
+    /// Increments a score. `total` is the new sum of the author's increments, and `by` is the difference
+    /// from the author's previous sum.
     Increment {
         member: &'a Bytes,
         total: Number,

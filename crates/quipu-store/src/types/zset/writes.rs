@@ -15,7 +15,8 @@ use crate::store::{FoldedSum, Portable, Store};
 use crate::types::string::Rule;
 use crate::types::{AnyChange, Change, as_bytes};
 
-/// Writes scores. Repeating one protects its member from concurrent removals, and wakes no watcher.
+/// Writes scores. Writing an unchanged score again protects its member from concurrent removals, but wakes
+/// no watcher.
 pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[(&[u8], f64)]) {
     let set = if store.is_observed() {
         store.get(key)

@@ -182,7 +182,7 @@ fn a_frame_repeats_a_ttl_once_and_only_if_it_must() {
             0,
         );
         if is_alone {
-            sites.stores[0].settle(&[]);
+            sites.stores[0].update_stable(&[]);
         }
         sites.call_all(0, commands);
         let count: usize = sites.stores[0]

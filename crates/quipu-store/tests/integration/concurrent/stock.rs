@@ -34,14 +34,14 @@ fn shown(sites: &mut Sites) -> [(i64, i64); 2] {
 }
 
 #[test]
-fn sales_gifts_and_additions_add_up() {
+fn sales_transfers_and_additions_add_up() {
     let mut sites = shops();
     assert_eq!(sites.call(0, "QUIPU.STOCK GIVE k 4 b"), Reply::Integer(6));
     assert_eq!(sites.call(0, "QUIPU.STOCK TAKE k 1"), Reply::Integer(9));
     assert_eq!(
         sites.call(1, "QUIPU.STOCK TAKE k 1"),
         Reply::Null,
-        "the gift has not arrived"
+        "the transfer has not arrived"
     );
     sites.call(1, "QUIPU.STOCK ADD k 5");
     assert_eq!(shown(&mut sites), [(5, 14), (9, 14)]);
@@ -109,7 +109,7 @@ fn a_sale_at_two_sites_takes_its_units_once() {
 }
 
 #[test]
-fn a_sale_between_two_gifts_is_refunded_once() {
+fn a_sale_between_two_transfers_is_refunded_once() {
     let mut sites = shops();
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.heal();
@@ -173,7 +173,7 @@ fn the_next_stock_gets_no_refund_of_a_removed_one() {
 }
 
 #[test]
-fn a_gift_does_not_outlive_the_removal_of_a_stock_from_before_generations() {
+fn a_transfer_does_not_outlive_the_removal_of_a_stock_from_before_generations() {
     let mut sites = shops_of(5);
     sites.write_format(FORMAT);
 
@@ -186,7 +186,7 @@ fn a_gift_does_not_outlive_the_removal_of_a_stock_from_before_generations() {
 }
 
 #[test]
-fn the_giver_reports_a_removal_beside_a_gift_without_a_generation() {
+fn the_giver_reports_a_removal_beside_a_transfer_without_a_generation() {
     for (format, action, removal, count) in [
         (5, "GIVE k 5 b", "DEL k", 1),
         (5, "GIVE k 5 b", "FLUSHALL", 1),
@@ -213,7 +213,7 @@ fn the_giver_reports_a_removal_beside_a_gift_without_a_generation() {
 }
 
 #[test]
-fn a_gift_beside_any_removal_is_not_part_of_the_next_stock() {
+fn a_transfer_beside_any_removal_is_not_part_of_the_next_stock() {
     for removal in [
         "DEL k",
         "UNLINK k",
@@ -252,7 +252,7 @@ fn a_sale_after_an_unknown_expiry_brings_no_units_back() {
     assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
 }
 
-/// The expiry would remove the sale, and leave the gift.
+/// The expiry would remove the sale, and leave the transfer.
 #[test]
 fn a_site_whose_clock_is_behind_waits_for_the_beginning_of_a_stock() {
     let mut sites = shops();
@@ -293,7 +293,7 @@ fn a_stock_gets_another_name_only_at_a_site_that_has_all_of_it() {
 }
 
 #[test]
-fn a_gift_beside_a_restore_is_not_part_of_the_restored_stock() {
+fn a_transfer_beside_a_restore_is_not_part_of_the_restored_stock() {
     for is_dump in [false, true] {
         let mut sites = shops();
         let Reply::Bulk(dump) = sites.call(1, "DUMP k") else {

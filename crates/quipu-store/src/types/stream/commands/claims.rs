@@ -13,7 +13,7 @@ use crate::types::stream::groups::{GroupChange, GroupProgress};
 use crate::types::stream::id::Id;
 use crate::types::stream::writes::change_group;
 
-/// Pending entries that `XAUTOCLAIM` attempts at for each one that it may take.
+/// The number of pending entries that `XAUTOCLAIM` examines for each entry that it may claim.
 const ATTEMPTS_PER_ENTRY: usize = 10;
 
 /// Maximum `COUNT` of `XAUTOCLAIM`, as in Redis.

@@ -224,7 +224,7 @@ fn set_position(
     let last = position
         .or_else(|| stream.map(Stream::last_id))
         .unwrap_or_default();
-    // Everything comes after an id before the first one.
+    // If the id precedes the first entry, all entries are undelivered.
     let first = stream.and_then(Stream::first_id);
     let is_new = position.is_some_and(|id| first.is_none_or(|first| id < first));
     let numbers = match (position, stream) {
@@ -296,7 +296,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
             key,
             (name, consumer),
             (found, max),
-            !reading.acknowledges,
+            !reading.no_ack,
             out,
         )?;
     }

@@ -31,7 +31,8 @@ pub(crate) struct ReadOptions<'a> {
     pub(crate) count: usize,
     /// The time for which the command waits, if it does.
     pub(crate) block: Option<&'a [u8]>,
-    pub(crate) acknowledges: bool,
+    /// True for `NOACK`: delivered entries do not become pending.
+    pub(crate) no_ack: bool,
     pub(crate) keys: Args<'a>,
     pub(crate) ids: Args<'a>,
 }
@@ -59,7 +60,7 @@ impl<'a> ReadOptions<'a> {
                 reading.group = Some((group, consumer));
             } else if options.flag("noack") {
                 needs_group("NOACK")?;
-                reading.acknowledges = true;
+                reading.no_ack = true;
             } else {
                 return Err(ErrorReply::SYNTAX);
             }
@@ -120,41 +121,54 @@ pub(crate) fn position_after(store: &Store, key: &[u8], text: &[u8]) -> Result<A
     }))
 }
 
+/// Returns true if the ids have the form with [`SEPARATOR`], which only the retry of a blocked read uses.
+fn is_retry_of_blocked_read(args: Args<'_>) -> bool {
+    args.last()
+        .is_some_and(|id| id.contains(&(SEPARATOR as u8)))
+}
+
+/// Returns the last entry for the id `+` (`is_last`), and otherwise the entries after `position`.
+fn entries_to_read<'a>(
+    store: &'a Store,
+    key: &[u8],
+    is_last: bool,
+    position: Arrival,
+) -> impl Iterator<Item = StreamEntry<'a>> + use<'a> {
+    let last = if is_last {
+        last_entry(store, key)
+    } else {
+        None
+    };
+
+    // Both cases must return one iterator type, so they are chained. At most one of them yields entries.
+    let stream = if last.is_none() {
+        store.part::<Stream>(key).ok().flatten()
+    } else {
+        None
+    };
+    let later = stream
+        .into_iter()
+        .flat_map(move |stream| stream.arrived_after(position));
+    last.into_iter().chain(later)
+}
+
 /// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
 pub(crate) fn xread(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let reading = ReadOptions::parse(args, false)?;
-    let has_waited = args
-        .last()
-        .is_some_and(|id| id.contains(&(SEPARATOR as u8)));
-    let max = if has_waited && reading.count == 0 {
+    let max = if is_retry_of_blocked_read(args) && reading.count == 0 {
         MAX_ENTRIES
     } else {
         unlimited(reading.count)
-    };
-
-    let entries = |key: &[u8], is_last: bool, position| {
-        let last = if is_last {
-            last_entry(store, key)
-        } else {
-            None
-        };
-        let stream = if last.is_none() {
-            store.part::<Stream>(key).ok().flatten()
-        } else {
-            None
-        };
-        last.into_iter().chain(
-            stream
-                .into_iter()
-                .flat_map(move |stream| stream.arrived_after(position)),
-        )
     };
 
     let mut found = Vec::new();
     for (key, id) in reading.keys.iter().zip(reading.ids) {
         let is_last = *id == b"+";
         let position = position_after(store, key, id)?;
-        if entries(key, is_last, position).next().is_some() {
+        if entries_to_read(store, key, is_last, position)
+            .next()
+            .is_some()
+        {
             found.push((key, is_last, position));
         }
     }
@@ -170,7 +184,7 @@ pub(crate) fn xread(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         }
         out.stream();
         out.bulk(key_at(key));
-        entries(key, is_last, position)
+        entries_to_read(store, key, is_last, position)
             .take(max)
             .collect::<Vec<_>>()
             .write_to(out);

@@ -70,7 +70,8 @@ pub(crate) fn getbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     reply(out, bit_of(store, args[0], at)?.0)
 }
 
-/// Returns the bits between two ends, negative ones from the string's end. A unit is a byte or a bit.
+/// Returns the bit range from `start` to `end`. Negative ends count from the end of the string. `width` is
+/// the size of a unit in bits: 8 or 1.
 fn range([start, end]: [i64; 2], width: usize, length: usize) -> Range<usize> {
     let units = string_range(length * 8 / width, start, end);
     units.start * width..units.end * width

@@ -96,7 +96,7 @@ pub(super) fn counting(field: &Scalar) -> u64 {
             .map_or(NEVER, |(_, until)| until)
     };
 
-    // Of values from the same millisecond, readers see any. It stays as long as the longest of them.
+    // Among values from the same millisecond, any may be the visible one, so use the longest of their TTLs.
     let latest = field
         .present()
         .map(|write| (write.at, of(Some(write))))

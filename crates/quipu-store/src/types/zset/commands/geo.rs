@@ -296,7 +296,8 @@ impl<'a, 'b> Search<'a, 'b> {
         Ok(0)
     }
 
-    /// Fails if options are missing or conflict. `name` is that of a command that takes the area as options.
+    /// Fails if options are missing or conflict. `name` is the command's name, if the command takes the area
+    /// as options.
     fn check(&self, name: Option<&str>) -> Result {
         let fail = |text: String| Err(format!("ERR {text}").into());
         if self.target.is_some() && (self.with_distance || self.with_hash || self.with_point) {

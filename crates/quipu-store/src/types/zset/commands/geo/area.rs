@@ -138,7 +138,7 @@ impl Shape {
     pub(crate) fn scores(self, centre: Point) -> Vec<[f64; 2]> {
         let reach = self.reach(centre.0[1]);
         let mut grid = Grid::new(self.bits(centre.0[1]), centre);
-        // Redis also takes larger cells if this one is at the end of the map.
+        // Like Redis, use a coarser grid if this cell is at the edge of the map.
         if grid.is_at_end() || !grid.covers(reach, false) {
             grid = Grid::new(grid.bits - 1, centre);
         }
