@@ -504,8 +504,8 @@ impl Store {
         self.flushes
     }
 
-    /// Sets whether a site that was not passed to [`Self::update_stable`] may receive a copy of the data. If so,
-    /// this store writes changes that merge with concurrent changes, even if it has no other member.
+    /// Sets whether a site that was not passed to [`Self::update_stable`] may receive a copy of the data. If
+    /// so, this store writes changes that merge with concurrent changes, even if it has no other member.
     pub const fn expect_others(&mut self, are_expected: bool) {
         self.history.expects_others = are_expected;
     }

@@ -3,7 +3,8 @@
 //! The record of [updates](crate::store::updates) is lost on restart. Any string or field that an earlier
 //! incarnation wrote may therefore be an update.
 //!
-//! A [stock](crate::types::stock) from before format 6 has no marker whose removal would void a concurrent transfer.
+//! A [stock](crate::types::stock) from before format 6 has no marker whose removal would void a concurrent
+//! transfer.
 
 use super::{RaceKind, report};
 use crate::causal::{Author, Dot, Incarnation};
