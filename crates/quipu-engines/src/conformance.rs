@@ -74,7 +74,7 @@ pub enum Case {
     Counts,
     /// Leases exclude, expire, and fence.
     Leases,
-    /// An operation whose reply is lost is reported as unknown; reading the state settles it.
+    /// An operation whose reply is lost is reported as unknown; a later read shows whether it happened.
     LostReplies,
     /// The engine is restarted in the middle of the run.
     Restart,
@@ -114,7 +114,7 @@ pub enum Violation {
         step: String,
         /// The required result, in its `Debug` format.
         expected: String,
-        /// The returned result, in the same format.
+        /// The returned result, in its `Debug` format.
         actual: String,
     },
     /// An operation that must succeed has failed.

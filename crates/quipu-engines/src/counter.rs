@@ -114,7 +114,7 @@ impl Counter {
         }
     }
 
-    /// The sum, and whether the key is missing.
+    /// Reads the sum. Returns it with true if the key is missing, in which case the sum is 0.
     async fn sum<E: Kv>(&self, engine: &E) -> Result<(i64, bool), KvError> {
         match engine.read_int(&self.key).await {
             Ok(sum) => Ok((sum, false)),
@@ -154,7 +154,7 @@ impl Counter {
     }
 }
 
-/// A swap that found no key lost a race like any other.
+/// True if another writer won a race, so that the addition can be retried. A swap that finds no key counts too.
 const fn is_conflict(error: &KvError) -> bool {
     matches!(
         error,

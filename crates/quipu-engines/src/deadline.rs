@@ -6,7 +6,7 @@ use std::time::Duration;
 use quipu_node::KvError;
 use tokio::time::{Instant, timeout_at};
 
-/// The latest end of a call.
+/// The time by which a call must end.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline(Instant);
 

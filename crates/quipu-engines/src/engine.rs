@@ -48,7 +48,7 @@ impl EngineKind {
         }
     }
 
-    /// The mechanisms of the engine beyond the port.
+    /// The engine-specific mechanisms, which it offers in addition to the key-value port.
     pub const fn own(self) -> &'static [Own] {
         match self {
             Self::Memory | Self::Redis => &[Own::AtomicAdd, Own::Optimistic, Own::Lease],
@@ -105,18 +105,18 @@ impl std::error::Error for UnknownEngine {}
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Engine {
-    /// Of a store in memory.
+    /// A client of the in-memory store.
     Memory(Memory),
-    /// Of PostgreSQL.
+    /// A PostgreSQL client.
     #[cfg(feature = "postgres")]
     Postgres(crate::Postgres),
-    /// Of Redis.
+    /// A Redis client.
     #[cfg(feature = "redis")]
     Redis(crate::Redis),
-    /// Of etcd.
+    /// An etcd client.
     #[cfg(feature = "etcd")]
     Etcd(crate::Etcd),
-    /// Of NATS JetStream.
+    /// A NATS JetStream client.
     #[cfg(feature = "nats")]
     Nats(crate::Nats),
 }

@@ -127,7 +127,7 @@ impl Etcd {
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
         let mut request = tonic::Request::new(request);
-        // The server stops at the same time, so it never starts a request after the deadline.
+        // The server enforces the deadline too, so it never starts a request that the client has given up.
         request.set_timeout(self.shared.deadline);
 
         // Boxed, because the client library's future is large and several calls may be nested.
@@ -331,7 +331,7 @@ fn lock(key: &str) -> Vec<u8> {
     format!("quipu/lock/{key}").into_bytes()
 }
 
-/// The revision of a token. An impossible revision for a token of another engine.
+/// The revision that a fencing token stands for. A token of another engine maps to a revision that matches no key.
 fn revision_of(token: Token) -> i64 {
     i64::try_from(token.0).unwrap_or(-1)
 }
@@ -345,7 +345,8 @@ fn check_succeeded(answer: &TxnResponse) -> Result<(), KvError> {
     }
 }
 
-/// The result of a swap: done at once, done in the inner transaction, or explained by the key's current state.
+/// Converts etcd's response to the result of a swap. If the comparison failed, the response holds either a nested
+/// transaction or the key's current state.
 fn swapped(answer: &TxnResponse) -> Result<(), KvError> {
     if answer.succeeded {
         return Ok(());

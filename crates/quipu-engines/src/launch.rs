@@ -230,7 +230,7 @@ impl Launched {
         let _ = self.child.wait();
     }
 
-    /// Fails if the engine has exited, or if the time is up. `error` is that of the last attempt to connect.
+    /// Fails if the engine has exited, or if the time is up. `error` is the error of the last attempt to connect.
     fn check_starting(&mut self, error: &KvError, time_is_up: bool) -> Result<(), LaunchError> {
         let ended = self.child.try_wait().is_ok_and(|status| status.is_some());
         if !ended && !time_is_up {

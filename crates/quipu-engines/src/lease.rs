@@ -37,7 +37,7 @@ pub(crate) async fn add<E: Mechanisms>(
         Err(error) => Err(error),
     };
 
-    // A lease that cannot be released in time expires. The result of the change decides.
+    // A failed release is ignored: the lease expires by itself, and only the result of the write matters.
     let _ = deadline.sent(engine.release(key, token)).await;
     changed
 }

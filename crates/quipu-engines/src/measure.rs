@@ -55,11 +55,11 @@ pub struct Measured {
 /// The verdict on the final count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The count has all acknowledged additions, and at most the unknown ones besides.
+    /// The count includes all acknowledged additions. Any surplus is at most the number of unknown ones.
     Right,
     /// This many acknowledged additions are missing.
     Lost(u64),
-    /// This many more than were possible.
+    /// The count exceeds the acknowledged and unknown additions by this many.
     TooMany(u64),
 }
 
@@ -69,7 +69,7 @@ impl Measured {
         self.in_time as f64 / self.duration.as_secs_f64()
     }
 
-    /// The latency within which this share (0 to 1) of the acknowledged additions stayed.
+    /// The latency of the acknowledged additions at the quantile `share` (0 to 1).
     pub fn latency(&self, share: f64) -> Duration {
         Duration::from_micros(self.latency.value_at_quantile(share))
     }
@@ -210,7 +210,7 @@ impl ClientStats {
         self.unknown += other.unknown;
         self.given_up += other.given_up;
         self.retries += other.retries;
-        // The bounds are equal, so no value can be lost.
+        // Both histograms have the same bounds, so adding them loses no value.
         self.latency += &other.latency;
     }
 }

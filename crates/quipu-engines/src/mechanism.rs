@@ -1,4 +1,4 @@
-//! The ways to count over an engine: those that need only the port, and those of single engines.
+//! The mechanisms for updating a counter: portable ones that need only the key-value port, and engine-specific ones.
 
 use std::fmt;
 use std::future::{Future, ready};
@@ -15,7 +15,7 @@ pub enum Mechanism {
     ReadModifyWrite,
     /// Read the sum, then compare-and-swap it with the increased one. Retries at once after a refusal.
     Swap,
-    /// The same with a random pause before each retry. The range of the pause doubles.
+    /// Like [`Self::Swap`], with exponential backoff and jitter before each retry.
     SwapWithBackoff,
     /// One key for each writer; the count is their sum.
     KeyPerWriter,
@@ -23,7 +23,7 @@ pub enum Mechanism {
     Own(Own),
 }
 
-/// The mechanisms that an engine may offer beyond the port.
+/// The engine-specific mechanisms, which an engine may offer in addition to the key-value port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Own {
     /// The engine adds: PostgreSQL's `UPDATE v = v + 1`, Redis' `INCRBY`.
@@ -80,7 +80,7 @@ impl fmt::Display for Mechanism {
     }
 }
 
-/// The operations that an engine offers beyond the port.
+/// A client of an engine: the key-value port, plus the engine-specific operations.
 pub trait Mechanisms: Kv + Send + 'static {
     /// The additional mechanisms of the engine.
     fn own(&self) -> &'static [Own];

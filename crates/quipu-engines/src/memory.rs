@@ -44,7 +44,7 @@ struct Entry {
 #[derive(Debug)]
 struct Held {
     token: Token,
-    /// None after a release. The token stays, so that a late holder is recognised.
+    /// The expiry time, or `None` after a release. The token stays, so that a late holder is recognised.
     until: Option<Instant>,
 }
 

@@ -112,7 +112,7 @@ impl Redis {
         deadline: Deadline,
     ) -> Result<Borrowed<'_, MultiplexedConnection>, KvError> {
         let open = async {
-            // The deadline of the call covers both.
+            // The call's deadline covers connecting and the response, so the client's own timeouts are turned off.
             let config = AsyncConnectionConfig::new()
                 .set_connection_timeout(None)
                 .set_response_timeout(None);

@@ -1,4 +1,4 @@
-//! Faults on the way back: an engine's replies are held or cut off.
+//! Fault injection for an engine's replies: they are held back, or the connection is cut.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};

@@ -186,7 +186,7 @@ fn decide(
         quipu_harness::run::world_seed(options.seed),
     );
     let late = late.ok_or(SubjectError::Unrepeatable)?;
-    // A node that misses a requirement is not called correct.
+    // "Too slow" implies that the node is otherwise correct, so it applies only if all requirements are met.
     Ok(if unmet.is_empty() {
         Verdict::TooSlow(late)
     } else {

@@ -254,7 +254,7 @@ pub(crate) fn story_of(
 
     let mut lines = story::lines(&sentences);
     if let Some((operation, why)) = wrong {
-        // The last sentence says that the checks found nothing.
+        // Replace the checker's verdict, which says that it found nothing.
         lines.pop();
         lines.push(format!("{}: {why}.", Story::CONCLUSION));
         data.operations[operation].wrong = Some(why);

@@ -208,7 +208,7 @@ impl Watched {
                 cx.send(&to, message);
             }
             Effect::Reply { to, reply } => cx.reply(to, reply),
-            // Both contexts number RPCs from the start, so the numbers agree.
+            // The inner and the outer context both number RPCs from the start, so the forwarded RPC keeps its id.
             Effect::Ask {
                 service,
                 request,

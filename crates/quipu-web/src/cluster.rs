@@ -101,7 +101,7 @@ pub struct Message {
     pub sent: f64,
     /// The time of arrival. None if it was lost or has not arrived yet.
     pub arrived: Option<f64>,
-    /// The content. Of a message between built-in nodes, or of a store's error, its type and a description.
+    /// The body. For a message between built-in nodes, or a store's error, it holds only a type and a description.
     pub body: Json,
     /// `peer`, `request`, `reply` or `service`.
     pub kind: &'static str,

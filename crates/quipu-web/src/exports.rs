@@ -40,7 +40,8 @@ pub fn test(built_in: Option<String>, given: &str, labels: &str) -> Result<Strin
     to_json(&grade::test(&subject, &options, command, &files)?)
 }
 
-/// Runs the seeds from that of the options on. With `may_be_slow`, it distinguishes slow runs from wrong ones.
+/// Runs `seeds` seeds, starting at the seed of the options. With `may_be_slow`, it distinguishes slow runs from wrong
+/// ones.
 #[wasm_bindgen]
 pub fn explore(
     built_in: Option<String>,

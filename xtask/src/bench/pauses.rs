@@ -36,9 +36,9 @@ enum Operation {
     Command(&'static [&'static str]),
     /// All keys expire within a second.
     Expire,
-    /// A copy of the content is saved while another client writes.
+    /// A snapshot is saved while another client writes.
     Save,
-    /// Another server joins and receives the content.
+    /// Another server joins and receives the data set.
     Join,
 }
 

@@ -224,7 +224,7 @@ impl<'a> Release<'a> {
 
         let unit = fs::read_to_string(self.root.join("deploy/quipu.service"))
             .context("cannot read deploy/quipu.service")?;
-        // The first line says how to install it by hand.
+        // Drop the unit's first line, a comment on how to install it by hand.
         let unit = unit
             .split_once('\n')
             .unwrap_or_default()

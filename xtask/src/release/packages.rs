@@ -60,7 +60,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     let written = fs::write(directory.join("Cargo.toml"), manifest(&unpack(directory)?))
         .and_then(|()| fs::copy(root.join("Cargo.lock"), directory.join("Cargo.lock")));
     written.with_context(|| format!("{}", directory.display()))?;
-    // The lock file keeps its versions, and loses the members that are not published.
+    // Remove the unpublished members from the lock file. All other versions stay.
     run_quietly(
         cargo(directory).args(["update", "--workspace", "--offline"]),
         &[0],
@@ -173,11 +173,11 @@ fn install(root: &Path, directory: &Path, source: &[&str]) -> Result<()> {
         .args(["install", "--locked", "--quiet", "--root"])
         .arg(directory)
         .args(source);
-    // Intermediate results go to the directory of the other steps, the programs to another one.
+    // Share the build directory with the other steps, but keep the installed programs apart.
     install
         .env("CARGO_BUILD_BUILD_DIR", root.join("target"))
         .env("CARGO_TARGET_DIR", directory.join("target"));
-    // As for the dependencies of the other steps, which are then used again.
+    // Match the profile of the other steps, so that their compiled dependencies are reused.
     install.env("CARGO_PROFILE_DEV_DEBUG", "none");
     run_quietly(&mut install, &[0]).map(drop)
 }

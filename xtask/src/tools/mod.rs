@@ -35,7 +35,8 @@ pub(crate) enum Tool {
     Unpacked(&'static str, &'static str),
     /// A program from conda-forge's package of the same name.
     Conda(&'static str),
-    /// The same in one version, such as `7.4`. It is linked as `PROGRAM-VERSION`, so it hides no other version.
+    /// Like [`Self::Conda`], in a given version such as `7.4`. It is linked as `PROGRAM-VERSION`, so it hides no other
+    /// version.
     CondaVersion(&'static str, &'static str),
     /// The virtual environment `target/tools/NAME`, with the packages of `xtask/requirements/NAME.txt`.
     Python(&'static str),

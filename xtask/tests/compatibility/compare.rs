@@ -58,7 +58,8 @@ pub(crate) fn breaks(released: &Api, current: &Api) -> Vec<BreakingChange> {
     changes
 }
 
-/// True if a requirement has grown. A flag may exclude new ones, which no program combines with it yet.
+/// True if a requirement has grown. A flag may newly conflict with a flag that was not released, since no existing
+/// command line uses both.
 fn is_stricter(old: &str, new: &str, released: &Api) -> bool {
     let flag = old
         .strip_prefix("must not combine ")
@@ -97,7 +98,7 @@ fn name(line: &str) -> String {
     }
 }
 
-/// The line without the parts in angle brackets, in which names are those of types.
+/// Removes generic arguments, whose `: ` and `(` would end the name early.
 fn without_generics(line: &str) -> String {
     let mut depth = 0_usize;
     let mut rest = String::new();

@@ -74,7 +74,7 @@ fn the_programs_still_have_their_commands_flags_and_settings() {
 
     let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     build.current_dir(root()).args(BUILD);
-    // These describe this package. The build script of ring watches them, and would run again.
+    // These variables describe this package. The build script of ring watches them, and would run again.
     let own = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for name in
         own.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))

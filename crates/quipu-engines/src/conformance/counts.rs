@@ -1,4 +1,4 @@
-//! Counts are correct for every mechanism that guarantees it. Other mechanisms never count too much.
+//! Checks that the count is exact with every mechanism that guarantees it, and never too high with the others.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Memory as a subject of the suite.
+//! The in-memory store as an engine under test.
 
 use std::error::Error;
 use std::time::Duration;

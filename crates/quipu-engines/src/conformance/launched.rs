@@ -1,4 +1,4 @@
-//! A process on this machine as a subject of the suite.
+//! A local server process as an engine under test.
 
 use std::error::Error;
 use std::net::SocketAddr;
@@ -74,7 +74,8 @@ impl Subject for InProcess {
         self.engine.lock().await.restart().map_err(Into::into)
     }
 
-    /// Each launched engine passes acknowledged data to the system. A restart ends only the engine, not the system.
+    /// Each launched engine hands data to the operating system before it acknowledges. A restart kills only the engine,
+    /// so the data survives even without fsync.
     fn survives_restart(&self) -> bool {
         true
     }

@@ -71,7 +71,7 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
         &one.acquire(&key).await,
     )?;
 
-    // So does the token of a holder that waits for the expiry.
+    // The next token also fences off a holder whose lease expired without a release.
     let third = take(&one, &key).await?;
     ensure(third > second, || {
         format!("token {third:?} after {second:?}")
@@ -90,7 +90,7 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
     expect("what is there", &Ok(4), &one.read_int(&key).await)
 }
 
-/// Waits for the lease until its holder's has expired.
+/// Acquires the lease, waiting for the current holder's lease to expire.
 async fn take(engine: &impl Mechanisms, key: &str) -> Result<Token, Violation> {
     let give_up_at = Instant::now() + EXPIRES_WITHIN;
     loop {

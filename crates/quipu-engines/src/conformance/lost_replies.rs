@@ -70,7 +70,7 @@ async fn lose_each_reply<S: Subject>(
             .connect_over(&wire, DEADLINE)
             .await
             .map_err(unexpected("connect"))?;
-        // All messages that belong to connecting have passed by then.
+        // The handshake is complete after this read, so its replies are not among the lost ones.
         expect("read", &Ok(1), &engine.read_int(&key).await)?;
 
         if holds {
@@ -115,7 +115,7 @@ async fn perform(engine: &impl Mechanisms, operation: Operation, key: &str) -> R
     }
 }
 
-/// Returns whether the operation was done, and checks this against its report.
+/// Reads the key to find out whether the operation happened. Fails if that contradicts the reported `outcome`.
 async fn settle(
     observer: &impl Mechanisms,
     key: &str,

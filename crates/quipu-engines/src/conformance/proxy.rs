@@ -58,7 +58,7 @@ async fn forward(client: TcpStream, engine: SocketAddr, wire: Wire) {
     let Ok(engine) = TcpStream::connect(engine).await else {
         return;
     };
-    // Otherwise a small request may wait for the acknowledgement of the one before.
+    // With Nagle's algorithm, a small request could wait for the acknowledgement of the previous one.
     if client.set_nodelay(true).is_err() || engine.set_nodelay(true).is_err() {
         return;
     }

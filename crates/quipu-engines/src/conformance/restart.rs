@@ -1,8 +1,8 @@
 //! Restarts the engine in the middle of the run.
 //!
-//! Writers add by every mechanism that keeps its count, before, during and after the restart. They keep their
-//! clients, which must reconnect by themselves. Afterwards each count equals the acknowledged additions, plus at most
-//! the unknown ones.
+//! Writers add before, during and after the restart, with every mechanism that never loses an acknowledged addition.
+//! They keep their clients, which must reconnect by themselves. Afterwards each count equals the acknowledged
+//! additions, plus at most the unknown ones. An engine that loses its data on restart need only count again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,7 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(1);
 const BEFORE: u64 = 100;
 const AFTER: u64 = 10;
 
-/// The time limit for each of the two.
+/// The time limit for reaching [`BEFORE`] or [`AFTER`] additions, and for the final read.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The results reported to the writers of one mechanism.
@@ -118,7 +118,8 @@ async fn write(
     }
 }
 
-/// The observer connected before the restart, so its first calls may use the old connection.
+/// Reads the count, with retries: the observer connected before the restart, so its first calls may use the old
+/// connection.
 async fn count(
     observer: &impl Mechanisms,
     key: &str,

@@ -84,7 +84,7 @@ pub(super) fn preparations(
     Ok(vec![initdb])
 }
 
-/// The engine itself.
+/// The command that runs the engine's server.
 pub(super) fn serve(
     kind: EngineKind,
     fsync: bool,

@@ -86,7 +86,7 @@ fn postgres_dirs() -> Vec<PathBuf> {
         .collect()
 }
 
-/// True if the engine has a setting for fsync. NATS before version 2.10 cannot.
+/// True if the engine has a setting for fsync. NATS before version 2.10 has none.
 pub const fn obeys_fsync(kind: EngineKind) -> bool {
     matches!(
         kind,

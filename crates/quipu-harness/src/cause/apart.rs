@@ -1,8 +1,8 @@
-//! Contradictions between nodes that keep their data apart: one answered without knowing what another had acknowledged.
+//! Contradictions between nodes that do not share their data: one answered without knowing what another had
+//! acknowledged.
 //!
-//! If no path of messages leads from a change to an answer, the answer cannot take the change into account, whatever
-//! the program does. If there is one, the node may still have answered from its own memory, which is a possible
-//! cause.
+//! If no path of messages leads from a change to an answer, the answer cannot reflect the change, whatever the program
+//! does. If there is such a path, the node may still have answered from its own memory, which is a possible cause.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -32,7 +32,8 @@ struct Answered {
     replied: usize,
 }
 
-/// The cause of a contradiction among these operations. `lesson` explains the data type.
+/// Explains a contradiction among `operations` by a node that did not know another node's change. `lesson` names the
+/// lesson about the data type.
 pub(super) fn of_separate_nodes(
     timeline: &Timeline<'_>,
     operations: impl IntoIterator<Item = usize>,
@@ -61,7 +62,7 @@ pub(super) fn of_separate_nodes(
                 && share_key(&one.action, &other.action)
         })
     };
-    // A write replaces whatever there is, so it need not know anything.
+    // A blind write does not depend on the previous value, so it cannot have missed a change.
     let sees =
         |later: &&Answered| !matches!(history[later.operation].action, Action::WriteKey { .. });
 
@@ -116,7 +117,7 @@ impl Answered {
     }
 }
 
-/// The cause if the later answer cannot have taken the change into account.
+/// Builds the cause for a change that no path of messages carried to the `later` operation.
 fn without_knowing(
     timeline: &Timeline<'_>,
     earlier: &Answered,
@@ -182,7 +183,7 @@ fn without_knowing(
     )
 }
 
-/// The cause if the node could have known the change, but asked nobody.
+/// Builds the possible cause for a node that could have known the change, but answered without sending a request.
 fn from_memory(
     timeline: &Timeline<'_>,
     earlier: &Answered,

@@ -1,7 +1,8 @@
-//! The knowledge that can have reached a node, from Lamport's happened-before order of a run's messages.
+//! Tracks which events can have influenced a node, by Lamport's happened-before order of a run's messages.
 //!
 //! If no path of messages leads from an add to a read, the read cannot contain the add, whatever the program does. A
-//! node's knowledge ends with its crash. A node that writes to a disk may keep more, so findings are confirmed by sums.
+//! crash erases a node's knowledge. A node that writes to a disk may keep more, so findings are confirmed by comparing
+//! sums.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +14,10 @@ use super::{Cause, CauseKind};
 /// One incarnation of a node, or a service.
 type Participant = (Endpoint, usize);
 
-/// The knowledge that can have reached a node by some time.
+/// The causal past of a node at some position in the trace.
 #[derive(Debug)]
 pub(super) struct Reach {
-    /// For each participant, the last time at which its knowledge can have been passed on.
+    /// For each participant, the last position in the trace that is in the causal past.
     until: BTreeMap<Participant, usize>,
 }
 
@@ -58,7 +59,7 @@ impl Reach {
         Self { until }
     }
 
-    /// True if something that `node` learnt at `moment` can have been passed on.
+    /// True if the event at `node` at `moment` is in this causal past.
     pub(super) fn covers(&self, timeline: &Timeline<'_>, node: u16, moment: usize) -> bool {
         let participant = (Endpoint::Node(node), timeline.incarnation(node, moment));
         self.until
@@ -127,7 +128,7 @@ pub(super) fn last_before_crashes(timeline: &Timeline<'_>) -> Vec<Vec<Unreached>
     by_incarnation.into_values().map(newest_first).collect()
 }
 
-/// Number of messages that a cause shows of those sent after a change that was lost.
+/// Maximum number of messages that a cause shows from the time after a lost change.
 pub(super) const MAX_SENT: usize = 4;
 
 /// Changes that are older than this when their node is killed have usually spread.

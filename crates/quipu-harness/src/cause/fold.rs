@@ -73,7 +73,7 @@ pub(super) fn fold(
     story
 }
 
-/// For each step that is left out, the index of the step at which it is counted.
+/// For each folded step, the index of the earlier step whose repeat count includes it.
 fn folded_into(sentences: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for sentence in sentences {

@@ -70,7 +70,7 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
         causes.splice(0..0, swaps::of_any_change(&timeline));
     }
 
-    // Certain causes of a wrong result come before those of a missing result, and guesses come after them.
+    // The order is: verified causes of a wrong result, causes of a missing result, unverified causes.
     let position = causes.iter().take_while(|cause| cause.sure).count();
     causes.splice(
         position..position,
@@ -100,7 +100,7 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     causes
 }
 
-/// Searches for the mistakes that programs make in a workload.
+/// Searches for the typical mistakes of the run's workload.
 fn of_workload(options: &Options, timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
     let finding = checked.workload();
     let blamed = || finding.blamed.iter().copied();

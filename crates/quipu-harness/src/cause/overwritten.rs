@@ -46,7 +46,7 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
         .filter(is_same_key)
         .find(|exchange| !has_message(exchange))?;
 
-    // The last answer about the log that the writer knew.
+    // Find the last state of the log that the writer had received before it sent the write.
     let asked_at = timeline.asked(write);
     let is_known = |exchange: &&Exchange<'_>| {
         timeline

@@ -175,7 +175,8 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
     })
 }
 
-/// The changes that are certainly missing, plus as many of the last ones before a crash as are needed for a match.
+/// Extends the `certain` losses with changes from `last`, the final ones before a crash, until `fits` accepts the list.
+/// Returns `None` if it never does.
 fn longer(
     certain: &[Unreached],
     last: &[Unreached],
@@ -272,7 +273,8 @@ impl ReceivedNumbers {
             .find(|received| total(received) != 0 && own + total(received) == value)
     }
 
-    /// Compares the numbers that arrived with the adds that other nodes acknowledged.
+    /// Explains the read by lost or repeated messages: compares the deltas that arrived with the adds that other nodes
+    /// acknowledged.
     fn cause(&self, timeline: &Timeline<'_>, acceptable: &AcceptableSums) -> Option<Cause> {
         let reader = timeline.run.history[self.read].node;
         let mut due: BTreeMap<(u16, i128), i128> = BTreeMap::new();
@@ -364,7 +366,8 @@ impl ReceivedNumbers {
         Some(self.found(timeline, CauseKind::DoneTwice, sentence, &[first, second]))
     }
 
-    /// The cause if the copies of a message cannot be distinguished from other messages.
+    /// Builds the cause for a delta that arrived more than `due` times, if its duplicates cannot be told from other
+    /// messages.
     fn received_too_often(
         &self,
         timeline: &Timeline<'_>,

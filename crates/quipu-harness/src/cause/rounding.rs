@@ -79,7 +79,8 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
         .values()
         .any(|it| !it.from.is_client() && !it.to.is_client())
     {
-        // Nodes that compute with fractions would have sent some. A match of the value alone is often chance.
+        // A node that computes with floats would have sent a fraction. Without one, a matching value is often a
+        // coincidence.
         return None;
     } else {
         let scale = SCALES

@@ -97,7 +97,7 @@ fn missing(timeline: &Timeline<'_>, read: usize) -> Vec<Missing> {
         .collect()
 }
 
-/// Explains an element that a service had and lost, or did not show.
+/// Explains a missing element that a service stored, but later lost or left out of a stale answer.
 fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     let Missing { element, read, .. } = *missing;
     let node = timeline.run.history[read].node;
@@ -254,8 +254,8 @@ fn first_lost(timeline: &Timeline<'_>, carriers: &[u64], reader: u16) -> Option<
         .copied()
 }
 
-/// True if messages contained the foreign elements that a read shows. Only then is the absence of an element from all
-/// messages meaningful, because nodes may also send ranges or bit sets.
+/// True if each element that a read shows from other nodes appeared literally in a message. Only then does it mean
+/// something that an element is in no message, because nodes may also send ranges or bit sets.
 fn sends_plain_elements(timeline: &Timeline<'_>, read: usize) -> bool {
     let reader = &timeline.run.history[read];
     let shown: Vec<u64> = reader
@@ -283,7 +283,8 @@ fn sends_plain_elements(timeline: &Timeline<'_>, read: usize) -> bool {
     foreign.into_iter().all(named)
 }
 
-/// Explains elements that cannot have reached the reader or that no node has any more, without the content of messages.
+/// Explains missing elements that cannot have reached the reader, or that were lost in a crash. Does not look at
+/// message bodies.
 fn never_received(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> Option<Cause> {
     let history = &timeline.run.history;
     let shown_somewhere = |element: u64| {

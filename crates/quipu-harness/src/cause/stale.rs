@@ -1,4 +1,4 @@
-//! The answers of a service that a counter's read is based on, and whether they were old.
+//! The answers of a service that a counter's read is based on, and whether they were stale.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +69,8 @@ impl<'a> ReadBasis<'a> {
 
         let single = during.iter().find_map(single);
         let sum = Self::sum(value, &during);
-        // One current key shows the whole sum if the other keys are read as 0, which may be stale.
+        // One up-to-date key can equal the whole sum while the other keys were read as a stale 0. Prefer the
+        // explanation that involves a stale answer.
         let is_stale = |basis: &Self| basis.newest != value;
         if sum.as_ref().is_some_and(is_stale) && !single.as_ref().is_some_and(is_stale) {
             return sum;
@@ -77,8 +78,8 @@ impl<'a> ReadBasis<'a> {
         single.or(sum)
     }
 
-    /// The last answer before the read, if it shows the value, together with the key's newest value when the node
-    /// replied.
+    /// The basis of a read that was answered from memory: `last`, the node's last answer from the service, if it shows
+    /// `value`. The newest value is the key's value when the node replied.
     fn remembered(
         timeline: &Timeline<'a>,
         value: i128,
@@ -147,7 +148,8 @@ impl<'a> ReadBasis<'a> {
             .collect()
     }
 
-    /// The cause, if the newest state would have produced another value. `sure` states whether that value is right.
+    /// Returns a stale-read cause if the store's newest state would have produced another value. `sure` is true if that
+    /// other value is the correct one.
     pub(super) fn stale(
         &self,
         timeline: &Timeline<'a>,
@@ -228,8 +230,8 @@ impl<'a> ReadBasis<'a> {
     }
 }
 
-/// The cause of a wrong read that is not a final one. No set of acceptable values is known for such a read, so only
-/// stores that showed an old state are considered.
+/// Explains the first of the wrong, non-final `reads` that is based on a stale answer. The acceptable values of such a
+/// read are unknown, so the cause is unverified.
 pub(super) fn of_old_answers(
     timeline: &Timeline<'_>,
     reads: impl IntoIterator<Item = usize>,

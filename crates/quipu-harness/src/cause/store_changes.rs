@@ -89,7 +89,7 @@ impl<'a> Changes<'a> {
         // Few adds are in progress at a time, and they are among the last that began.
         let recent = &mut adds[begun.saturating_sub(MAX_IN_FLIGHT)..begun];
         let is_open = |add: &PendingAdd<'_>| add.replied.is_none_or(|replied| replied > asked);
-        // An add of 0 that is done explains no second write of the same value.
+        // An add of 0 explains only one write of an unchanged value.
         let is_spent = |add: &PendingAdd<'_>| add.delta == 0 && add.done.is_some();
 
         if let Some(add) = fitting(recent, to - from, |add| is_open(add) && !is_spent(add)) {
@@ -178,7 +178,8 @@ fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<PendingAdd<'a>>> {
     adds
 }
 
-/// The first open add of this size that has not changed the store yet, or else the last one that has.
+/// Returns the index of the open add of `delta` that best explains a change: the first that has not changed the store
+/// yet, or else the last that has.
 fn fitting(
     adds: &[PendingAdd<'_>],
     delta: i128,

@@ -33,7 +33,7 @@ pub(super) fn find(
     let again: i128 = changes.again.iter().map(|again| again.amount).sum();
     let sure = acceptable.contains(basis.newest + lost - again);
 
-    // A write may have repeated the value that it overwrote. Others are clearer examples.
+    // Prefer an example whose write changed the stored value. One that rewrote the same value is harder to follow.
     let has_clear = changes
         .lost
         .iter()
@@ -57,7 +57,8 @@ pub(super) fn find(
     }
 
     if !sure {
-        // Adds without a successful swap can make those of other adds look repeated.
+        // If some adds have no successful swap, the swaps of other adds can look like repeats. So try the sum both with
+        // and without the corrections.
         let sums = [basis.newest, basis.newest + lost - again];
         let fits = |amount: i128| {
             sums.iter()
@@ -139,7 +140,7 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
         base,
         ..
     } = lost;
-    // A write of the value that was there has put nothing new.
+    // A write that changed nothing has no `put` value, so use the value that the key held.
     let to = write.put().or(write.seen.held.as_ref())?;
     let key = key_of(write)?;
     let from = victim.put()?;

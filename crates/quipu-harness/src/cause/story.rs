@@ -248,7 +248,7 @@ pub(crate) fn describe_state(picked: u64, newest: u64, missed: &[StoreChange]) -
 
 /// The verdict, in sentences.
 fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
-    // If the workload's own check has failed, it says more than the others.
+    // If the workload's own check has failed, report only its finding, which is the most specific.
     let has_failed = checked.workload().validity == Validity::Invalid;
     let findings = if has_failed {
         std::slice::from_ref(checked.workload())

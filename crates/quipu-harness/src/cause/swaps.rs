@@ -1,7 +1,8 @@
-//! Refused compare-and-swaps that a node never made up for.
+//! Rejected compare-and-swaps that a node never retried successfully.
 //!
-//! The trace does not show for which request a node sent a swap. A swap belongs to a request that was in progress at its
-//! node from the RPC to the answer. On a counter, it must also change the number by the delta of that request.
+//! The trace does not show for which client request a node sent a swap. A swap is attributed to a request that was in
+//! progress at its node from the RPC to the answer. On a counter, the swap must also change the number by the delta of
+//! that request.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +74,8 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
             .iter()
             .map(|(_, operation)| *operation);
 
-        // Serving the request that ends first leaves the fewest without a swap.
+        // Attribute the swap to the request that ends first. This greedy choice leaves the fewest requests without a
+        // swap.
         match recent
             .filter(fits)
             .min_by_key(|operation| replied(*operation))
@@ -114,7 +116,7 @@ pub(super) fn of_counter(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -
         return dropped(timeline, fits);
     };
 
-    // Of two concurrent adds of the same size, one may have been given the refusals of both.
+    // If two concurrent adds have the same delta, the rejected swaps of both may have been attributed to one.
     let sure = fits(ignored.iter().copied().map(delta).sum()) || fits(undone().map(delta).sum());
     let example = *ignored
         .iter()
@@ -151,7 +153,8 @@ pub(super) fn of_any_change(timeline: &Timeline<'_>) -> Option<Cause> {
     acknowledged(timeline, operation, &first.refused, 1 + ignored.count())
 }
 
-/// The cause for an operation that was acknowledged after these refusals. There are `count` such operations.
+/// Builds the cause for an operation that was acknowledged although its swaps were `refused`. `count` is the number of
+/// such operations in the run.
 fn acknowledged(
     timeline: &Timeline<'_>,
     operation: usize,
@@ -210,8 +213,8 @@ fn acknowledged(
     })
 }
 
-/// The cause if a counter lacks exactly what all refused swaps would have added. Its nodes acknowledge first, and swap
-/// later.
+/// Explains a counter that lacks exactly what all rejected swaps would have added. This happens if nodes acknowledge
+/// first and swap later.
 fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause> {
     let refused = timeline
         .exchanges
@@ -284,7 +287,7 @@ pub(super) fn of_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
     })
 }
 
-/// The node's own successful swap that got ahead of a refused one.
+/// Finds the same node's concurrent swap whose success made the swap `refused` fail.
 fn rival<'t, 'a>(
     timeline: &'t Timeline<'a>,
     refused: &'t Exchange<'a>,

@@ -27,7 +27,7 @@ pub(super) struct Timeline<'a> {
     crashes: BTreeMap<u16, Vec<usize>>,
 }
 
-/// The messages of one client operation.
+/// The request and the reply of one client operation.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Asked {
     pub(super) request: u64,
@@ -307,7 +307,7 @@ struct Clients {
 }
 
 impl Clients {
-    /// The index of the operation that a message begins, if any.
+    /// If the message is a client's request, records it and returns the index of its operation in the history.
     fn asks(&mut self, event: &TraceEvent, history: &[Operation]) -> Option<usize> {
         let (Endpoint::Client(client), Endpoint::Node(node)) = (event.from, event.to) else {
             return None;

@@ -30,7 +30,7 @@ pub(super) fn of_anomaly(
         Some(Cause {
             kind,
             sentence,
-            // The transaction may have had other reasons for its result.
+            // A stale answer need not be the reason for the transaction's result, so that cause stays unverified.
             sure: kind == CauseKind::NotUndone,
             lesson: "transactions",
             operation: Some(transaction),
@@ -167,7 +167,7 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
 /// The kind of a cause, its sentence, its decisive message, and the other messages that show it.
 type Found = (CauseKind, String, Option<u64>, Vec<u64>);
 
-/// A failed transaction takes part in an anomaly only if others saw its writes.
+/// Explains an anomaly that involves a failed transaction: the node did not roll it back, so others saw its writes.
 fn refused(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
     let op = &timeline.run.history[transaction];
     let (reply, _) = timeline.operations[transaction].reply?;

@@ -17,13 +17,14 @@ pub(crate) struct Anomaly {
     pub(crate) text: String,
 }
 
-/// Replicas that have received the same changes must show the same.
+/// The kind of failure for replicas that have received the same changes but show different values.
 const DIFFERENT: &str = "final reads differ";
 
 /// The start of the sentence about a wrong final read. The node's name follows.
 pub const FINAL_READ_PREFIX: &str = "the final read at ";
 
-/// Checks every final read by itself, compares them with each other, and adds the anomalies of the whole history.
+/// Checks each final read with `check_read`, and compares the final reads with each other. `of_all` holds further
+/// anomalies, which concern the whole history.
 pub(crate) fn finding<T: PartialEq>(
     history: &[Operation],
     shown: impl Fn(&Operation) -> Option<T>,

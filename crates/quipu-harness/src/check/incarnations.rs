@@ -252,12 +252,13 @@ fn max_transit(options: &Options, faults: &[(Time, Fault)]) -> Duration {
         .saturating_add(hops + PROCESSING)
 }
 
-/// The time spans in which operations may have begun to take effect, sorted for [`EffectSpans::about`].
+/// The time spans in which operations may have begun to take effect, sorted for [`EffectSpans::earliest_invocation`].
 #[derive(Default)]
 pub(crate) struct EffectSpans(Vec<Span>);
 
 impl FromIterator<(Time, Time)> for EffectSpans {
-    /// Takes for each operation its invocation, and the last time at which it may have begun to take effect.
+    /// Collects one pair for each operation: its invocation, and the last time at which it may have begun to take
+    /// effect.
     fn from_iter<I: IntoIterator<Item = (Time, Time)>>(spans: I) -> Self {
         let mut spans: Vec<Span> = spans
             .into_iter()
@@ -275,7 +276,7 @@ impl FromIterator<(Time, Time)> for EffectSpans {
 
 impl EffectSpans {
     /// The earliest invocation among the operations that may have taken effect at `made` or later, and so may have
-    /// affected what was made then. Takes logarithmic time.
+    /// affected a contribution from that time. Takes logarithmic time.
     pub(crate) fn about(&self, made: Time) -> Option<Time> {
         let later = self.0.partition_point(|span| span.to >= made);
         later.checked_sub(1).map(|last| self.0[last].from)

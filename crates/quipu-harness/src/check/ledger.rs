@@ -36,9 +36,9 @@ pub(crate) struct Contribution {
     pub(crate) op: usize,
     /// The acknowledged operations that removed it.
     removed_by: Vec<usize>,
-    /// The first invocation among the operations that may have removed it without saying so.
+    /// The earliest invocation among the operations that may have removed the contribution without naming it.
     maybe_removed_at: Option<Time>,
-    /// True if the clients of all such operations had given up before it was made.
+    /// True if the clients of all those operations had timed out before the contribution was made.
     is_overdue: bool,
 }
 
@@ -109,8 +109,8 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
             .any(|made| self.presence(made, View::End) == Presence::Required)
     }
 
-    /// Explains why correct final reads are inconclusive, if they are: many additions are missing that only operations
-    /// can have removed whose clients had given up before.
+    /// Returns a reason if correct final reads prove little: many additions are missing, and only removals whose
+    /// clients had already timed out can explain that.
     pub(crate) fn inconclusive_reason(
         &self,
         shows: impl Fn(&Operation, &K) -> bool,
@@ -186,7 +186,8 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
             .all(|invoked| invoked > by)
     }
 
-    /// Finds the acknowledged removals that left contributions which their node had acknowledged or shown before.
+    /// Finds acknowledged removals that failed to remove a contribution which their node had acknowledged or shown
+    /// before.
     fn left_behind(
         &self,
         incarnations: &Incarnations,
@@ -247,7 +248,8 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
         self.presence(made, View::At(op)) == Presence::Required
     }
 
-    /// True if nothing that an earlier read may have shown under the key can have been removed before `op` ended.
+    /// True if `read` may have shown contributions under the key, and none of them can have been removed before `op`
+    /// ended.
     fn is_whole(&self, key: &K, read: &Operation, op: &Operation) -> bool {
         let made = self.under(key).iter();
         let mut shown = made
@@ -257,7 +259,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     }
 }
 
-/// The contributions that no operation can have removed yet, as of one operation after the other.
+/// A cursor over the history. At each operation, it holds the contributions that cannot have been removed yet.
 pub(crate) struct Standing<'l, 'a, K> {
     ledger: &'l Ledger<'a, K>,
     /// The contributions of later operations, in descending order.
@@ -300,8 +302,8 @@ impl<'l, 'a, K: Ord + Clone> Standing<'l, 'a, K> {
     }
 }
 
-/// The contributions that a node may show, as of one of its reads after the other. What the node has removed itself does
-/// not come back, so no later read need check it again.
+/// A cursor over one node's reads. At each read, it holds the contributions that the node may show. Contributions that
+/// the node itself has removed are dropped, so later reads need not check them again.
 pub(crate) struct Present<'l, 'a, K> {
     ledger: &'l Ledger<'a, K>,
     /// For each key, the contributions made so far and not removed, and the later ones.
@@ -343,7 +345,7 @@ impl<'l, 'a, K: Ord + Clone> Present<'l, 'a, K> {
     }
 }
 
-/// True if the node that answers `here` had acknowledged the operation before.
+/// True if the node that served `here` had completed `op` before `here` began.
 fn is_known(op: &Operation, here: &Operation) -> bool {
     op.node == here.node && op.completed < here.invoked
 }
@@ -359,8 +361,8 @@ fn keys<K: Ord + Clone>(
     taken: &BTreeMap<usize, Removed>,
 ) -> BTreeMap<K, Vec<Contribution>> {
     let mut removed_by: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-    // Both have the spans of removals whose effect is unknown. `effects` extend to the last time at which a removal
-    // can have taken effect, `waits` only until its client gave up.
+    // Both maps hold the time spans of removals whose effect is unknown. A span in `effects` ends at the last time at
+    // which the removal can have taken effect; a span in `waits` ends when its client timed out.
     let mut effects: Spans<'_, K> = BTreeMap::new();
     let mut waits: Spans<'_, K> = BTreeMap::new();
     let mut maybe_removed_by_name: BTreeMap<usize, Time> = BTreeMap::new();

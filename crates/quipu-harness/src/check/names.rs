@@ -14,7 +14,7 @@ use super::finals::Anomaly;
 use crate::history::Operation;
 use crate::text::counted;
 
-/// Any other anomaly may be a consequence of this one.
+/// The kind of failure for a duplicate name. It can cause any other anomaly.
 const NAMED_TWICE: &str = "two changes have the same name";
 const UNNAMED: &str = "a reply to a change does not name the new change";
 const TOO_MANY: &str = "a reply names too many new changes";
@@ -32,8 +32,8 @@ pub(crate) struct Intent<K> {
 
 /// The contributions that an operation removes.
 pub(crate) enum Removes<K> {
-    /// Nothing. The contributions that its reply names under the key become part of the new one, and are removed with
-    /// it.
+    /// No contribution is removed. Those that the reply names under the key are merged into the new one, and are later
+    /// removed with it.
     Merged(K),
     /// All contributions that its node has under a key.
     Under(K),
@@ -44,7 +44,7 @@ pub(crate) enum Removes<K> {
 }
 
 impl<K: Ord> Removes<K> {
-    /// True if a contribution under the key may be named as removed.
+    /// True if the operation may remove or merge contributions under the key.
     fn reaches(&self, key: &K) -> bool {
         match self {
             Self::Merged(own) | Self::Under(own) => own == key,
@@ -225,7 +225,7 @@ impl<'a, K: Ord> Names<'a, K> {
         }
     }
 
-    /// True if the contribution of `maker` may have been present where the operation removes something.
+    /// True if `op` can have removed the contribution of `maker`: the key matches, and `maker` began before `op` ended.
     fn may_have_met(&self, op: &Operation, asked: &Intent<K>, maker: usize) -> bool {
         let key = self.asked.get(&maker).and_then(|made| made.makes.as_ref());
         key.is_some_and(|key| asked.removes.reaches(key))

@@ -95,10 +95,11 @@ pub(crate) const FINAL_READS_PRESENT: &str = "final-reads-present";
 /// The time that checks grant a write to become visible, if they demand no particular consistency model.
 pub(crate) const REPLICATION_LAG: Duration = Duration::from_secs(1);
 
-/// Checks that all nodes show the same after the quiet time, including the effects of operations without an answer.
+/// Checks that all nodes show the same value after the quiet time, including the effects of indeterminate operations.
 ///
-/// `finals` are the acceptable final reads; the workload's own check reports the others. `all_values` includes those
-/// too. Returns `None` if only wrong reads differ, because the check would pass although the nodes disagree.
+/// `finals` are the acceptable final reads; the workload's own check reports the wrong ones. `all_values` includes the
+/// wrong ones too. Returns `None` if only wrong reads differ, because the check would then pass although the nodes
+/// disagree.
 pub(crate) fn agreement<T: PartialEq>(
     finals: impl IntoIterator<Item = (usize, u16, T)>,
     all_values: &[impl PartialEq],

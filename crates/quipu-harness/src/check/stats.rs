@@ -27,7 +27,7 @@ pub struct Counts {
     pub fail: u64,
     /// Operations that may have happened.
     pub info: u64,
-    /// Those among them that the end of the run or of the history interrupted.
+    /// The operations in `info` that were still open at the end of the run or of the history.
     pub interrupted: u64,
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn availability(options: &Options, stats: &Stats) -> Finding {
     }
 }
 
-/// The longest time in which a node serves a request. Clients wait for five seconds, but hardly a person does.
+/// The maximum latency at which a request counts as served. Clients wait for five seconds, but a person rarely would.
 const SERVED_WITHIN: Duration = Duration::from_secs(1);
 
 /// The numbers of served and of all requests, and the indices of the unserved operations.
@@ -187,7 +187,7 @@ pub(crate) fn node_availability(
         .enumerate()
         .filter(|(index, op)| is_counted(*index, op))
     {
-        // There are few final reads, and the verdict depends on them.
+        // Final reads count as a kind of their own: they are few, and the verdict depends on them.
         let kind = if op.is_final {
             "read at the end"
         } else {

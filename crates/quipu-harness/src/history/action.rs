@@ -162,7 +162,7 @@ impl Action {
         }
     }
 
-    /// True if a new client does it, even if the worker's last one could continue.
+    /// True if the operation is always run by a new client, even if the worker's previous client is still usable.
     pub(crate) const fn needs_new_client(&self) -> bool {
         matches!(self, Self::PollAll(_) | Self::Assign { crashed: true, .. })
     }

@@ -337,7 +337,7 @@ impl Options {
         }
 
         let spread = limit.mul_f64(self.time_spread);
-        // The generators of the clients and faults start from the seed itself.
+        // The seed is complemented because the generators of operations and faults use it unchanged.
         (limit + Rng::new(!self.seed).uniform(spread)).saturating_sub(spread)
     }
 

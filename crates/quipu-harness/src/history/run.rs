@@ -116,7 +116,7 @@ impl Run {
                     action: op.action.clone(),
                 });
 
-        // A worker may read several times at the end; the runner repeats this.
+        // A worker may do several final reads. List it once: the runner derives the further reads itself.
         let mut readers = BTreeSet::new();
         let finals = self
             .history

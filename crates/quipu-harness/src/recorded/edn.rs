@@ -74,14 +74,14 @@ pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
                 1
             }
             b';' if in_string => 1,
-            // `convert` knows the symbol. Spaces keep the columns.
+            // Drop `##`, which leaves a symbol that `convert` recognizes. Two spaces keep the column numbers right.
             b'#' if !in_string && special.starts_with("##") => {
                 known.push_str("  ");
                 rest = &special[2..];
                 continue;
             }
             b'#' => 1,
-            // A comment may contain half a string.
+            // Skip a comment whole, because it may contain an unbalanced quote.
             b';' => special.find('\n').unwrap_or(special.len()),
             _ => match unescaped(&special[1..]) {
                 Some((character, length)) if in_string => {

@@ -80,7 +80,7 @@ pub(super) fn read(text: &str) -> Result<Events, ParseError> {
     read.is_whole = read.cut_off.is_none() && !printed::is_unfinished(text);
 
     if !read.is_own {
-        // The order of the file counts. Clocks may be coarse or go back.
+        // The order of events in the file is authoritative, because clocks may be coarse or go back.
         let mut earliest = 0;
         for event in &mut read.list {
             event.at = event.at.max(Time::from_nanos(earliest));

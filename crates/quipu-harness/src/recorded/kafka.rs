@@ -17,7 +17,7 @@ pub(super) const UNRECORDED: &[&str] = &[COMMITTED_OFFSETS];
 /// Converts all events. Unrecognized ones stay unchanged. `is_whole` is true if the history reaches the end of the
 /// run.
 pub(super) fn normalize(events: &mut Vec<Event>, is_whole: bool) {
-    // A printed history lacks the marks. At the end of a run, new clients do nothing but poll.
+    // A printed history does not mark final reads. Recognize them as the polls of new clients after the last send.
     if is_whole && !events.iter().any(|event| event.is_final) {
         let sent = events
             .iter()

@@ -92,7 +92,7 @@ pub(super) fn is_of_one_key(events: &[Event]) -> bool {
     of_clients.peek().is_some() && of_clients.all(|event| fits(&event))
 }
 
-/// Puts a key before the values, as in the history of the run.
+/// Prefixes each value with `key`, which is the format of the history of the whole run.
 pub(super) fn add_key(events: &mut [Event], key: &Value) {
     for event in events.iter_mut().filter(|event| event.process.is_some()) {
         event.value = Value::List([key.clone(), event.value.clone()].into());
@@ -103,7 +103,7 @@ pub(super) fn add_key(events: &mut [Event], key: &Value) {
 pub(super) fn normalized_value(workload: Workload, event: &Event) -> Value {
     let is_answer = event.kind == EventKind::Ok;
     match (workload, &event.value) {
-        // The whole body of the reply.
+        // Maelstrom records the whole body of the reply; keep only the echoed text.
         (Workload::Echo, Value::Map(body)) if is_answer => {
             body.get("echo").cloned().unwrap_or(Value::Null)
         }
@@ -123,8 +123,8 @@ pub(super) fn normalized_value(workload: Workload, event: &Event) -> Value {
     }
 }
 
-/// The number of workers. A process that gives up on an operation is followed by the one whose number is higher by the
-/// number of workers, so this is the smallest number that explains all processes.
+/// Infers the number of workers. After an indeterminate operation, Jepsen replaces process `p` by `p + workers`, so the
+/// result is the smallest number that explains all process ids.
 pub(super) fn workers_of(events: &[Event]) -> u32 {
     let processes: BTreeSet<u32> = events.iter().filter_map(|event| event.process).collect();
     let gave_up = events.iter().filter(|event| event.kind == EventKind::Info);
@@ -138,7 +138,8 @@ pub(super) fn workers_of(events: &[Event]) -> u32 {
             .range(workers..)
             .all(|process| gave_up.contains(&(process - workers)))
     };
-    // The last process follows one that gave up, unless there are more workers than processes.
+    // The highest process id replaced an indeterminate process, so their difference is a candidate. If no candidate
+    // fits, each process is a worker.
     let differences = gave_up.range(..last).rev().map(|process| last - process);
     differences
         .into_iter()

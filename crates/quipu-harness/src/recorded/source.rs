@@ -226,7 +226,7 @@ fn choose_history(names: &[String], container: &Path) -> Result<String, SourceEr
         }
     }
 
-    // The history of a run contains those of its keys, and an analysis has it once more.
+    // Skip the per-key histories and the copy in `analysis` if the history of their run is there too.
     let runs: Vec<String> = best.keys().cloned().collect();
     let is_within = |directory: &String, inner: &str| {
         let run = directory

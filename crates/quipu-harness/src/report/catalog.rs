@@ -132,7 +132,8 @@ impl Catalog {
         })
     }
 
-    /// Replaces a link. A file system without links only lacks the shortcut, and a real directory of this name stays.
+    /// Atomically points the symlink `name` at a run. Errors are ignored: the file system may lack symlinks, or a real
+    /// directory may have this name.
     fn link(&self, name: impl AsRef<Path>, run: &Path) {
         let link = self.path.join(name);
         let Some(target) = run.strip_prefix(link.parent().unwrap_or(&self.path)).ok() else {

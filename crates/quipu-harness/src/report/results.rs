@@ -63,7 +63,7 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
             .collect(),
     );
 
-    // Counts of 0 would pass any limit that a script sets.
+    // Omit unknown message counts: a count of 0 would pass any limit that a script sets.
     if run.network.all.send_count > 0 {
         results.insert("net".into(), network(run));
     }

@@ -107,7 +107,7 @@ pub(super) fn recovery(options: &Options) -> Vec<Fault> {
         .collect()
 }
 
-/// The events that end these faults.
+/// The events that end the given kinds of faults.
 pub(super) fn ends<'a>(
     faults: impl IntoIterator<Item = &'a Fault>,
     options: &Options,

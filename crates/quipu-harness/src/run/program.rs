@@ -94,7 +94,7 @@ pub fn run_twice(
         Some(divergence) if !second.interrupted => {
             Err(ProgramError::Divergence(Box::new(divergence)))
         }
-        // The logs on disk are those of the second run.
+        // Return the second run, because the logs on disk belong to it.
         _ => Ok(second),
     }
 }

@@ -22,7 +22,7 @@ use crate::history::{Action, Options, Plan, Run, Script, Workload};
 use crate::workload::same_kind;
 use crate::world::MakeNode;
 
-/// A failing run, with everything that determines its simulation.
+/// A scripted run, with everything that determines its simulation. Shrinking takes and returns runs that fail.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Failing {
     /// The test's options.

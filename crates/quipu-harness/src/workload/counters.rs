@@ -70,7 +70,7 @@ impl Rules for Counters {
             "own-add-missed-count": found.own_adds_missed,
         });
 
-        // So many unknown adds could hide lost ones.
+        // Too many indeterminate adds could hide lost ones.
         let inconclusive_reason =
             (found.unknown >= 5 && found.unknown * 4 >= found.accepted).then(|| {
                 format!(
@@ -86,7 +86,7 @@ impl Rules for Counters {
         .unless(inconclusive_reason)
     }
 
-    /// The keys are read one after the other, down to 0.
+    /// Starts at the highest key. The client then reads each lower key, down to 0.
     fn final_read(&self, history: &[Operation]) -> Action {
         let keys = history
             .iter()
@@ -206,7 +206,7 @@ impl Counted {
             self.left += u64::try_from(*min).unwrap_or(0);
             let (acknowledged, open) = sums.get(&key).copied().unwrap_or_default();
 
-            // All adds have the same sign. Counted in its direction, what is missing is lost.
+            // All adds have the same sign. Normalize it to positive, so that a shortfall means lost adds.
             let sign = if acknowledged + open < 0 { -1 } else { 1 };
             let effects = [min, max].map(|value| sign * (value - stock));
             let certain = sign * acknowledged;

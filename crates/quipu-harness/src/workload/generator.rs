@@ -34,9 +34,9 @@ pub(crate) struct Generator {
     pub(crate) max_txn_length: u64,
     /// The limit of the numbers that are added to counters.
     max_delta: u64,
-    /// The share of reads of many counters.
+    /// For the workload `counters`: the share of reads.
     pub(crate) read_share: f64,
-    /// The distribution of the choice among them.
+    /// For the workload `counters`: the distribution of the choice of a key.
     popularity: Zipf,
 }
 

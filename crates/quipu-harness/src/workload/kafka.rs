@@ -106,7 +106,7 @@ impl Rules for Kafka {
             .iter()
             .filter(|found| counts(found.anomaly))
             .collect();
-        // Lost messages come first. Most other anomalies explain them.
+        // List lost messages first. Most other anomalies are their causes.
         found.sort_by_key(|found| !matches!(found.anomaly, Anomaly::LostWrite | Anomaly::Unseen));
         let left_out = report
             .left_out
@@ -254,7 +254,7 @@ impl Rules for Kafka {
     }
 
     fn takes_custom(&self, kind: &str) -> bool {
-        // Their offsets may be any integers.
+        // These replies contain offsets, which may be any integers.
         ["send_ok", "poll_ok", "list_committed_offsets_ok"].contains(&kind)
     }
 }
@@ -287,7 +287,7 @@ pub(crate) struct Consumer {
 }
 
 impl Consumer {
-    /// Updates it after an operation. There is no reply if the operation failed.
+    /// Updates the offsets after an operation. `reply` is `None` if the operation failed.
     pub(crate) fn record(&mut self, action: &Action, reply: Option<&Reply>) {
         match (action, reply) {
             (Action::Assign { keys, .. }, reply) => {
@@ -309,7 +309,7 @@ impl Consumer {
                 self.advance(reply);
             }
             (Action::Poll, Some(reply)) => self.advance(reply),
-            // A node that refuses commits is not asked forever.
+            // Clear the offsets even after a failure, so that a node that rejects commits is not asked forever.
             (Action::CommitOffsets, _) => self.uncommitted.clear(),
             _ => {}
         }
@@ -417,7 +417,8 @@ fn known_offsets(op: &Operation) -> Vec<Offset> {
     }
 }
 
-/// Converts an operation for the checker. True marks what a client does by itself, whatever the node answers.
+/// Converts an operation to the checker's actions. The flag is true for an action of the client alone, which happens
+/// whatever the node answers.
 fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Action, bool)> {
     let numbered = |offsets: &BTreeMap<u64, Offset>| {
         offsets

@@ -36,7 +36,7 @@ impl LastRead {
         }
     }
 
-    /// Updates it after an operation.
+    /// Updates the client's state after an operation.
     pub(crate) fn record(&mut self, action: &Action, outcome: &Outcome) {
         if action.needs_new_client() {
             self.forget();

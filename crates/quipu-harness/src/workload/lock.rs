@@ -153,7 +153,7 @@ impl Rules for Lock {
         vec![check]
     }
 
-    /// Takes the lock once more. By then, all others have expired.
+    /// Takes the lock once more. By then, all earlier locks have expired.
     fn final_read(&self, history: &[Operation]) -> Action {
         Action::Lock(history.len() as u64)
     }
@@ -319,8 +319,8 @@ fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
     anomalies
 }
 
-/// The requests that were refused, and whether the lock must have been free. With `counts_releases`, a released lock is
-/// free at once. Otherwise only its expiry counts.
+/// Returns each rejected request for the lock, with true if the lock must have been free. With `counts_releases`, a
+/// released lock is free at once. Otherwise only its expiry counts.
 fn refusals<'a>(
     incarnations: &Incarnations,
     history: &'a [Operation],

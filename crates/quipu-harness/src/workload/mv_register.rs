@@ -269,8 +269,8 @@ impl<'a> Writes<'a> {
             .collect()
     }
 
-    /// Removes from `missing` the values that are shown, those that their writers replaced or may have replaced, and so
-    /// on.
+    /// Removes from `missing` the values that are `shown`, and transitively the values that their writes replaced or
+    /// may have replaced.
     fn account(&self, shown: &BTreeSet<u64>, missing: &mut BTreeSet<u64>) {
         let write_of = |value: &u64| self.ledger.under(value).first().map(|made| made.op);
         // Latest first, because most missing values were replaced recently.

@@ -165,7 +165,7 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
-    /// Updates them after an operation. The worker does each job as soon as it has it.
+    /// Updates the jobs after an operation. The worker does each job as soon as it has it.
     pub(super) fn record(&mut self, action: &Action, outcome: &Outcome) {
         self.miscount = match (action, outcome) {
             (Action::Enqueue(_), Outcome::Fail(_)) => 1,
@@ -261,7 +261,7 @@ impl Found {
         found
     }
 
-    /// Counts a job that was enqueued by the operation `index` and done by `times`.
+    /// Classifies the job that the operation `index` enqueued. `times` are the operations that handed it out.
     fn count(
         &mut self,
         op: &Operation,

@@ -139,7 +139,7 @@ pub(super) fn check_history(history: &[Operation]) -> Finding {
         .filter_map(|(kind, text)| Some((kind, text?)))
         .unzip();
 
-    // This explains the others.
+    // An element that comes back with another type explains the other anomalies, so report it first.
     let was_added = |value: &&Value| {
         value
             .to_string()

@@ -197,7 +197,7 @@ impl Transactions {
             .iter()
             .map(|op| to_transaction(op, register))
             .collect();
-        // The finding of the workload reports a repeated write.
+        // The error is a repeated write, which the workload's own check reports.
         for cycle in find_write_cycles(&transactions).unwrap_or_default() {
             check.record(cycle.transactions()[0], Some(sentence(&cycle, history)));
         }

@@ -126,7 +126,7 @@ impl World for VirtualWorld {
         self.sim.network_stats()
     }
 
-    /// The bodies of nodes that speak JSON become labels, as those of child processes.
+    /// Takes the trace, and shortens JSON bodies to labels like those of child processes.
     fn take_trace(&mut self) -> Vec<TraceEvent> {
         let mut trace = self.sim.take_trace();
         for event in trace
@@ -199,7 +199,7 @@ fn body_of(message: &Message) -> String {
 
     match written {
         Ok(()) => String::from_utf8(body).unwrap_or_default(),
-        // JSON has no number for it, such as infinity.
+        // The value cannot be written as JSON, for example an infinite number.
         Err(_) => "null".into(),
     }
 }

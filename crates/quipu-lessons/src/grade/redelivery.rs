@@ -151,7 +151,7 @@ fn converge(
         .filter(|message| seen.insert((message.from, message.to, message.body.to_string())))
         .collect();
 
-    // The newest come first: repeating them tests idempotence alone.
+    // Deliver the newest messages first: repeating them tests idempotence alone, without reordering.
     let sample = messages
         .iter()
         .rev()

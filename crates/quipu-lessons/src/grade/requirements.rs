@@ -77,7 +77,8 @@ pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, Sub
             continue;
         };
         reasons.push(reason);
-        // The same mistake usually fails both.
+        // A node that fails with duplicates usually fails with reordering for the same reason, so report only the
+        // first.
         if requirement == Requirement::Duplicates {
             all.remove(&Requirement::Reordering);
         }
@@ -197,7 +198,8 @@ const PARTITION: f64 = 15.0;
 const RECOVERY: f64 = 6.0;
 const SLOW_RECOVERY: f64 = 180.0;
 
-/// An update that a `relevant` pair misses long after `healed`. The short scene comes first, because most nodes pass it.
+/// Finds a `relevant` pair of nodes of which one still misses the other's update long after `healed`. A short wait is
+/// tried first, because most nodes pass it.
 fn never_seen(
     stage: &Stage<'_>,
     faults: &dyn Fn(&mut Player<'_>),
@@ -289,7 +291,7 @@ fn stale_read(stage: &Stage<'_>) -> Reason {
         }
     }
 
-    // If a read does not wait for its fence, it overtakes it half of the time.
+    // A read that does not wait for its fence overtakes the fence half of the time.
     let mut cluster = stage.cluster(5.0);
     cluster.network.latency.distribution = Distribution::Uniform;
     let load = Load {
@@ -318,9 +320,9 @@ struct Load {
 /// The acknowledged adds that a read must include.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Expected {
-    /// Those of its own node.
+    /// The adds at the reading node.
     Own,
-    /// Those of all nodes.
+    /// The adds at all nodes.
     All,
 }
 

@@ -117,8 +117,8 @@ pub fn test(
     })
 }
 
-/// Runs the seeds from that of the options on. With `may_be_slow`, failed runs are repeated with a longer quiet time,
-/// until one of them fails again.
+/// Runs consecutive seeds, starting at the seed of the options. With `may_be_slow`, failed runs are repeated with a
+/// longer quiet time, until one of them fails again.
 pub fn many(
     subject: &Subject,
     options: &Options,
@@ -280,7 +280,8 @@ fn failure(
     }
 }
 
-/// Replaces the causes of a late run. They describe messages that had only not been sent yet.
+/// Replaces the causes of a run that only missed the deadline. They would blame messages that had merely not been sent
+/// yet.
 fn blame_deadline(checked: &mut Checked, late: Option<&Lateness>) {
     if let Some(late) = late {
         checked.causes = vec![late.cause()];

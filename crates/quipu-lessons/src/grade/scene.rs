@@ -151,7 +151,7 @@ impl Recording {
     }
 }
 
-/// The cluster of a scene. Its messages do not wait for each other, so that each action happens on time.
+/// The cluster of a scene. Its messages do not queue behind each other, so that each action happens on time.
 pub fn cluster(node_count: u16, latency: f64, seed: u64) -> Cluster {
     let latency = Latency {
         mean: duration(latency),
@@ -273,7 +273,7 @@ impl Player<'_> {
             }
             Action::Heal(link) => {
                 self.cuts.retain(|cut| *cut != link);
-                // A world heals all links at once.
+                // A world can only heal all links at once, so cut the remaining ones again.
                 self.world.inject(&Fault::Heal);
                 self.world.inject(&Fault::StoreHeal);
                 self.cuts

@@ -77,7 +77,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "A change is identified by its replica and a number. A node that has lost change 7 uses the number \

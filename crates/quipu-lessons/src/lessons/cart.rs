@@ -122,7 +122,6 @@ fn questions([replaced, united, right]: [&Measured; 3]) -> Vec<Question> {
     )]
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![
         "A customer uses one cart on two phones. One phone is offline. On it, the customer removes the \
@@ -132,7 +131,6 @@ fn problem() -> Vec<String> {
     ]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "If one cart replaces the other, updates are lost. With a union, removed items come back. Both \

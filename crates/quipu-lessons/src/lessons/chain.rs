@@ -82,7 +82,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "One key holds the sum and, for each node, the number of operations it has counted, reads \

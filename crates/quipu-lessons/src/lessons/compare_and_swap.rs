@@ -107,7 +107,6 @@ fn questions(comparison: &Comparison, bare: &Measured, node_count: u16) -> Vec<Q
     ]
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![
         "A plain write overwrites changes that were made since the read. There are two solutions: let only \
@@ -116,7 +115,6 @@ fn problem() -> Vec<String> {
     ]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "`cas key from to` stores `to` if the key still holds `from`. Otherwise it changes nothing and \

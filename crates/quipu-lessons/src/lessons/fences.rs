@@ -107,7 +107,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "Sequential consistency requires a single order of all operations that preserves the order of each \

@@ -109,7 +109,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![format!(
         "{AMOUNTS} payments of up to 100 euros reach {REPLICAS} replicas, each in a different order. Every \
@@ -117,7 +116,6 @@ fn problem() -> Vec<String> {
     )]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "A float cannot represent 0.1 exactly. Each addition rounds, and the rounding depends on the sum \
@@ -172,7 +170,7 @@ fn joined(payments: &[Payment]) -> Result<Amount<Eur>, Overflow> {
     Ok(sum.value())
 }
 
-/// Three multiples of 0.1 whose float sum depends on the order; first in the order of counting.
+/// The first triple of multiples of 0.1, in lexicographic order, whose float sum depends on the order of addition.
 fn smallest() -> [Payment; 3] {
     let tenths = || (1..10).map(|tenth| 10 * tenth);
     let triples = tenths()

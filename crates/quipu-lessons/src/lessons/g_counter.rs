@@ -84,7 +84,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "A message about an *event* must arrive exactly once, but a message about the current *state* does \

@@ -142,7 +142,6 @@ fn questions(at: &[[Rate; 3]]) -> Vec<Question> {
     ]
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![
         "Nodes that gossip in rounds eventually show the same value. How long does this take?"
@@ -150,7 +149,6 @@ fn problem() -> Vec<String> {
     ]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "A change waits for the next round, which takes up to one interval, and then for one message delay. \

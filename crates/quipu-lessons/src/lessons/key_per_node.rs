@@ -79,7 +79,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "This is a G-Counter in a store: one number per node, which only its owner increases, and the \

@@ -230,7 +230,6 @@ fn questions(rates: &[Vec<Rate>], found: Option<&Failure>) -> Vec<Question> {
     ]
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![
         "Replicas receive each other's states in any order, in any grouping, and more than once. When do \
@@ -239,7 +238,6 @@ fn problem() -> Vec<String> {
     ]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "The merge must obey three laws, one for each behaviour of a network. Messages arrive in any order, \

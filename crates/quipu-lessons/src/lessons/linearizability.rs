@@ -65,7 +65,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "Each operation takes time: the client sends a request, and later gets a reply. In a linearizable \
@@ -96,7 +95,6 @@ fn extension() -> Extension {
     }
 }
 
-/// The interview questions.
 fn questions(comparison: &Comparison, alone: &Measured) -> Vec<Question> {
     vec![
         Question::new(

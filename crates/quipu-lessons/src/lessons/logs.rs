@@ -82,7 +82,6 @@ fn costs(comparison: &Comparison, owned: &Measured) -> Table {
     table
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "Each offset belongs to one message, and each message has one offset. Two servers that read the \
@@ -99,7 +98,6 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// The interview questions.
 fn questions(comparison: &Comparison, owned: &Measured) -> Vec<Question> {
     vec![
         Question::new(

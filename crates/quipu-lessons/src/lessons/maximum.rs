@@ -54,7 +54,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "Two nodes both have 5. Each adds 1 and sends 6. The maximum of 6 and 6 is 6, so one add is lost. \

@@ -56,7 +56,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "When two writes are concurrent, neither is \"later\". A rule that picks one discards the other, \

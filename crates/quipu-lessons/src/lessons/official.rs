@@ -1,4 +1,4 @@
-//! The evidence in one passing test, and in thousands.
+//! What one passing test proves, and what thousands do.
 
 use quipu_harness::history::{NemesisKind, Options};
 use quipu_node::nodes::{Fence, NodeKind};
@@ -97,7 +97,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "A test is a sample. One passing test shows only that the node does not always fail. If no test \

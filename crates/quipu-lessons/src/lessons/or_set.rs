@@ -63,7 +63,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "The elements alone do not contain the answer. A tombstone for each removed element would, but \

@@ -90,7 +90,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "Only the *information* of a replica must grow, not the value. A decrement is additional \

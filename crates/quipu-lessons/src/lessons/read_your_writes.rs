@@ -119,7 +119,6 @@ fn questions(healthy: &[Sessions], partitioned: &[Sessions]) -> Vec<Question> {
     ]
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![format!(
         "A user likes a post and reloads the page, and the like is gone. The two requests went to \
@@ -129,7 +128,6 @@ fn problem() -> Vec<String> {
     )]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "The counter converges, but it gives no guarantee to a *single* client. There are four ways to \

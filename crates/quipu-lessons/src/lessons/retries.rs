@@ -119,7 +119,6 @@ fn questions(comparison: &Comparison, rarely: &str, loss: f64) -> Vec<Question> 
     ]
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![
         "A node sends a request to the store and receives no reply. Either the request or the reply was \
@@ -128,7 +127,6 @@ fn problem() -> Vec<String> {
     ]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "If the swap took effect and only its reply was lost, a second swap adds the number again. There \

@@ -87,7 +87,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "An operation that changes nothing may take effect anywhere between the last state that its node \

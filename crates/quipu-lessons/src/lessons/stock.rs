@@ -64,7 +64,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "A replica on its own cannot guarantee that the stock never goes below zero, because two nodes may \

@@ -112,7 +112,6 @@ fn questions(comparison: &Comparison, rates: &[Vec<Rate>]) -> Vec<Question> {
     ]
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![
         "Two users edit copies of the same text. What does a position mean after the other user's edits, \
@@ -121,7 +120,6 @@ fn problem() -> Vec<String> {
     ]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "A position lies between two characters. So an edit must refer to these characters by unique IDs, \

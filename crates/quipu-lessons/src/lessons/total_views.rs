@@ -159,7 +159,6 @@ fn questions(
     ]
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![format!(
         "How many views were there in the last minute? Phones report a view up to half a minute later, and \
@@ -167,7 +166,6 @@ fn problem() -> Vec<String> {
     )]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         format!(

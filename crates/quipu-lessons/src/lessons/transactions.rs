@@ -125,7 +125,6 @@ fn models_differ(rates: &[[Rate; 3]]) -> Vec<Claim> {
     .collect()
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "How can a test know whether an order exists? It writes each value only once, so every read reveals \
@@ -148,7 +147,6 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// The interview questions.
 fn questions(comparison: &Comparison, rates: &[[Rate; 3]]) -> Vec<Question> {
     let percent = |node: usize, model: usize| {
         rates

@@ -142,7 +142,6 @@ fn by_size(few: u64) -> (Table, bool) {
     (table, within)
 }
 
-/// The problem.
 fn problem() -> Vec<String> {
     vec![format!(
         "{NODES} nodes serve a video. How many *different* people have watched it? Each node can count its \
@@ -150,7 +149,6 @@ fn problem() -> Vec<String> {
     )]
 }
 
-/// The idea.
 fn idea() -> Vec<String> {
     vec![
         "Distinct viewers form a set, and sets can be merged by union. But a set of all viewers is large, \

@@ -1,4 +1,4 @@
-//! Two wrong carts: a merge replaces the first as a whole, and only adds to the second.
+//! Two wrong carts: one merges by last-writer-wins, the other by union.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

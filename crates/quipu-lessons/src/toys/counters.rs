@@ -84,8 +84,7 @@ impl Replica for PerNode {
     }
 }
 
-/// Increments and decrements, each with one number per node. Merges both halves, or (wrong) only
-/// the first.
+/// Increments and decrements, each with one number per node.
 pub(crate) struct Halves {
     up: PerNode,
     down: PerNode,

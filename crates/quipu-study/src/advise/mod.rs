@@ -133,7 +133,7 @@ pub struct Advice {
     pub candidates: Vec<Candidate>,
     /// The cheapest mechanism that meets all requirements, if there is one.
     pub choice: Option<Candidate>,
-    /// The best mechanism if only one side of a partition is served. None if there is a choice.
+    /// If `choice` is `None`: the best mechanism that serves only one side of a partition.
     pub next_best: Option<Candidate>,
     /// If the cheapest mechanism breaks the invariant: the search that shows why.
     pub refutation: Option<Search>,

@@ -178,7 +178,7 @@ fn fixed_point(next: impl Fn(f64) -> f64) -> f64 {
 
 /// The error of a prediction, in percent of the measurement.
 pub fn error_percent(predicted: f64, measured: f64) -> f64 {
-    // If nothing was measured, the prediction counts as twice too high.
+    // Without a measurement, the error counts as 100 %.
     if measured > 0.0 {
         100.0 * (predicted - measured) / measured
     } else {

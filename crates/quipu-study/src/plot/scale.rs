@@ -60,7 +60,8 @@ impl Scale {
         self.pixels.0 + share.clamp(0.0, 1.0) * (self.pixels.1 - self.pixels.0)
     }
 
-    /// The positions and labels of round values: powers of ten, or at most seven multiples of 1, 2 or 5 times one.
+    /// The positions and labels of the ticks: powers of ten on a logarithmic axis, and otherwise at most seven steps of
+    /// 1, 2 or 5 times a power of ten.
     pub(super) fn ticks(&self) -> Vec<(f64, String)> {
         let (low, high) = self.range;
         let power = libm::exp10(libm::log10((high - low) / 7.0).floor());

@@ -101,7 +101,7 @@ impl Evidence<'_> {
         readable(per_million.map(|count| count / 1e4)) + "%"
     }
 
-    /// The share of adds that is served on the side that is cut off.
+    /// The share of adds that is served on the minority side of a partition.
     fn cut(&self, mechanism: &str) -> String {
         let row = [
             ("mechanism", mechanism),

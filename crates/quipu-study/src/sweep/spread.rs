@@ -156,7 +156,7 @@ fn row(sweeps: &mut Sweeps<'_>, mechanism: Mechanism, setup: &Setup) -> Vec<Cell
 /// For each add, the time from its acknowledgement until the last node had it, sorted.
 fn spread(sample: &Sample, replicas: usize) -> Vec<Duration> {
     let mut by_node: BTreeMap<&NodeId, Vec<_>> = BTreeMap::new();
-    // The author's node receives nothing from others.
+    // The node that adds receives no changes from the others, so leave it out.
     let adder = sample
         .history
         .operations

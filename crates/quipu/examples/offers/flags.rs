@@ -21,7 +21,7 @@ const PROBES: [&str; 7] = [
 /// A value that only a flag for any text accepts.
 const ANY: &str = "any/text, really";
 
-/// A line about what programs have to do. Its words may go in a later release, but none may be added.
+/// Formats a requirement on callers. A later release may remove some of its `words`, but may add none.
 fn demand(what: &str, words: &[&str]) -> String {
     format!(
         "must {what}: {}",
@@ -136,7 +136,7 @@ fn of_argument(
     }
 }
 
-/// The argument as it is typed: its long form, its short form, or its place.
+/// The argument as it is typed: its long form, its short form, or its position.
 fn spelled(argument: &Arg) -> String {
     match (
         argument.get_long(),

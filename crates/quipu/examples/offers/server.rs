@@ -12,7 +12,7 @@ use crate::Lines;
 /// Settings whose values depend on the machine and on this run.
 const VARYING: [&str; 3] = ["dir", "maxclients", "port"];
 
-/// The most words of a command that are listed.
+/// The maximum number of arguments that are listed for a command.
 const MAX_ARGS: i64 = 6;
 
 /// Starts a server on a free port of this machine, and lists its commands and settings.
@@ -57,7 +57,7 @@ pub(crate) fn offers() -> io::Result<Lines> {
     Ok(offers)
 }
 
-/// A running server with a directory of its own. Both end with this value.
+/// A running server with its own directory. Dropping it kills the server and removes the directory.
 struct Server {
     process: Child,
     data: PathBuf,

@@ -84,7 +84,7 @@ const MORE_HELP: &str = "  quipu challenge 4 --node cas --json
 
 Exit codes: 0 passed, 1 failed, 2 unknown, 130 interrupted, 254 usage error, 255 crash of a node or of quipu.";
 
-/// Leaves all but the usual flags to `--help`, so that `-h` fits one screen.
+/// Hides all but the common flags from `-h`, so that it fits one screen. `--help` still shows them.
 fn shorten_help(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "challenge" | "seed" | "seeds" | "strict" | "json" => flag,
@@ -127,7 +127,7 @@ impl ChallengeCommand {
         if let Some(tally) = &tally {
             report["seeds"] = tally.to_json();
         }
-        // Nodes that do not even start count too, so that the list does not show an earlier success.
+        // Save a crash too, so that the list does not keep showing an earlier success.
         if outcome.code != INTERRUPTED && matches!(outcome.error, None | Some(Exit::Crash(_))) {
             progress::save(challenge, &report);
         }
@@ -241,7 +241,7 @@ impl ChallengeCommand {
             (0..count).map(|index| self.attempt(challenge, first.wrapping_add(index), subject));
         let (tally, attempt, mut outcome) = Tally::run(attempts, count, out)?;
         if !subject.is_real_time() && outcome.code != INTERRUPTED {
-            // The seed has left no files. A program that does not repeat its failure has still failed.
+            // Run the seed again to write its files. If the program passes this time, the first failure still counts.
             let repeated = attempt.run(out, output, Repeat::Twice);
             if repeated.code != 0 || outcome.code == 0 {
                 outcome = repeated;

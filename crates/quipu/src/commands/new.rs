@@ -113,7 +113,7 @@ fn languages() -> impl TypedValueParser<Value = Language> {
     })
 }
 
-/// The error for an unknown name, with the most similar one.
+/// The usage error for an unknown exercise. It suggests the most similar name.
 fn unknown(name: &str) -> Exit {
     const MIN_SIMILARITY: f64 = 0.7;
     let typed = name.to_lowercase();

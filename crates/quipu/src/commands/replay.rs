@@ -135,7 +135,7 @@ impl ReplayCommand {
             })
     }
 
-    /// Loads a saved run and selects its node or program, unless `--bin` replaces it. Also returns this command.
+    /// Loads a saved run and selects its node or program, unless `--bin` replaces it.
     fn load(&mut self, path: &Path) -> Result<(SavedRun, String), Exit> {
         let SavedRun {
             node_arguments,
@@ -180,7 +180,7 @@ impl ReplayCommand {
         Ok((saved, shell_command(&args)))
     }
 
-    /// The run that the flags describe, and this command.
+    /// Builds the run that the flags describe.
     fn run_from_flags(&self) -> Result<(SavedRun, String), Exit> {
         if self.test.seed.is_none() {
             return Err(Exit::usage(

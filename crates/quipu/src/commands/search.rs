@@ -177,7 +177,7 @@ impl SearchCommand {
 
             let mut line = format!("| {} |", row.name);
             for rule in self.rules() {
-                // The swap from a sum to itself needs a stored sum.
+                // A swap of the sum with itself needs an existing key, so the store starts with 0.
                 let from_zero = settings.fence == Fence::Identity;
                 let label = args[1..].join(" ");
                 let settings = settings.clone();

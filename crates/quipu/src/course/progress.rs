@@ -17,7 +17,7 @@ const SOLVED: &str = "solved ";
 pub(crate) struct Progress(Option<PathBuf>);
 
 impl Progress {
-    /// Returns the list in `$XDG_STATE_HOME/quipu` or `~/.local/state/quipu`. A disabled list is always empty.
+    /// Returns the list in `$XDG_STATE_HOME/quipu` or `~/.local/state/quipu`.
     pub(crate) fn of_user(is_enabled: bool) -> Self {
         if !is_enabled {
             return Self(None);

@@ -25,7 +25,7 @@ const BUILD_TIMEOUT: Duration = Duration::from_mins(10);
 /// Compiles a file without running it, and reports an error without a traceback.
 const PYTHON_SYNTAX_CHECK: &str = "import sys; sys.tracebacklimit = 0; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')";
 
-/// Does the same for a plain script. `node --check` would also accept a module.
+/// Compiles a file as a plain script without running it. `node --check` would also accept a module.
 const JAVASCRIPT_SYNTAX_CHECK: &str = r#"
     const filename = process.argv[1];
     Error.stackTraceLimit = 0;

@@ -1,4 +1,4 @@
-//! `quipu import`: the content of Redis's files.
+//! `quipu import`: loads the data in Redis's files into a server.
 
 use std::fs;
 use std::io::ErrorKind;

@@ -1,7 +1,8 @@
-//! The memory allocator of the programs. It counts, so that the server knows how much memory its content takes.
+//! The memory allocator of the programs. It counts allocations, so that the server knows how much memory its data
+//! takes.
 //!
-//! The server frees large content in another thread. With glibc's allocator, clients would then wait while it merges millions of free
-//! blocks, and the process would not shrink.
+//! The server frees large values in another thread. With glibc's allocator, clients would then wait while it merges
+//! millions of free blocks, and the process would not shrink.
 
 use std::time::Duration;
 

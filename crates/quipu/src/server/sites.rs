@@ -239,7 +239,7 @@ impl MoveCommand {
 
         let begin = now();
         let mut line = ProgressLine::new();
-        // The server refuses until another one has the content.
+        // The source refuses to drop the range until the target has its data.
         while let Err(error) = from.execute(&["CONFIG", "SET", "hold", &remaining.join(",")]) {
             if begin.elapsed() > MOVE_TIMEOUT {
                 return Err(error);
@@ -286,7 +286,7 @@ impl Access {
         Ok(setting.split(',').map(str::to_owned).collect())
     }
 
-    /// Returns true while a server has the content of a range, even if it no longer should.
+    /// Returns true while a server has the data of a range, even if it no longer should.
     fn still_has(&self, range: &str) -> Result<bool, Exit> {
         let info = self.execute(&["INFO", "cluster"])?.concat();
         let held = info

@@ -51,7 +51,7 @@ fn cause_of(dir: &TempDir, mistake: &str, options: &str) -> String {
     assert_eq!(outcome.code, Some(1), "{mistake}: {outcome:?}");
     let cause = outcome.line("cause").to_owned();
 
-    // The log is that of a node in the sentence, and the page has it too.
+    // The log belongs to a node that the cause names, and the page shows it too.
     let node = outcome
         .line("stderr")
         .trim_start_matches("the last lines of ")

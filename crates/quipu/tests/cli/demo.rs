@@ -11,7 +11,7 @@ use serde_json::Value as Json;
 /// Time limit of every wait.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Lets one demo run at a time. All prefer the same ports, and one could take that of another's stopped site.
+/// Lets one demo run at a time. All demos prefer the same ports, so one could take the port of another's stopped site.
 fn lock_ports() -> File {
     let file = File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/demo-ports.lock")).unwrap();
     file.lock().unwrap();

@@ -1,4 +1,4 @@
-//! Redis-compatible servers under test: our own, and a small one in Python that can forget.
+//! Redis-compatible servers under test: our own, and a small one in Python that can lose writes.
 
 use std::fs;
 

@@ -29,7 +29,7 @@ impl Client {
         self.try_call(line).unwrap()
     }
 
-    /// Does the same, and returns an error if the server is gone.
+    /// Like [`Self::call`], but returns an error if the server is gone.
     pub(crate) fn try_call(&mut self, line: &str) -> io::Result<String> {
         self.stream
             .get_mut()

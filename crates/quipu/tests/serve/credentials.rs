@@ -1,4 +1,4 @@
-//! Users and passwords in a site's files: what the operator last wrote holds.
+//! Users and passwords in a site's files: the operator's latest change wins.
 
 use std::fs;
 use std::path::PathBuf;
@@ -192,7 +192,7 @@ fn the_last_user_line_can_be_removed() {
     restart(&mut site);
     assert!(!logs_in(&site, "visitor pw"));
 
-    // A file that says nothing about users leaves those of commands alone.
+    // A file that defines no users keeps the users that `ACL SETUSER` created.
     login(&site, "admin").expect(&[("ACL SETUSER shop on >pw", "+OK")]);
     restart(&mut site);
     assert!(logs_in(&site, "shop pw"));

@@ -94,7 +94,7 @@ impl Events {
                 self.0.read_line(&mut line).unwrap() > 0,
                 "the stream has ended"
             );
-            // They come every 15 seconds, so the socket's timeout never ends the wait.
+            // Keepalives come every 15 seconds, so the socket's timeout never ends the wait.
             keepalives += usize::from(line == ":\n");
             assert!(keepalives < 3, "no event arrives");
         }

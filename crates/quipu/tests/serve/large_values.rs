@@ -7,7 +7,7 @@ use crate::{Client, Site, wait_for};
 /// The size of a value in megabytes. Two of them cause a snapshot.
 const SIZE: u64 = 40;
 
-/// The most megabytes that a server may take beyond its idle size. A third copy would exceed them.
+/// The maximum number of megabytes that a server may use beyond its idle size. A third copy would exceed it.
 const LIMIT: u64 = SIZE * 5 / 2;
 
 fn value(byte: u8) -> Vec<u8> {

@@ -228,7 +228,7 @@ impl Site {
         self.restart_as(&program());
     }
 
-    /// Does the same with another release.
+    /// Like [`Self::restart`], but with the program of another release.
     fn restart_as(&mut self, program: &OsStr) {
         (self.child, self.port, self.log) = launch(program, &self.dir, &self.name, &self.options);
     }

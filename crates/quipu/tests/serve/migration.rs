@@ -162,7 +162,7 @@ fn a_file_of_redis_is_imported() {
     );
     assert_eq!(content(site.port), content(redis.port));
 
-    // The hash of sketches is that of Redis.
+    // Quipu hashes the elements of a `HyperLogLog` as Redis does, so known elements change nothing.
     site.client()
         .expect(&[("PFADD sketch5 x5 x10", ":0"), ("SET text1 new", "+OK")]);
     let (code, output) = import(&file, &site, &[]);

@@ -12,7 +12,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts `quipu` in a directory. `name` is that of the file with its output.
+    /// Starts `quipu` in a directory. `name` names the file for its output.
     pub(crate) fn spawn(
         dir: &TempDir,
         name: &str,
@@ -66,7 +66,7 @@ impl Process {
     /// Runs a command of `quipu` to its end, and returns its exit code and its output.
     pub(crate) fn run(dir: &TempDir, line: &str) -> (Option<i32>, String) {
         let mut command = Command::new(program());
-        // The system's authorities are those of the test.
+        // Replace the system's certificate authorities by the test's.
         command
             .args(line.split_whitespace())
             .current_dir(&dir.0)

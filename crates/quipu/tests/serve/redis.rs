@@ -27,17 +27,17 @@ impl Redis {
         Self::start_with(&[])
     }
 
-    /// Does the same with more settings.
+    /// Like [`Self::start`], with more settings.
     pub(crate) fn start_with(settings: &[&str]) -> Self {
         Self::start_in(TempDir::new(), settings)
     }
 
-    /// Does the same in a directory, whose file `dump.rdb` it loads.
+    /// Like [`Self::start_with`], but in `dir`, whose file `dump.rdb` Redis loads.
     pub(crate) fn start_in(dir: TempDir, settings: &[&str]) -> Self {
         Self::launch("redis-server", dir, settings)
     }
 
-    /// Does the same with the program of this name.
+    /// Like [`Self::start_in`], but runs the program of this name.
     pub(crate) fn launch(program: &str, dir: TempDir, settings: &[&str]) -> Self {
         let port = TcpListener::bind("127.0.0.1:0")
             .unwrap()

@@ -99,7 +99,7 @@ fn a_server_that_only_reads_follows_the_log_and_is_not_a_member() {
             .contains("master_link_status:up")
     );
 
-    // Home and deadline are those of the others.
+    // The read replica follows the home's decisions and the other sites' expiry times.
     assert_eq!(paris.client().call("SET lock a NX PX 2000"), "+OK");
     client.until("GET lock", |reply| reply == "\"a\"");
     client.until("GET lock", |reply| reply == "$-1");

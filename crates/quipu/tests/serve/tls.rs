@@ -26,7 +26,7 @@ messages.get_message(timeout=5)
 client.publish('news', 'hello')
 print(messages.get_message(timeout=5)['data'].decode())";
 
-/// The same for `ioredis`.
+/// A script for `ioredis`, with the same arguments as [`PYTHON`].
 const NODE: &str = "
 const fs = require('node:fs'), { Redis } = require('ioredis');
 const [port, directory] = process.argv.slice(1);

@@ -25,7 +25,7 @@ const DEPTH: u32 = 100;
 /// The approximate duration of each measurement of decisions.
 const SPAN: Duration = Duration::from_millis(800);
 
-/// The maximum CPU time for a plain write at an elected home, as a multiple of that at a fixed one.
+/// The maximum CPU time for a plain write at an elected home, as a multiple of its CPU time at a fixed home.
 const MAX_CPU_RATIO: f64 = 1.02;
 
 /// Three linked sites.
@@ -87,7 +87,7 @@ impl Sites {
         Ok(sites)
     }
 
-    /// Waits until all sites have all writes. Fails unless the first site is the home.
+    /// Waits until all sites have all writes. With an elected home, also waits until the first site leads.
     fn wait_for_sync(&self, is_elected: bool) -> Result<()> {
         for site in &self.servers {
             site.wait_until("is in sync with two others and the first home", || {
@@ -103,7 +103,7 @@ impl Sites {
         &self.servers[0]
     }
 
-    /// Returns the CPU time of the home, and of all sites.
+    /// Returns the CPU time that the sites have used so far.
     fn cpu_seconds(&self) -> Result<[f64; 2]> {
         let each = self
             .servers
@@ -315,7 +315,7 @@ pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>> {
             "  instructions per command: {fixed:.0} with a fixed home, {elected:.0} with an elected one"
         );
 
-        // The CPU time of a row with locks includes theirs.
+        // The CPU time of a row with locks includes the time for the locks, so the target does not apply.
         let is_met = home < MAX_CPU_RATIO || row.has_decisions;
         let mut cells =
             vec![table.checked_cell(&format!("CPU time of {}", row.name), home, is_met)];

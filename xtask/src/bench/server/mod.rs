@@ -144,7 +144,7 @@ impl Options {
             .unwrap_or(if self.is_quick { 1 } else { default })
     }
 
-    /// Scales a number of requests down for `--quick`.
+    /// Returns `default`, scaled down for `--quick`. It can be a number of requests or keys, or a duration.
     const fn requests(&self, default: u32) -> u32 {
         if self.is_quick { default / 20 } else { default }
     }

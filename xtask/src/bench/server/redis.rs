@@ -29,7 +29,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         .collect())
 }
 
-/// Increments of 100,000 random keys per second, as multiples of label Redis without persistence does.
+/// Increments of 100,000 random keys per second, as multiples of the rate of Redis without persistence.
 fn throughput(options: &Options) -> Result<Vec<Row>> {
     let directory = options.clean_directory()?;
     let redis = start_redis(&directory, "redis", "no")?;
@@ -95,7 +95,7 @@ fn throughput(options: &Options) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// The microseconds of CPU time that a server needs for an increment, and how many of them in the kernel.
+/// Returns the CPU time that a server needs for an increment, in microseconds: in total, and in the kernel.
 fn cpu_time(server: &Server, requests: u32) -> Result<(f64, f64)> {
     let before = server.cpu_times()?;
     server.benchmark(Load::new(16, requests), &INCR)?;

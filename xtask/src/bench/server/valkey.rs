@@ -208,8 +208,8 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     Ok(missed)
 }
 
-/// Returns the medians of Quipu's speed and of both its CPU times, as multiples of Valkey's. Adds the times of
-/// one command at each server to `times`.
+/// Returns the medians of Quipu's speed and of two of its CPU times, as multiples of Valkey's. Adds the times per
+/// command of both servers to `times`.
 fn ratios(
     options: &Options,
     pairs: &[[Server; 2]; 2],

@@ -22,7 +22,7 @@ use sites::{Cluster, Site};
 /// The timeout of one script, in seconds. The first run of a Python script also installs its packages.
 const TIMEOUT: u32 = 300;
 
-/// The exit code of a script whose race had a result that one Redis cannot give.
+/// The exit code of a script whose concurrent clients saw a result that a single Redis cannot give.
 const LOST_RACE: i32 = 3;
 
 /// The results of one package.
@@ -112,7 +112,8 @@ fn row(root: &Path, options: &Options, script: &Script) -> Row {
 
         let name = format!("{} ({})", script.package, run.name());
         let attempt = || try_script(root, options, script, run).with_context(|| name.clone());
-        // One lost race shows that the script can detect the fault. All other runs must pass at once.
+        // A race can go well by luck, so the control run gets retries: one anomaly shows that the script can detect the
+        // fault. All other runs must pass at the first attempt.
         let retries = if run == Run::Control { 2 } else { 0 };
         let mut result = attempt();
         for _ in 0..retries {

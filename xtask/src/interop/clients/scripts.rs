@@ -69,14 +69,14 @@ impl Language {
     }
 }
 
-/// The part of the server's configuration without which a script loses its race.
+/// The server configuration that a script needs to pass with two sites.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Need {
     /// The script also passes if every site decides alone.
     Nothing,
     /// `Needs: the home`, which is the default mode.
     Home,
-    /// `Needs: the default entry PREFIX`, which every new cluster has.
+    /// `Needs: the default entry PREFIX`: a key prefix whose consistency mode every new cluster presets.
     DefaultEntry(String),
     /// `Needs: quipu home ARGUMENTS`.
     Setting(String),
@@ -95,7 +95,7 @@ impl Need {
         }
     }
 
-    /// Returns the entry in the manual's column of settings.
+    /// Returns what the user must configure, for the manual's table. The home is the default, so it needs nothing.
     pub(crate) fn setting(&self) -> String {
         match self {
             Self::Nothing | Self::Home => "none".to_owned(),
@@ -191,7 +191,8 @@ pub(crate) fn packages(root: &Path) -> Result<Vec<Script>> {
     Ok(scripts)
 }
 
-/// Returns the scripts of `cargo xtask jobs` or `cargo xtask sentinel`, by package. `task` begins their names.
+/// Returns the scripts of `cargo xtask jobs` or `cargo xtask sentinel`, by package. Their file names start with
+/// `{task}_`.
 pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>> {
     let scripts = files(root)?.into_iter().filter_map(|(language, path)| {
         let (_, file) = path.split_once(&format!("/{task}_"))?;

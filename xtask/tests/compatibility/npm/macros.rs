@@ -27,7 +27,7 @@ impl Macros {
         Self(rules.collect())
     }
 
-    /// Returns the items, with each macro call substitute by its expansion.
+    /// Returns the items, with each macro call replaced by its expansion.
     pub(super) fn expanded(&self, items: &[Item]) -> Vec<Item> {
         let expand = |item: &Item| {
             let Item::Macro(call) = item else {

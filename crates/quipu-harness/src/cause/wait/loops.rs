@@ -141,7 +141,8 @@ impl<'a> Wait<'_, 'a> {
         let since = refusal.map_or(self.start, |it| it.served);
         let after = || asked.iter().filter(|it| it.served > since);
         let reads = most_frequent(after().filter(|it| it.is_read()), |it| key_of(it));
-        // Other requests read the key too, once each and again after each of their swaps.
+        // Discount the reads that other client requests explain: each reads the key at first, and again after each
+        // swap.
         let explained = 2 * self.other_requests() + after().filter(|it| !it.is_read()).count();
         if reads.len() < MIN_READS + explained {
             return None;

@@ -49,7 +49,8 @@ impl<'a> Wait<'_, 'a> {
         Some(Self::found(CauseKind::Blocked, "", sentence, first))
     }
 
-    /// True if more requests follow right after an answer than the requests of other clients explain.
+    /// True if the node reacts to the service's answers: more of its requests directly follow an answer than other
+    /// clients' requests explain.
     fn acts_on_answers(&self, asked: &[Exchange<'a>]) -> bool {
         let mut answers: Vec<usize> = asked
             .iter()
@@ -151,7 +152,8 @@ impl<'a> Wait<'_, 'a> {
             self.ending()
         );
 
-        // Gossip in the background is lost too, whether or not the request depends on it.
+        // A lost message between nodes may be unrelated background gossip, unless it was sent in reaction to the
+        // request.
         let sure = !first.is_between_nodes() || self.is_reaction(self.start, first.sent);
         Some(Cause {
             sure,

@@ -198,7 +198,7 @@ pub struct PageProof {
     pub sentence: String,
     /// The operations, one sentence each.
     pub story: Vec<String>,
-    /// The same as a picture, if it is small enough.
+    /// The operations as a picture, if there are few enough.
     pub picture: Option<String>,
     /// An explanation of the picture.
     pub caption: String,

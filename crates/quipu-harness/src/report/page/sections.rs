@@ -356,7 +356,7 @@ fn is_short(data: &PageData) -> bool {
     data.operations.is_empty() || (data.operations.len() < SHORT_RUN && is_drawn(data))
 }
 
-/// The frame of a picture with buttons for moving and zooming.
+/// The HTML of a canvas with buttons for panning and zooming.
 fn view(name: &str, label: &str, height: usize) -> String {
     format!(
         "<div class='view'><div class='tools' role='group' aria-label='Navigation'>\
@@ -410,7 +410,7 @@ pub(super) fn timeline(data: &PageData, embedded: &Embedded) -> String {
     )
 }
 
-/// The frames of the plots.
+/// The HTML containers in which the scripts draw the plots.
 pub(super) fn plots(data: &PageData) -> String {
     if is_short(data) || data.lacks_times {
         return String::new();
@@ -456,7 +456,7 @@ pub(super) fn functions(data: &PageData) -> String {
     )
 }
 
-/// The frame of the message diagram of a long run.
+/// The HTML container in which the scripts draw the message diagram of a long run.
 pub(super) fn messages(data: &PageData, embedded: &Embedded) -> String {
     if embedded.messages.is_empty() {
         return String::new();

@@ -17,7 +17,7 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
     if options.nemesis.contains(&NemesisKind::Partition) && !was_cut {
         let remark = match options.node_count {
             1 => " (a single node has none)",
-            // The load has ended first, or the run is shrunk.
+            // A thorough run schedules a partition, so either the load ended before it, or shrinking removed it.
             _ if options.thorough => "",
             _ => " (a test with --strict guarantees a partition)",
         };

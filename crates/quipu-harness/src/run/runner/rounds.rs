@@ -141,7 +141,8 @@ impl Runner<'_> {
         self.history.last().is_some_and(Operation::is_ok)
     }
 
-    /// Reads all nodes until they are right, or until the quiet time is over. A stale read is thus no failure.
+    /// Reads all nodes until they are right, or until the quiet time is over. A read that is only temporarily stale is
+    /// therefore not a failure.
     fn read_until_right(&mut self) -> Reading {
         let deadline = self.world.now() + self.options.quiet_span();
         loop {

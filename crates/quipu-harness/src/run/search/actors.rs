@@ -18,7 +18,7 @@ use quipu_node::{
 use super::Unsearchable;
 use super::interner::{Interner, KvCall, KvResult};
 
-/// The number of a node's history of inputs.
+/// The id of a node's history of inputs.
 pub(super) type LocalId = u32;
 
 /// An input of a node.
@@ -37,7 +37,7 @@ pub(super) enum Input {
     Receive(u8, MessageId),
 }
 
-/// The number of a message between nodes.
+/// The id of a message between nodes.
 pub(super) type MessageId = u16;
 
 /// A request of a client.
@@ -87,7 +87,7 @@ pub(super) struct Local {
     pub(super) lost: u8,
     /// The number of timers fired.
     pub(super) fired: u8,
-    /// The node itself, until it is moved to a longer history.
+    /// The running node. It moves to the first history that extends this history; other extensions replay the inputs.
     host: Option<NodeHost>,
 }
 

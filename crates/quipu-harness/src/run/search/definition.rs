@@ -89,8 +89,8 @@ impl Search<'_> {
         false
     }
 
-    /// Places every answered operation that is explained here and changes no state. Returns true if all answers are
-    /// explained.
+    /// Appends to the order each answered operation that `map` explains and that changes no observed key. Returns true
+    /// if all answered operations are then placed.
     fn settle(&mut self, placed: &mut Placed, map: &Map) -> bool {
         loop {
             let mut moved = false;

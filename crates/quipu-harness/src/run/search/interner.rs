@@ -7,7 +7,7 @@ use quipu_node::{Answer, KvError, KvRequest, Value};
 
 use super::Unsearchable;
 
-/// The number of a value that occurs in a request.
+/// The id of an interned value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ValueId(u16);
 

@@ -142,7 +142,8 @@ impl Levels<'_, '_, '_> {
 }
 
 impl Paths {
-    /// Extends the best of these paths by `step`, and stores the result in `known` if it is simpler.
+    /// Extends by `step` the path in `from` that then has the fewest switches between nodes. Stores the result in
+    /// `known`, unless that path has no more switches.
     fn extend(
         &mut self,
         from: &[Option<u32>; MAX_NODES],

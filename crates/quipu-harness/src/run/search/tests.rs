@@ -95,7 +95,7 @@ fn every_answer_of_the_simulated_store_is_among_those_of_maelstroms_rule() {
         let mut services = Services::new(SeqKvModel::Strict, rng.fork());
         let mut interner = Interner::default();
         let mut all = Vec::new();
-        // There may be several, because the answer to a write does not show whether it changed something.
+        // Track a set of possible stores, because the answer to a write does not show whether it changed anything.
         let mut stores = BTreeSet::from([Store::default()]);
         let mut asked_by = [0; MAX_NODES];
         for _ in 0..25 {

@@ -26,7 +26,7 @@ pub(super) enum Step {
     Request(u8),
     /// A service executes an RPC. The number is the state of Maelstrom's store that the answer comes from.
     Execute(RpcId, KvResult, u8),
-    /// The same, and the answer arrives at once.
+    /// Like [`Self::Execute`], but the answer arrives in the same step.
     Serve(RpcId, KvResult, u8),
     /// An answer arrives. With [`Rule::Definition`], it is chosen only now.
     Answer(RpcId, KvResult),

@@ -77,7 +77,8 @@ impl Meter<'_> {
         )
     }
 
-    /// The rounds end at the first failure, so the final reads belong to the last goal.
+    /// The goals of the run with stale reads. Its rounds end at the first failure, so the final reads decide the last
+    /// goal, and any earlier goal was met.
     pub(super) fn fresh(&self) -> Vec<Goal> {
         const OVERLAP: (&str, &str) = ("overlapping-requests", "overlapping adds each count once");
         // The slow network ends after the load.

@@ -77,7 +77,8 @@ pub(super) fn check(
                 kept.record(index, listing.violation(&own));
             }
 
-            // `seq-kv` may hide the last writes of the load from other nodes for good, so these are not due.
+            // Only commits from well before the end of the load must be visible: `seq-kv` may hide the last writes from
+            // other nodes forever.
             let foreign = if list.is_final {
                 listing.due(load_ended, false)
             } else {
@@ -124,9 +125,10 @@ impl Listing<'_> {
         latest
     }
 
-    /// Describes the listing if it is below all commits that those in `due` have not replaced.
+    /// Describes the violation if the listed offset is below every commit that may still be in effect. A commit is out
+    /// of effect once a later one in `due` has replaced it.
     fn violation(&self, due: &[&Commit<'_>]) -> Option<String> {
-        // Commits at another node may overtake each other on their way here.
+        // Commits from another node may be reordered on their way to the listing node.
         let lag = |op: &Operation| {
             if op.node == self.list.node {
                 Duration::ZERO

@@ -208,8 +208,8 @@ impl<'a> Chars<'a> {
         anomalies
     }
 
-    /// The number of missing characters that no deletion without an answer explains. Each of these deletes at most as
-    /// many characters as requested, and none that was inserted after it.
+    /// The number of missing characters that no indeterminate deletion explains. Such a deletion removes at most the
+    /// requested number of characters, and none that was inserted after it.
     fn unexplained(&self, mut missing: Vec<&InsertedChar>, by: Time) -> usize {
         missing.sort_by_key(|inserted_char| Reverse(self.inserted(inserted_char)));
         let mut indeterminate = self

@@ -80,7 +80,8 @@ fn has_order(history: &[Operation], group: impl Fn(&Operation) -> u32) -> bool {
         .any(|op| (op.is_ok() || op.is_unknown()) && begins_later(op))
 }
 
-/// True if a transaction shows something about the position of another one: its write, or the state before it.
+/// True if some read reveals a dependency between two transactions: it saw another one's write, or the state before
+/// that write.
 fn has_dependency(history: &[Operation], change: MicroKind) -> bool {
     /// The transactions that concern one key.
     #[derive(Default)]

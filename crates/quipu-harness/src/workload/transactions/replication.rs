@@ -191,7 +191,8 @@ impl<'a> Writes<'a> {
     /// Finds a write that the final read `other` shows, and that cannot have reached the node of the final `read`.
     fn missed(&self, read: &Read<'_>, other: &Read<'_>) -> Option<Violation> {
         let node = read.op.node;
-        // A register hides earlier writes. Only a value that the node itself wrote earlier proves that a write is missing.
+        // In a register, a later write can hide the missing one. The write is provably missing only if the read shows a
+        // value that its own node wrote earlier.
         let may_hide = |writer: &Operation| {
             read.value.as_list().is_none()
                 && self

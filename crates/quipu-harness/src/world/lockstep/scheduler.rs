@@ -24,7 +24,8 @@ pub fn start(
 ) -> Result<ProcessWorld, StartError> {
     let (program, config) = config.split();
     let scheduler = LockStep {
-        // Only WASI hides the number of cores from the program. Any other run could depend on the pinning.
+        // Pin only the hosts that hide the number of cores from the program (WASI). Any other program could behave
+        // differently on one core.
         #[cfg(target_os = "linux")]
         _pinned: program
             .runtime()

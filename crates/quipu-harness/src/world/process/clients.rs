@@ -15,7 +15,8 @@ pub(super) struct PendingRequest {
     /// The request; `None` for `init`.
     pub(super) request: Option<Request>,
     pub(super) asked: Time,
-    /// A description of another reply that arrived instead. It matters only if the right one never comes.
+    /// A description of an unmatched reply that arrived meanwhile. It is reported only if the matching reply never
+    /// comes.
     pub(super) instead: Option<String>,
 }
 
@@ -40,7 +41,7 @@ pub(super) struct DepartedClient {
 pub(super) struct Clients {
     here: BTreeMap<u32, Option<PendingRequest>>,
     gone: BTreeMap<u32, DepartedClient>,
-    /// The requests that their clients gave up before the next one.
+    /// The requests, by client and message id, that had no answer when their client sent its next request.
     unanswered: BTreeSet<(u32, i64)>,
     /// The highest number so far.
     newest: Option<u32>,

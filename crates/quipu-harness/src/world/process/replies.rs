@@ -92,7 +92,7 @@ impl ProcessWorld {
             envelope.to
         );
         if !is_init && earlier.is_some_and(|id| id < open.msg_id) {
-            // It may be a second answer to an earlier request.
+            // Do not report it yet: it may be a duplicate answer to an earlier request.
             open.instead = Some(example);
             return;
         }

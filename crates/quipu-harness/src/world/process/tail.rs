@@ -12,7 +12,7 @@ use quipu_node::Time;
 /// Maximum number of lines returned.
 const MAX_SHOWN_LINES: usize = 20;
 
-/// The number of these lines that begin the last report, if it is longer.
+/// The number of shown lines that come from the start of the last error report, if the report does not fit.
 const HEAD_LINES: usize = 8;
 
 /// Maximum number of lines kept. A stack trace may have hundreds.
@@ -97,7 +97,7 @@ impl Tail {
     }
 }
 
-/// The last lines, and before them the first ones of the last report.
+/// Selects the lines to show: the start of the last error report, and the last lines.
 fn excerpt(lines: &VecDeque<Line>) -> Vec<String> {
     let text = |line: &Line| line.text.clone();
     let end = lines.len().saturating_sub(MAX_SHOWN_LINES);
@@ -132,7 +132,7 @@ fn excerpt(lines: &VecDeque<Line>) -> Vec<String> {
 mod tests {
     use super::*;
 
-    /// The lines shown after these, which were written at once unless a line is empty.
+    /// Writes `lines` to a tail and returns its excerpt. An empty line stands for a pause.
     fn shown(lines: impl IntoIterator<Item = String>) -> Vec<String> {
         let tail = Tail::default();
         let mut now = Time::ZERO;

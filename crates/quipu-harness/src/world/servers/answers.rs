@@ -1,4 +1,4 @@
-//! Translates the answers and errors of servers into replies.
+//! Translates Redis replies and errors into the harness's `Reply`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -86,7 +86,7 @@ fn ask(
         Some(open) => open,
         None => match connect(address) {
             Ok(new) => connection.insert(new),
-            // The command was never sent.
+            // Connecting failed, so the command was never sent and the error is definite.
             Err(error) => {
                 return Ok(Reply::error(
                     ErrorKind::TemporarilyUnavailable,

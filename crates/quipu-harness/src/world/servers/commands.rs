@@ -105,7 +105,7 @@ const fn commands(workload: Workload) -> &'static [&'static [&'static str]] {
 }
 
 /// Returns the commands for a request, whose last answer counts. `shape` selects the command of a read. `fence` is the
-/// command that numbers the holders of a lock.
+/// command that returns a lock's fencing token.
 fn command(request: &Request, shape: ReplyShape, key: &str, fence: &Cmd) -> Option<Vec<Cmd>> {
     let on_key = |name: &str| cmd(name).arg(key).take();
     let one = match request {
@@ -170,7 +170,7 @@ fn recipe(kind: &str, fields: &Value, key: &str, fence: &Cmd) -> Option<Vec<Cmd>
     })
 }
 
-/// The commands that may number the holders of a lock, the best one first: Quipu's own one, and a counter.
+/// The commands that can return a lock's fencing token, in order of preference: `QUIPU.FENCE`, and `INCR` of a counter.
 pub(super) fn fences(key: &str) -> [Cmd; 2] {
     [
         cmd("QUIPU.FENCE").arg(key).take(),

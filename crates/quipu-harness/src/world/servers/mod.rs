@@ -1,10 +1,11 @@
 //! The world of servers that speak the Redis protocol, in real time.
 //!
-//! Each client has its own connection and its own thread. `commands.rs` and `registers.rs` translate requests into Redis
-//! commands, and `answers.rs` translates answers into replies. No other module knows a command.
+//! Each client has its own connection and its own thread. `commands.rs` and `registers.rs` translate requests into
+//! Redis commands, and `answers.rs` translates Redis replies into the harness's `Reply`. No other module knows a
+//! command.
 //!
-//! Servers that already run can only be sent requests. Servers that this world starts ([`Start`]) can also be killed, paused
-//! and partitioned: they reach their peers through proxies (`links.rs`), which also add latency.
+//! Servers that already run can only be sent requests. Servers that this world starts ([`Start`]) can also be killed,
+//! paused and partitioned: they reach their peers through proxies (`links.rs`), which also add latency.
 //!
 //! A [`Cluster`] has no clients of its own: a person starts and stops its sites, and cuts links one by one.
 //!

@@ -103,7 +103,7 @@ pub(super) fn probe(address: &Address, workload: Workload, key: &str) -> Result<
     Ok(())
 }
 
-/// Returns the command that numbers the holders of the lock `key`, as far as the server knows it.
+/// Returns the best command for the fencing token of the lock `key` that the server supports.
 pub(super) fn fence(address: &Address, key: &str) -> Cmd {
     let [own, counter] = fences(key);
     let Ok(mut connection) = connect(address) else {

@@ -114,7 +114,7 @@ pub struct ServerWorld {
     clock: Clock,
     /// The beginning of the keys that this run uses.
     key: String,
-    /// The command that numbers the holders of a lock.
+    /// The command that returns a lock's fencing token.
     fence: Cmd,
     addresses: Vec<Address>,
     /// The processes of the servers that this world started.

@@ -59,12 +59,12 @@ impl Case {
         Self::new(does, make, Verdict::Right)
     }
 
-    /// The same case with changed options.
+    /// Changes the options of the case.
     pub(crate) fn with(self, with: fn(&mut Options)) -> Self {
         Self { with, ..self }
     }
 
-    /// The same case, whose first cause must contain this text.
+    /// Requires that the first cause of each run contains this text.
     pub(crate) fn because(self, cause: &'static str) -> Self {
         Self {
             because: Some(cause),

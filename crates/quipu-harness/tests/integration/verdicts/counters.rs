@@ -117,7 +117,7 @@ fn wrong() -> Vec<Case> {
     ]
 }
 
-/// Nodes that count correctly, but not for everybody.
+/// Nodes that count correctly, but leave some requests unserved.
 fn unavailable() -> Vec<Case> {
     let few = "serves too few requests";
     let every = |options: &mut Options| options.node_availability = Some(0.95);
@@ -399,7 +399,7 @@ fn unknown() -> Vec<Case> {
     ]
 }
 
-/// The counter with a total per node, which is correct here because nobody subtracts.
+/// Cases that are correct only because nobody subtracts: the counter with a total per node.
 fn right_without_signs() -> Vec<Case> {
     vec![Case::right(
         "keeps a total for each node, and takes the higher of two",

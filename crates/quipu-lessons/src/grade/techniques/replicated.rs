@@ -101,7 +101,7 @@ pub(in crate::grade) fn sends_totals(stage: &Stage<'_>) -> Result<bool, SubjectE
         .all(|node| amounts_sent_by(recording, node).contains(&totals(node).0)))
 }
 
-/// True if each node sends two growing totals. Any two of these will do: its increments, its decrements, and both.
+/// True if each node sends at least two of these growing totals: its increments, its decrements, and their sum.
 pub(in crate::grade) fn sends_halves(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let recording = replication(stage)?;
     Ok(WRITERS.into_iter().all(|node| {

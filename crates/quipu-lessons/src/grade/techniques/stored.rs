@@ -123,7 +123,7 @@ pub(super) fn keeps_key_per_node(stage: &Stage<'_>) -> Result<bool, SubjectError
         && keys.iter().all(|calls| writers(calls) == 1))
 }
 
-/// True if `holds` for the successful calls to `seq-kv` that each read causes.
+/// True if, for each read, `holds` accepts the successful `seq-kv` calls that its node made during the read.
 fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool, SubjectError> {
     let (reads, recording) = contention(stage)?;
     let calls = calls(recording);

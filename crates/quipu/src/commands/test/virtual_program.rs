@@ -135,7 +135,7 @@ impl ProgramFlags {
         let mut run = repeat
             .run(options, plan, config, &mut |_| interrupt::flow())
             .map_err(|error| Exit::crash(with_hint(&error)))?;
-        // Only a repeated run has a trace. Its causes would single it out from the other seeds.
+        // Only the seed that ran twice has a trace. Drop it, so that causes are not reported for that seed alone.
         run.trace.clear();
         let checked = self.check_run(options, &run);
         Ok((run, checked))

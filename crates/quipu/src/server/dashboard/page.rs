@@ -48,7 +48,8 @@ pub(crate) fn show(port: Option<u16>, opens: bool) -> Result<u8, Exit> {
 
     let dir = TempDir::new()
         .map_err(|error| Exit::crash(format!("cannot create a temporary directory: {error}")))?;
-    // Until here, Ctrl-C ends this process, and the guards of the sites and of the directory do the rest.
+    // No signal handler is installed yet, so Ctrl-C ends this process. The guard processes then stop the sites and
+    // remove the directory.
     let sites = Arc::new(Sites::start(&dir)?);
 
     let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP]).map_err(Exit::crash)?;

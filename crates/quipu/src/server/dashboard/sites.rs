@@ -33,7 +33,7 @@ const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of polls within which the sites must be ready.
 const STARTUP_POLLS: u32 = 600;
 
-/// Time after which a site that does not show its content counts as stopped.
+/// Time after which a site that does not answer a poll counts as stopped.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Longest time for the reply to a command. A buyer waits up to 10 seconds for other sites.
@@ -142,7 +142,8 @@ impl Sites {
     fn initialize(&self, dir: &TempDir) -> Result<(), Exit> {
         self.wait_until(dir, |state| state.is_settled() && state.can_fail_over())?;
         self.load_demo_data().map_err(Exit::crash)?;
-        // A share replicates only once it is on disk. An earlier partition would leave a site without lamps.
+        // A site's share of the stock replicates only once it is on disk. A partition before that would leave a site
+        // without lamps.
         self.wait_until(dir, |state| {
             state
                 .sites

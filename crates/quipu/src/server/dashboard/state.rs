@@ -52,7 +52,7 @@ pub(super) enum Phase {
 pub(super) struct Content {
     pub(super) likes: i64,
     pub(super) cart: BTreeMap<String, i64>,
-    /// The lamps that are left, as this site knows them, and those that it may sell by itself.
+    /// The remaining lamps: in total as far as this site knows, and in this site's own share.
     pub(super) stock: (i64, i64),
     /// The holder, and the seconds until the lock expires.
     pub(super) lock: Option<(String, u64)>,
@@ -62,7 +62,7 @@ pub(super) struct Content {
     pub(super) term: u64,
     /// The number of voters.
     pub(super) voters: usize,
-    /// The linked sites that have everything that this one has.
+    /// The linked sites that have all changes of this site.
     pub(super) up_to_date: BTreeSet<String>,
 }
 

@@ -148,8 +148,8 @@ impl<'a> RacedPrefix<'a> {
         finding
     }
 
-    /// Returns true if a kind of race is usually harmless, unless the package is known to rely on its
-    /// replies.
+    /// Returns true if a kind of race is usually harmless, and the package that owns the prefix is not known to rely on
+    /// its replies.
     fn is_harmless(&self, kind: RaceKind) -> bool {
         let relies = |preset: Preset| preset.is_default || kind == RaceKind::Increment;
         kind.is_usually_harmless() && !self.preset.is_some_and(relies)

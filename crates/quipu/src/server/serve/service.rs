@@ -84,7 +84,8 @@ impl FromStr for Permissions {
 pub(super) struct Service {
     pidfile: Option<PathBuf>,
     notifies: bool,
-    /// True once this process has written the pid file. A failed start leaves that of a running server.
+    /// True once this process has written the pid file. A failed start must not remove the pid file of a running
+    /// server.
     has_pidfile: Cell<bool>,
 }
 

@@ -73,7 +73,7 @@ pub(super) fn combine(
         && has_site(&volume)
         && !has_site(&chosen)
     {
-        // Earlier images overrode the file, so the site's data is in the volume.
+        // Earlier container images overrode the file's directory setting, so the site's data is in the volume.
         let kept = volume.display();
         let ignored = chosen.display();
         classified.warnings.push(format!(
@@ -354,7 +354,8 @@ impl Classified {
         Err(Exit::usage(clap_message(&error)))
     }
 
-    /// Returns the text after a flag's name as releases with format 4 read it, if that is not its value.
+    /// Returns the raw text after a setting's name, which releases with format 4 took as its value. Returns `None` if
+    /// it equals the parsed value.
     fn as_written(&self, name: &str) -> Option<String> {
         let line = self.flags.iter().find(|line| line.name == name)?;
         (!line.value.is_empty() && line.value != line.written).then(|| line.written.clone())

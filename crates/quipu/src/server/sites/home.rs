@@ -198,7 +198,8 @@ impl HomeCommand {
             return Ok(report);
         }
 
-        // `FIXED` ends the wait for voters. Earlier releases refuse it, and a plain move has the better messages.
+        // `FIXED` cancels a pending switch to an elected home. If it is rejected, as by earlier releases, fall back to
+        // a plain move, whose error messages are better.
         let cancels = self.fixed && !self.force && !was_elected;
         let is_cancelled = cancels
             && self
@@ -230,7 +231,7 @@ impl HomeCommand {
 
     /// Returns true if a prefix has an elected home of its own.
     fn is_elected(&self, prefix: &str) -> Result<bool, Exit> {
-        // A site that is loading refuses the list, and a move has the better message.
+        // A site that is loading rejects this command. Ignore the error: the following move reports it more clearly.
         let homes = self.access.call(&["QUIPU.HOME"]).unwrap_or_default();
         let is_listed = homes
             .as_chunks::<2>()
@@ -326,7 +327,8 @@ impl HomeCommand {
             }
         }
 
-        // A server with several ranges has no token. Its sites follow within a round trip.
+        // A server with several ranges has no causal token to wait for. The other sites get the change within a round
+        // trip.
         let Ok(token) = self.access.call(&["QUIPU.TOKEN"]) else {
             return Ok(());
         };
@@ -345,7 +347,7 @@ impl HomeCommand {
         Ok(())
     }
 
-    /// Returns the server, and a further one for the ranges that it does not hold.
+    /// Returns this server, and the masters that it lists in `CLUSTER NODES` for the other ranges.
     fn holders_of_ranges(&self) -> Vec<Access> {
         let nodes = self
             .access

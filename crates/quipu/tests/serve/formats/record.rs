@@ -83,7 +83,7 @@ fn reads() -> impl Iterator<Item = &'static str> {
     QUERIES.lines().take_while(|line| !line.is_empty())
 }
 
-/// The same queries for database 0, whose content is in a snapshot, and for the one that [`fill_log`] writes.
+/// The [`reads`] for two databases: the one that [`fill_log`] writes, and database 0, whose data is in a snapshot.
 pub(super) fn reads_of_both_databases() -> impl Iterator<Item = &'static str> {
     ["SELECT 2"]
         .into_iter()

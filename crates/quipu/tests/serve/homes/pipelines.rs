@@ -19,7 +19,7 @@ pub(super) struct Far {
 }
 
 impl Far {
-    /// Starts both sites. The options are those of paris.
+    /// Starts both sites. `options` apply to paris only.
     pub(super) fn start(options: &str) -> Self {
         let proxies = [Proxy::start(), Proxy::start()];
         let paris = Site::start(

@@ -184,7 +184,7 @@ impl Cluster {
         assert_eq!(code, Some(0), "quipu {line}: {output}");
     }
 
-    /// Does the same against a site.
+    /// Like [`Self::quipu`], but adds the address and the login of a site.
     pub(super) fn quipu_at(&self, site: &Server, line: &str) {
         let login = if self.features.has_acl {
             "--user admin --requirepass secret"

@@ -310,7 +310,7 @@ impl Toolchain {
         };
 
         if is_downloaded {
-            // Go refuses overlays for files in its module cache, so use the toolchain under another name.
+            // Go rejects overlays for files in its module cache, so reach the toolchain through a symlink.
             toolchain.root = cache
                 .directory("toolchains", cache::hash(root.as_bytes()))?
                 .join("go");
