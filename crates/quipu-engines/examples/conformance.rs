@@ -2,7 +2,11 @@
 //!
 //! `cargo run --package quipu-engines --all-features --example conformance -- redis etcd`
 
-#![expect(clippy::print_stdout, reason = "a program for people")]
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a program for people"
+)]
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -11,6 +15,9 @@ use quipu_engines::conformance::{Case, InProcess, try_case};
 use quipu_engines::launch::{LaunchError, Launched, ensure_installed};
 use quipu_engines::{EngineKind, block_on};
 
+/// The engines run with fsync, so that acknowledged changes are durable.
+const FSYNC: bool = true;
+
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let named: Result<Vec<EngineKind>, _> = args.iter().map(|arg| arg.parse()).collect();
@@ -18,7 +25,7 @@ fn main() -> ExitCode {
         Ok(kinds) if kinds.is_empty() => EngineKind::REAL.to_vec(),
         Ok(kinds) => kinds,
         Err(error) => {
-            println!("error: {error}");
+            eprintln!("error: {error}");
             return ExitCode::from(2);
         }
     };
@@ -26,7 +33,7 @@ fn main() -> ExitCode {
         Ok(0) => ExitCode::SUCCESS,
         Ok(_) => ExitCode::FAILURE,
         Err(error) => {
-            println!("error: {error}");
+            eprintln!("error: {error}");
             ExitCode::FAILURE
         }
     }
@@ -39,15 +46,15 @@ fn check(kinds: &[EngineKind]) -> Result<u32, LaunchError> {
     let mut failed = 0;
     for kind in kinds {
         let begin = now();
-        let launched = Launched::start(*kind, true)?;
-        let subject = run(InProcess::new(launched))??;
+        let launched = Launched::start(*kind, FSYNC)?;
+        let subject = block_on_runtime(InProcess::new(launched))??;
         println!(
             "{kind}: answers after {:.1} s",
             begin.elapsed().as_secs_f64()
         );
         for case in Case::ALL {
             let begin = now();
-            let outcome = run(try_case(&subject, case, "conformance"))?;
+            let outcome = block_on_runtime(try_case(&subject, case, "conformance"))?;
             let seconds = begin.elapsed().as_secs_f64();
             match outcome {
                 Ok(()) => passed += 1,
@@ -64,7 +71,7 @@ fn check(kinds: &[EngineKind]) -> Result<u32, LaunchError> {
     Ok(failed)
 }
 
-fn run<F: Future>(future: F) -> Result<F::Output, LaunchError> {
+fn block_on_runtime<F: Future>(future: F) -> Result<F::Output, LaunchError> {
     block_on(future).map_err(|error| LaunchError::System("the runtime".to_owned(), error))
 }
 

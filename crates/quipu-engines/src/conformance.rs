@@ -1,6 +1,6 @@
 //! A conformance suite for the key-value port, for the engines of this crate and for yours.
 //!
-//! An engine under test is a [`Subject`]: it opens clients, may lose replies, and may be restarted. [`run`] tries each
+//! An [`EngineUnderTest`] opens clients, may lose replies, and may be restarted. [`run`] tries each
 //! [`Case`] on its own keys and returns success or the first violation.
 //!
 //! Only the cases about deadlines and leases depend on time. Effects that need several servers of one engine, such as
@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use quipu_node::KvError;
 
-use crate::mechanism::Mechanisms;
+use crate::mechanism::EngineClient;
 use crate::wire::Wire;
 
 pub use self::in_memory::InMemory;
@@ -42,9 +42,9 @@ pub use self::launched::InProcess;
 pub use self::proxy::Proxy;
 
 /// An engine under test.
-pub trait Subject {
+pub trait EngineUnderTest {
     /// The type of its clients.
-    type Engine: Mechanisms;
+    type Engine: EngineClient;
 
     /// A client with connections of its own.
     fn connect(&self, deadline: Duration) -> impl Future<Output = Result<Self::Engine, KvError>>;
@@ -167,7 +167,7 @@ impl Violation {
 }
 
 /// Tries every case. `run` is part of every key, so runs with different names do not interfere.
-pub async fn run<S: Subject>(subject: &S, run: &str) -> Vec<(Case, Result<(), Violation>)> {
+pub async fn run<S: EngineUnderTest>(subject: &S, run: &str) -> Vec<(Case, Result<(), Violation>)> {
     let mut outcomes = Vec::new();
     for case in Case::ALL {
         outcomes.push((case, try_case(subject, case, run).await));
@@ -176,7 +176,11 @@ pub async fn run<S: Subject>(subject: &S, run: &str) -> Vec<(Case, Result<(), Vi
 }
 
 /// Tries one case. The error describes the first violation.
-pub async fn try_case<S: Subject>(subject: &S, case: Case, run: &str) -> Result<(), Violation> {
+pub async fn try_case<S: EngineUnderTest>(
+    subject: &S,
+    case: Case,
+    run: &str,
+) -> Result<(), Violation> {
     let keys = Keys {
         prefix: format!("{run}-{}", case.name()),
     };

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::backoff::Backoff;
 use crate::codec;
 use crate::lease::before_change;
-use crate::mechanism::{Mechanism, Mechanisms, Own};
+use crate::mechanism::{EngineClient, Mechanism, Own};
 
 /// One writer's view of a counter.
 ///
@@ -58,7 +58,7 @@ impl Counter {
     }
 
     /// Adds `delta`. After a definite error it was not added; after any other error the outcome is unknown.
-    pub async fn add<E: Mechanisms>(&mut self, engine: &E, delta: i64) -> Result<Added, KvError> {
+    pub async fn add<E: EngineClient>(&mut self, engine: &E, delta: i64) -> Result<Added, KvError> {
         let give_up_at = Instant::now() + self.retry_timeout;
         let mut rng = self.rng.fork();
         let mut backoff = Backoff::new(&mut rng);
@@ -95,7 +95,7 @@ impl Counter {
         Ok(sum)
     }
 
-    async fn attempt<E: Mechanisms>(&mut self, engine: &E, delta: i64) -> Result<(), KvError> {
+    async fn attempt<E: EngineClient>(&mut self, engine: &E, delta: i64) -> Result<(), KvError> {
         match self.mechanism {
             Mechanism::ReadModifyWrite => {
                 let (sum, _) = self.sum(engine).await?;

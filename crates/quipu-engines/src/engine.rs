@@ -6,7 +6,7 @@ use std::str::FromStr;
 use quipu_node::{Kv, KvError, Value};
 
 use crate::lease::Token;
-use crate::mechanism::{Mechanisms, Own};
+use crate::mechanism::{EngineClient, Own};
 use crate::memory::Memory;
 use crate::settings::Settings;
 
@@ -224,7 +224,7 @@ impl Kv for Engine {
     }
 }
 
-impl Mechanisms for Engine {
+impl EngineClient for Engine {
     fn own(&self) -> &'static [Own] {
         on_each!(self, client => client.own())
     }

@@ -34,7 +34,7 @@ use crate::deadline::Deadline;
 use crate::engine::EngineKind;
 use crate::failure::describe;
 use crate::lease::{self, Token, before_change};
-use crate::mechanism::{Mechanisms, Own, not_offered};
+use crate::mechanism::{EngineClient, Own, not_offered};
 use crate::sessions::{Borrowed, Sessions};
 use crate::settings::Settings;
 
@@ -263,7 +263,7 @@ impl Kv for Etcd {
     }
 }
 
-impl Mechanisms for Etcd {
+impl EngineClient for Etcd {
     fn own(&self) -> &'static [Own] {
         EngineKind::Etcd.own()
     }

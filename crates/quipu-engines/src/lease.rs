@@ -7,7 +7,7 @@ use quipu_node::{KvError, Rng};
 use crate::backoff::Backoff;
 use crate::codec;
 use crate::deadline::Deadline;
-use crate::mechanism::Mechanisms;
+use crate::mechanism::EngineClient;
 
 /// A fencing token. It grows with each holder of a lease, so that requests of earlier holders are refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -16,7 +16,7 @@ pub struct Token(pub(crate) u64);
 /// Waits for the lease of `key`, adds under it, and releases it. Takes four round trips without contention.
 ///
 /// Waiting means asking again after a pause. It is not fair, and the deadline limits it.
-pub(crate) async fn add<E: Mechanisms>(
+pub(crate) async fn add<E: EngineClient>(
     engine: &E,
     deadline: Deadline,
     rng: &Mutex<Rng>,
@@ -42,7 +42,7 @@ pub(crate) async fn add<E: Mechanisms>(
     changed
 }
 
-async fn wait<E: Mechanisms>(
+async fn wait<E: EngineClient>(
     engine: &E,
     deadline: Deadline,
     rng: &mut Rng,
@@ -63,7 +63,7 @@ async fn wait<E: Mechanisms>(
     }
 }
 
-async fn increased<E: Mechanisms>(engine: &E, key: &str, delta: i64) -> Result<i64, KvError> {
+async fn increased<E: EngineClient>(engine: &E, key: &str, delta: i64) -> Result<i64, KvError> {
     match engine.read_int(key).await {
         Ok(sum) => codec::sum(sum, delta),
         Err(KvError::KeyDoesNotExist) => Ok(delta),

@@ -13,7 +13,7 @@
 //! - A value is stored as JSON text. Equal values have equal text, and an integer is plain digits, so an engine's own
 //!   addition works on it. Values that would not come back unchanged are rejected.
 //!
-//! Beyond the port, each engine has [`Mechanisms`] of its own: atomic addition, an optimistic transaction, a row lock,
+//! Beyond the port, an [`EngineClient`] has its own mechanisms: atomic addition, an optimistic transaction, a row lock,
 //! a lease with a fencing token. [`Counter`] adds by any of them and counts its attempts.
 //!
 //! ```
@@ -87,7 +87,7 @@ pub use self::redis::Redis;
 pub use counter::{Added, Counter};
 pub use engine::{Engine, EngineKind, UnknownEngine};
 pub use lease::Token;
-pub use mechanism::{Mechanism, Mechanisms, Own};
+pub use mechanism::{EngineClient, Mechanism, Own};
 pub use memory::Memory;
 pub use quipu_node::{Kv, KvError, Value};
 pub use runtime::block_on;

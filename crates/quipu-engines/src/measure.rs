@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::counter::Counter;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{EngineClient, Mechanism};
 
 /// The parameters of a load.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,7 +116,7 @@ struct ClientStats {
 /// Puts the load on an engine. `connect` opens its clients.
 pub async fn measure<E, F>(load: &Load, connect: impl Fn() -> F) -> Result<Measured, KvError>
 where
-    E: Mechanisms,
+    E: EngineClient,
     F: Future<Output = Result<E, KvError>>,
 {
     let start = Arc::new(Barrier::new(load.clients));
@@ -158,7 +158,7 @@ where
     })
 }
 
-async fn run_client<E: Mechanisms>(
+async fn run_client<E: EngineClient>(
     engine: E,
     mut counter: Counter,
     duration: Duration,

@@ -81,7 +81,7 @@ impl fmt::Display for Mechanism {
 }
 
 /// A client of an engine: the key-value port, plus the engine-specific operations.
-pub trait Mechanisms: Kv + Send + 'static {
+pub trait EngineClient: Kv + Send + 'static {
     /// The additional mechanisms of the engine.
     fn own(&self) -> &'static [Own];
 

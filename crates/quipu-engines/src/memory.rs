@@ -14,7 +14,7 @@ use crate::codec;
 use crate::deadline::Deadline;
 use crate::engine::EngineKind;
 use crate::lease::{self, Token};
-use crate::mechanism::{Mechanisms, Own, not_offered};
+use crate::mechanism::{EngineClient, Own, not_offered};
 use crate::settings::Settings;
 use crate::wire::{Fate, Wire};
 
@@ -163,7 +163,7 @@ impl Kv for Memory {
     }
 }
 
-impl Mechanisms for Memory {
+impl EngineClient for Memory {
     fn own(&self) -> &'static [Own] {
         EngineKind::Memory.own()
     }

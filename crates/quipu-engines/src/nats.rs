@@ -28,7 +28,7 @@ use crate::deadline::Deadline;
 use crate::engine::EngineKind;
 use crate::failure::describe;
 use crate::lease::before_change;
-use crate::mechanism::{Mechanisms, Own, not_offered};
+use crate::mechanism::{EngineClient, Own, not_offered};
 use crate::sessions::{Borrowed, Sessions};
 use crate::settings::Settings;
 
@@ -270,7 +270,7 @@ impl Kv for Nats {
     }
 }
 
-impl Mechanisms for Nats {
+impl EngineClient for Nats {
     fn own(&self) -> &'static [Own] {
         EngineKind::Nats.own()
     }

@@ -17,7 +17,7 @@ use crate::codec;
 use crate::deadline::Deadline;
 use crate::engine::EngineKind;
 use crate::lease::before_change;
-use crate::mechanism::{Mechanisms, Own, not_offered};
+use crate::mechanism::{EngineClient, Own, not_offered};
 use crate::sessions::{Borrowed, Sessions};
 use crate::settings::Settings;
 
@@ -308,7 +308,7 @@ impl Kv for Postgres {
     }
 }
 
-impl Mechanisms for Postgres {
+impl EngineClient for Postgres {
     fn own(&self) -> &'static [Own] {
         EngineKind::Postgres.own()
     }

@@ -17,7 +17,7 @@ use crate::codec;
 use crate::deadline::Deadline;
 use crate::engine::EngineKind;
 use crate::lease::{self, Token, before_change};
-use crate::mechanism::{Mechanisms, Own, not_offered};
+use crate::mechanism::{EngineClient, Own, not_offered};
 use crate::sessions::{Borrowed, Sessions};
 use crate::settings::Settings;
 
@@ -215,7 +215,7 @@ impl Kv for Redis {
     }
 }
 
-impl Mechanisms for Redis {
+impl EngineClient for Redis {
     fn own(&self) -> &'static [Own] {
         EngineKind::Redis.own()
     }

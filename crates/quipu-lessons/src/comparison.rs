@@ -4,7 +4,7 @@
 use quipu_harness::check::Validity;
 use quipu_harness::history::{Concurrency, Options, SeqKv};
 use quipu_harness::run::explore::Exploration;
-use quipu_harness::run::shrink::Failing;
+use quipu_harness::run::shrink::ScriptedRun;
 use quipu_harness::text::counted;
 
 use crate::lab::{Lab, LessonError, replay};
@@ -13,7 +13,7 @@ use crate::stats::Rate;
 use crate::test_node::TestNode;
 
 /// The challenge's test, with half its load: 3 nodes, 100 operations a second for 10 s, then 10 s without requests.
-pub(crate) fn challenge() -> Options {
+pub(crate) fn challenge_options() -> Options {
     Options {
         node_count: 3,
         concurrency: 3,
@@ -24,7 +24,7 @@ pub(crate) fn challenge() -> Options {
 }
 
 /// A description of the test, for the middle of a sentence.
-pub(crate) fn described(options: &Options) -> String {
+pub(crate) fn describe_test(options: &Options) -> String {
     format!(
         "{}, then {} s without requests",
         load(options),
@@ -46,7 +46,7 @@ pub(crate) fn load(options: &Options) -> String {
 /// A node and its measured failure rate.
 pub(crate) struct Measured {
     pub(crate) rate: Rate,
-    pub(crate) found: Exploration,
+    pub(crate) exploration: Exploration,
     command: Option<String>,
 }
 
@@ -57,15 +57,15 @@ impl Measured {
         options: &Options,
         seeds: u64,
     ) -> Result<Self, LessonError> {
-        let found = lab.explore(node, options, seeds)?;
+        let exploration = lab.explore(node, options, seeds)?;
         let rate = Rate::new(
             format!("{}: failed tests", node.label),
-            found.failures,
-            found.seeds,
+            exploration.failures,
+            exploration.seeds,
         );
         Ok(Self {
             rate,
-            found,
+            exploration,
             command: command(node, options, seeds),
         })
     }
@@ -73,9 +73,9 @@ impl Measured {
     /// Returns the rate, the kinds of failure, and the command that measures the same.
     pub(crate) fn blocks(&self) -> Vec<Block> {
         let mut blocks = vec![Block::Rate(self.rate.clone())];
-        if !self.found.kinds.is_empty() {
+        if !self.exploration.kinds.is_empty() {
             let kinds = self
-                .found
+                .exploration
                 .kinds
                 .iter()
                 .map(|(kind, count)| format!("{kind} ({})", counted(count, "test")));
@@ -91,7 +91,7 @@ impl Measured {
 
     /// The share of answered final reads that were wrong. For counters only.
     pub(crate) fn wrong_finals(&self) -> Rate {
-        let (all, wrong) = self.found.final_reads;
+        let (all, wrong) = self.exploration.final_reads;
         Rate::new("wrong final reads", wrong, all)
     }
 }
@@ -106,7 +106,7 @@ pub(crate) struct Comparison {
 
 /// The shortest failing schedule, and the runs of both nodes on it.
 pub(crate) struct Shortest {
-    pub(crate) schedule: Failing,
+    pub(crate) schedule: ScriptedRun,
     pub(crate) failing: Story,
     pub(crate) correct: Story,
     pub(crate) correct_verdict: Validity,
@@ -131,7 +131,7 @@ impl Comparison {
         let measured = Measured::of(lab, failing, options, seeds)?;
         let measured_correct = Measured::of(lab, correct, options, seeds)?;
 
-        let schedule = match measured.found.first_failure {
+        let schedule = match measured.exploration.first_failure {
             Some(seed) => lab.shortest(failing, options, seed)?,
             None => None,
         };
@@ -194,7 +194,7 @@ impl Comparison {
 fn run_both(
     failing: &TestNode,
     correct: &TestNode,
-    schedule: Failing,
+    schedule: ScriptedRun,
 ) -> Result<Shortest, LessonError> {
     let title = format!(
         "The shortest failing run found for `{}` ({})",

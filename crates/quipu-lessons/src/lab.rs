@@ -13,7 +13,7 @@ use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Plan, Run, SetupError};
 use quipu_harness::report::page::{PageData, RunLabels, diagram_svg};
 use quipu_harness::run::explore::{Exploration, SeedResult, explore};
-use quipu_harness::run::shrink::{Failing, shrink};
+use quipu_harness::run::shrink::{ScriptedRun, shrink};
 use quipu_harness::run::{simulate, world_seed};
 
 use crate::report::Story;
@@ -162,7 +162,7 @@ impl<'a> Lab<'a> {
         node: &TestNode,
         options: &Options,
         seed: u64,
-    ) -> Result<Option<Failing>, LessonError> {
+    ) -> Result<Option<ScriptedRun>, LessonError> {
         let options = Options {
             seed,
             ..options.clone()
@@ -173,7 +173,7 @@ impl<'a> Lab<'a> {
             return Ok(None);
         };
 
-        let failing = Failing {
+        let failing = ScriptedRun {
             options,
             script: run.script(),
             world_seed: world_seed(seed),
@@ -201,7 +201,7 @@ impl Lab<'static> {
 /// Runs a schedule with a node and returns the run as a story.
 pub(crate) fn replay(
     node: &TestNode,
-    schedule: &Failing,
+    schedule: &ScriptedRun,
     title: &str,
 ) -> Result<(Story, Checked), LessonError> {
     let plan = Plan::Script(schedule.script.clone());

@@ -33,7 +33,7 @@ impl fmt::Display for BreakingChange {
 }
 
 /// Returns the released lines that were removed or changed incompatibly.
-pub(crate) fn breaks(released: &Api, current: &Api) -> Vec<BreakingChange> {
+pub(crate) fn breaking_changes(released: &Api, current: &Api) -> Vec<BreakingChange> {
     let added: Vec<_> = current.difference(released).collect();
 
     let mut changes = Vec::new();
@@ -61,17 +61,19 @@ pub(crate) fn breaks(released: &Api, current: &Api) -> Vec<BreakingChange> {
 /// True if a requirement has grown. A flag may newly conflict with a flag that was not released, since no existing
 /// command line uses both.
 fn is_stricter(old: &str, new: &str, released: &Api) -> bool {
-    let flag = old
-        .strip_prefix("must not combine ")
-        .and_then(|rest| rest.split_once(": "));
-    let command = flag
-        .and_then(|(flag, _)| flag.rsplit_once(' '))
-        .map(|(command, _)| command);
+    let command = command_of_exclusion(old);
 
     let old = required_names(old);
     let new = required_names(new);
     let mut added = new.difference(&old);
     added.any(|word| command.is_none_or(|command| released.contains(&format!("{command} {word}"))))
+}
+
+/// Returns the command in a line `must not combine COMMAND FLAG: ...`, or `None` for any other line.
+fn command_of_exclusion(line: &str) -> Option<&str> {
+    let (command_and_flag, _) = line.strip_prefix("must not combine ")?.split_once(": ")?;
+    let (command, _) = command_and_flag.rsplit_once(' ')?;
+    Some(command)
 }
 
 /// True if two items differ only in bounds that the new one no longer has.
@@ -133,7 +135,7 @@ fn required_names(line: &str) -> BTreeSet<&str> {
 const NOTHING: &str = "nothing";
 
 /// Parses `accepted.txt`: differences that break no program. Each group of them has its reason above it.
-pub(crate) fn accepted(text: &str) -> Result<BTreeSet<BreakingChange>> {
+pub(crate) fn parse_accepted(text: &str) -> Result<BTreeSet<BreakingChange>> {
     let mut accepted = BTreeSet::new();
     for group in text.split("\n\n") {
         let mut last: Option<BreakingChange> = None;
@@ -170,8 +172,8 @@ mod tests {
 
     /// The differences between two lines, as they are printed.
     fn between(old: &str, new: &str) -> String {
-        let breaks = breaks(&api(&[old]), &api(&[new]));
-        breaks
+        let changes = breaking_changes(&api(&[old]), &api(&[new]));
+        changes
             .iter()
             .map(ToString::to_string)
             .collect::<Vec<_>>()
@@ -182,9 +184,9 @@ mod tests {
     fn additions_pass_and_what_is_gone_is_named() {
         let one = api(&["quipu test"]);
         let both = api(&["quipu learn", "quipu test"]);
-        assert_eq!(breaks(&one, &both), []);
+        assert_eq!(breaking_changes(&one, &both), []);
         assert_eq!(
-            breaks(&both, &one),
+            breaking_changes(&both, &one),
             [BreakingChange {
                 old: "quipu learn".into(),
                 new: None
@@ -259,8 +261,8 @@ mod tests {
                 released[3],
             ])
         };
-        assert_eq!(breaks(&api(&released), &with("--new")), []);
-        assert_eq!(breaks(&api(&released), &with("--c")).len(), 1);
+        assert_eq!(breaking_changes(&api(&released), &with("--new")), []);
+        assert_eq!(breaking_changes(&api(&released), &with("--c")).len(), 1);
     }
 
     #[test]
@@ -275,15 +277,15 @@ mod tests {
         };
         let text = format!("# Why.\n{pair}\n{gone}\n");
         assert_eq!(
-            accepted(&text).unwrap(),
+            parse_accepted(&text).unwrap(),
             BTreeSet::from([pair.clone(), gone])
         );
         assert!(
-            accepted(&format!("# Why.\n{pair}\n\n- c"))
+            parse_accepted(&format!("# Why.\n{pair}\n\n- c"))
                 .unwrap_err()
                 .to_string()
                 .contains("`- c`")
         );
-        assert_eq!(accepted("").unwrap(), BTreeSet::new());
+        assert_eq!(parse_accepted("").unwrap(), BTreeSet::new());
     }
 }

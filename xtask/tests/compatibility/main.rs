@@ -26,7 +26,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use compare::{Api, accepted, breaks};
+use compare::{Api, breaking_changes, parse_accepted};
 
 /// The program that lists commands, flags and settings.
 const PROGRAMS: &str = "target/debug/examples/offers";
@@ -111,7 +111,7 @@ fn check(current: &BTreeMap<String, Api>) {
     }
 
     let text = fs::read_to_string(root().join(ACCEPTED)).unwrap();
-    let accepted = accepted(&text).unwrap_or_else(|error| panic!("{ACCEPTED}: {error}"));
+    let accepted = parse_accepted(&text).unwrap_or_else(|error| panic!("{ACCEPTED}: {error}"));
     let mut report = String::new();
     let releases = releases(&root().join(RELEASED));
     let is_released = |name: &String| releases.keys().any(|file| file.ends_with(name));
@@ -121,7 +121,7 @@ fn check(current: &BTreeMap<String, Api>) {
         let Some(current) = current.get(&*file.file_name().unwrap().to_string_lossy()) else {
             continue;
         };
-        let broken = breaks(&released, current)
+        let broken = breaking_changes(&released, current)
             .into_iter()
             .filter(|broken| !accepted.contains(broken));
         let broken: String = broken.map(|broken| broken.to_string() + "\n").collect();

@@ -155,7 +155,7 @@ fn declarations(text: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compare::breaks;
+    use crate::compare::breaking_changes;
 
     const SOURCE: &str = r#"
         type Change = Result<Vec<u8>, JsError>;
@@ -226,7 +226,7 @@ mod tests {
             ),
             ("text: string", "words: string", "- Line.text: string"),
         ] {
-            let broken = breaks(&listed(SOURCE), &listed(&SOURCE.replace(from, to)));
+            let broken = breaking_changes(&listed(SOURCE), &listed(&SOURCE.replace(from, to)));
             assert!(
                 broken.iter().any(|each| each.to_string() == line),
                 "{line}: {broken:?}"
@@ -236,6 +236,6 @@ mod tests {
             "count: Option<f64>",
             "count: Option<f64>, note: Option<String>",
         );
-        assert_eq!(breaks(&listed(SOURCE), &listed(&more)), []);
+        assert_eq!(breaking_changes(&listed(SOURCE), &listed(&more)), []);
     }
 }

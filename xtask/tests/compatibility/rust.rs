@@ -300,7 +300,7 @@ fn unreadable(json: &str, error: &dyn std::fmt::Display) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compare::breaks;
+    use crate::compare::breaking_changes;
 
     const SOURCE: &str = "
         pub fn sell(count: u8) -> Option<u8> { Some(count) }
@@ -400,7 +400,7 @@ mod tests {
                 "- dyn shop::Pay",
             ),
         ] {
-            let broken = breaks(&released, &listed(&SOURCE.replace(from, to)));
+            let broken = breaking_changes(&released, &listed(&SOURCE.replace(from, to)));
             let broken = broken
                 .iter()
                 .map(|each| each.to_string() + "\n")
@@ -416,7 +416,7 @@ mod tests {
     fn additions_break_nothing() {
         let more = SOURCE.replace("fn tip", "fn thank(&self) {} fn tip")
             + "pub enum Note { Ten } pub struct Chair;";
-        assert_eq!(breaks(&listed(SOURCE), &listed(&more)), []);
+        assert_eq!(breaking_changes(&listed(SOURCE), &listed(&more)), []);
     }
 
     #[test]

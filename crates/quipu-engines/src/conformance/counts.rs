@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, unexpected};
+use super::{EngineUnderTest, GENEROUS_DEADLINE, Keys, Violation, ensure, unexpected};
 use crate::counter::Counter;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{EngineClient, Mechanism};
 
 const WRITERS: usize = 4;
 const ADDS: i64 = 25;
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
+pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let mut engines = Vec::new();
     for _ in 0..WRITERS {
         engines.push(Arc::new(
@@ -42,7 +42,7 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
     Ok(())
 }
 
-async fn add_concurrently<E: Mechanisms>(
+async fn add_concurrently<E: EngineClient>(
     engines: &[Arc<E>],
     key: &str,
     mechanism: Mechanism,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quipu_node::KvError;
 
-use super::Subject;
+use super::EngineUnderTest;
 use crate::memory::Memory;
 use crate::settings::Settings;
 use crate::wire::Wire;
@@ -30,7 +30,7 @@ impl Default for InMemory {
     }
 }
 
-impl Subject for InMemory {
+impl EngineUnderTest for InMemory {
     type Engine = Memory;
 
     async fn connect(&self, deadline: Duration) -> Result<Memory, KvError> {

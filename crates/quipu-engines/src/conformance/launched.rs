@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_node::KvError;
 use tokio::sync::Mutex;
 
-use super::{Proxy, Subject};
+use super::{EngineUnderTest, Proxy};
 use crate::engine::Engine;
 use crate::launch::{LaunchError, Launched};
 use crate::settings::Settings;
@@ -55,7 +55,7 @@ fn settings(deadline: Duration) -> Settings {
     .within(deadline)
 }
 
-impl Subject for InProcess {
+impl EngineUnderTest for InProcess {
     type Engine = Engine;
 
     async fn connect(&self, deadline: Duration) -> Result<Engine, KvError> {

@@ -5,14 +5,14 @@ use std::time::Duration;
 use quipu_node::{Kv, KvError};
 use tokio::time::Instant;
 
-use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, expect, unexpected};
+use super::{EngineUnderTest, GENEROUS_DEADLINE, Keys, Violation, ensure, expect, unexpected};
 use crate::lease::Token;
-use crate::mechanism::{Mechanisms, Own};
+use crate::mechanism::{EngineClient, Own};
 
 /// The longest wait for an expiry. Engines round leases up and check for expired ones only now and then.
 const EXPIRES_WITHIN: Duration = Duration::from_secs(15);
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
+pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let one = subject
         .connect(GENEROUS_DEADLINE)
         .await
@@ -91,7 +91,7 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
 }
 
 /// Acquires the lease, waiting for the current holder's lease to expire.
-async fn take(engine: &impl Mechanisms, key: &str) -> Result<Token, Violation> {
+async fn take(engine: &impl EngineClient, key: &str) -> Result<Token, Violation> {
     let give_up_at = Instant::now() + EXPIRES_WITHIN;
     loop {
         if let Some(token) = engine.acquire(key).await.map_err(unexpected("acquire"))? {

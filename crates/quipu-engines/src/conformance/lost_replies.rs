@@ -9,8 +9,8 @@ use std::time::Duration;
 use quipu_node::{Kv, KvError, Value};
 use tokio::time::Instant;
 
-use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, expect, unexpected};
-use crate::mechanism::{Mechanisms, Own};
+use super::{EngineUnderTest, GENEROUS_DEADLINE, Keys, Violation, ensure, expect, unexpected};
+use crate::mechanism::{EngineClient, Own};
 use crate::wire::Wire;
 
 /// The deadline of calls whose replies are held. Each of them takes this long.
@@ -33,7 +33,7 @@ enum Operation {
     Own(Own),
 }
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
+pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let observer = subject
         .connect(GENEROUS_DEADLINE)
         .await
@@ -48,9 +48,9 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
 }
 
 /// Loses the first reply, then the second, and so on, until all replies that the operation needs arrive.
-async fn lose_each_reply<S: Subject>(
+async fn lose_each_reply<S: EngineUnderTest>(
     subject: &S,
-    observer: &impl Mechanisms,
+    observer: &impl EngineClient,
     keys: &Keys,
     operation: Operation,
     holds: bool,
@@ -82,7 +82,7 @@ async fn lose_each_reply<S: Subject>(
         // Closes all open connections, and with them any open transaction.
         wire.cut();
 
-        let done = settle(observer, &key, &outcome)
+        let done = check_outcome(observer, &key, &outcome)
             .await
             .map_err(|violation| violation.under_fault(&fault))?;
         done_and_unknown += u32::from(done && outcome.is_err());
@@ -105,7 +105,11 @@ async fn lose_each_reply<S: Subject>(
     )))
 }
 
-async fn perform(engine: &impl Mechanisms, operation: Operation, key: &str) -> Result<(), KvError> {
+async fn perform(
+    engine: &impl EngineClient,
+    operation: Operation,
+    key: &str,
+) -> Result<(), KvError> {
     let one = Value::from(1_i64);
     let two = Value::from(2_i64);
     match operation {
@@ -116,8 +120,8 @@ async fn perform(engine: &impl Mechanisms, operation: Operation, key: &str) -> R
 }
 
 /// Reads the key to find out whether the operation happened. Fails if that contradicts the reported `outcome`.
-async fn settle(
-    observer: &impl Mechanisms,
+async fn check_outcome(
+    observer: &impl EngineClient,
     key: &str,
     outcome: &Result<(), KvError>,
 ) -> Result<bool, Violation> {
@@ -144,7 +148,7 @@ async fn settle(
 }
 
 /// Checks that the same client is usable again once replies arrive. Its first calls may still use the old connection.
-async fn read_after_recovery(engine: &impl Mechanisms, key: &str) -> Result<i64, Violation> {
+async fn read_after_recovery(engine: &impl EngineClient, key: &str) -> Result<i64, Violation> {
     let give_up_at = Instant::now() + RECOVERY_TIMEOUT;
     loop {
         match engine.read_int(key).await {

@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, unexpected};
+use super::{EngineUnderTest, GENEROUS_DEADLINE, Keys, Violation, ensure, unexpected};
 use crate::counter::Counter;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{EngineClient, Mechanism};
 
 const WRITERS: usize = 2;
 const DEADLINE: Duration = Duration::from_secs(1);
@@ -32,7 +32,14 @@ struct Outcomes {
     unknown: AtomicU64,
 }
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
+/// The counter of one mechanism, and the results reported to its writers.
+struct TestedCounter {
+    mechanism: Mechanism,
+    key: String,
+    outcomes: Arc<Outcomes>,
+}
+
+pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let observer = subject
         .connect(GENEROUS_DEADLINE)
         .await
@@ -41,12 +48,21 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
         .into_iter()
         .filter(|mechanism| mechanism.keeps_count());
     let counters: Vec<_> = mechanisms
-        .map(|mechanism| (mechanism, keys.key(mechanism), Arc::<Outcomes>::default()))
+        .map(|mechanism| TestedCounter {
+            mechanism,
+            key: keys.key(mechanism),
+            outcomes: Arc::default(),
+        })
         .collect();
 
     let mut writers = JoinSet::new();
     let mut progress = Vec::new();
-    for (mechanism, key, outcomes) in &counters {
+    for TestedCounter {
+        mechanism,
+        key,
+        outcomes,
+    } in &counters
+    {
         for writer in 0..WRITERS {
             let engine = subject
                 .connect(DEADLINE)
@@ -54,9 +70,9 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
                 .map_err(unexpected("connect"))?;
             let counter =
                 Counter::new(key, *mechanism, writer, writer as u64).with_retry_timeout(DEADLINE);
-            let own = Arc::new(AtomicU64::new(0));
-            progress.push((*mechanism, own.clone()));
-            writers.spawn(write(engine, counter, outcomes.clone(), own));
+            let writer_acks = Arc::new(AtomicU64::new(0));
+            progress.push((*mechanism, writer_acks.clone()));
+            writers.spawn(write(engine, counter, outcomes.clone(), writer_acks));
         }
     }
     wait_until(
@@ -66,9 +82,9 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
     .await?;
 
     subject.restart().await.map_err(Violation::aborted)?;
-    for (mechanism, own) in &progress {
-        let at_restart = own.load(Ordering::SeqCst);
-        let has_progressed = || own.load(Ordering::SeqCst) >= at_restart + AFTER;
+    for (mechanism, writer_acks) in &progress {
+        let at_restart = writer_acks.load(Ordering::SeqCst);
+        let has_progressed = || writer_acks.load(Ordering::SeqCst) >= at_restart + AFTER;
         wait_until(has_progressed, || {
             format!("{mechanism}: a writer makes no progress after the restart")
         })
@@ -76,8 +92,13 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
     }
     writers.shutdown().await;
 
-    for (mechanism, key, outcomes) in &counters {
-        let count = count(&observer, key, *mechanism).await?;
+    for TestedCounter {
+        mechanism,
+        key,
+        outcomes,
+    } in &counters
+    {
+        let count = read_count(&observer, key, *mechanism).await?;
         let acknowledged = i128::from(outcomes.acknowledged.load(Ordering::SeqCst));
         // Each writer was stopped in the middle of an addition, whose outcome is unknown too.
         let max =
@@ -97,16 +118,16 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
 }
 
 async fn write(
-    engine: impl Mechanisms,
+    engine: impl EngineClient,
     mut counter: Counter,
     outcomes: Arc<Outcomes>,
-    own: Arc<AtomicU64>,
+    writer_acks: Arc<AtomicU64>,
 ) {
     loop {
         match counter.add(&engine, 1).await {
             Ok(_) => {
                 outcomes.acknowledged.fetch_add(1, Ordering::SeqCst);
-                own.fetch_add(1, Ordering::SeqCst);
+                writer_acks.fetch_add(1, Ordering::SeqCst);
             }
             Err(error) => {
                 if !error.is_definite() {
@@ -120,8 +141,8 @@ async fn write(
 
 /// Reads the count, with retries: the observer connected before the restart, so its first calls may use the old
 /// connection.
-async fn count(
-    observer: &impl Mechanisms,
+async fn read_count(
+    observer: &impl EngineClient,
     key: &str,
     mechanism: Mechanism,
 ) -> Result<i128, Violation> {
@@ -138,10 +159,10 @@ async fn count(
     }
 }
 
-fn acknowledged(counters: &[(Mechanism, String, Arc<Outcomes>)]) -> u64 {
+fn acknowledged(counters: &[TestedCounter]) -> u64 {
     counters
         .iter()
-        .map(|(_, _, outcomes)| outcomes.acknowledged.load(Ordering::SeqCst))
+        .map(|counter| counter.outcomes.acknowledged.load(Ordering::SeqCst))
         .sum()
 }
 

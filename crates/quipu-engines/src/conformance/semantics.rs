@@ -6,11 +6,11 @@ use std::time::Duration;
 use quipu_node::{Kv, KvError, Value};
 use tokio::time::timeout;
 
-use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, expect, unexpected};
-use crate::mechanism::{Mechanism, Mechanisms, Own};
+use super::{EngineUnderTest, GENEROUS_DEADLINE, Keys, Violation, ensure, expect, unexpected};
+use crate::mechanism::{EngineClient, Mechanism, Own};
 use crate::wire::Wire;
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
+pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let engine = subject
         .connect(GENEROUS_DEADLINE)
         .await
@@ -24,7 +24,7 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Vi
     deadline(subject, keys).await
 }
 
-async fn reads_and_writes(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
+async fn reads_and_writes(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation> {
     let key = keys.key("write");
     expect(
         "read without a key",
@@ -52,7 +52,7 @@ async fn reads_and_writes(engine: &impl Mechanisms, keys: &Keys) -> Result<(), V
     })
 }
 
-async fn swaps(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
+async fn swaps(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation> {
     let key = keys.key("swap");
     let swap = async |from: Value, to: Value, create| {
         engine.compare_and_swap(&key, from, to, create).await
@@ -135,7 +135,7 @@ async fn swaps(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
 }
 
 /// Every kind of value comes back unchanged.
-async fn values(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
+async fn values(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation> {
     let key = keys.key("value");
     let list: Arc<[Value]> = [Value::Null, 1_i64.into(), "x".into()].into();
     let values = [
@@ -174,7 +174,7 @@ async fn values(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> 
     Ok(())
 }
 
-async fn distinct_keys(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
+async fn distinct_keys(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation> {
     let long = "k".repeat(150);
     let names = [
         "",
@@ -210,7 +210,7 @@ async fn distinct_keys(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Viol
 }
 
 /// Values that cannot be stored are refused before anything happens.
-async fn unstorable_values(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
+async fn unstorable_values(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation> {
     let key = keys.key("refused");
     expect("write", &Ok(()), &engine.write(&key, 1_i64.into()).await)?;
     for value in [Value::Float(f64::NAN), Value::Float(f64::NEG_INFINITY)] {
@@ -229,7 +229,7 @@ async fn unstorable_values(engine: &impl Mechanisms, keys: &Keys) -> Result<(), 
 }
 
 /// Offered mechanisms add, others are refused. None adds to a value that is not a number, or beyond 64 bits.
-async fn own_mechanisms(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Violation> {
+async fn own_mechanisms(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation> {
     for own in [Own::AtomicAdd, Own::Optimistic, Own::RowLock, Own::Lease] {
         let name = Mechanism::Own(own).name();
         let key = keys.key(name);
@@ -267,7 +267,7 @@ async fn own_mechanisms(engine: &impl Mechanisms, keys: &Keys) -> Result<(), Vio
 }
 
 /// A call to a silent engine ends at its deadline.
-async fn deadline<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
+async fn deadline<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     const DEADLINE: Duration = Duration::from_millis(500);
     let wire = Wire::default();
     let engine = subject

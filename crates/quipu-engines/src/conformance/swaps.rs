@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use quipu_node::{Kv, KvError, Value};
 
-use super::{GENEROUS_DEADLINE, Keys, Subject, Violation, ensure, expect, unexpected};
+use super::{EngineUnderTest, GENEROUS_DEADLINE, Keys, Violation, ensure, expect, unexpected};
 
 const CLIENTS: i64 = 8;
 const ROUNDS: i64 = 20;
 
-pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), Violation> {
+pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Result<(), Violation> {
     let mut engines = Vec::new();
     for _ in 0..CLIENTS {
         engines.push(Arc::new(

@@ -4,8 +4,8 @@ use std::error::Error;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use quipu_engines::conformance::Subject;
-use quipu_engines::{Kv, KvError, Mechanisms, Memory, Own, Settings, Token, Value, Wire};
+use quipu_engines::conformance::EngineUnderTest;
+use quipu_engines::{EngineClient, Kv, KvError, Memory, Own, Settings, Token, Value, Wire};
 
 /// The mistakes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Broken {
     }
 }
 
-impl Subject for Broken {
+impl EngineUnderTest for Broken {
     type Engine = Client;
 
     async fn connect(&self, deadline: Duration) -> Result<Client, KvError> {
@@ -121,7 +121,7 @@ impl Client {
     }
 }
 
-impl Mechanisms for Client {
+impl EngineClient for Client {
     fn own(&self) -> &'static [Own] {
         self.memory.own()
     }

@@ -47,10 +47,10 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
         .find(|exchange| !has_message(exchange))?;
 
     // Find the last state of the log that the writer had received before it sent the write.
-    let asked_at = timeline.asked(write);
+    let asked_at = timeline.request_sent_at(write);
     let is_known = |exchange: &&Exchange<'_>| {
         timeline
-            .known(exchange)
+            .answer_received_at(exchange)
             .is_some_and(|known| known < asked_at)
     };
     let earlier = timeline

@@ -60,7 +60,7 @@ fn never_received(
     } else {
         let longer = last_before_crashes(timeline)
             .into_iter()
-            .find_map(|last| longer(&certain, &last, fits));
+            .find_map(|last| extend_until_fits(&certain, &last, fits));
         let sure = longer.is_some() && !certain.is_empty();
         (longer.unwrap_or(certain), sure)
     };
@@ -177,7 +177,7 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
 
 /// Extends the `certain` losses with changes from `last`, the final ones before a crash, until `fits` accepts the list.
 /// Returns `None` if it never does.
-fn longer(
+fn extend_until_fits(
     certain: &[Unreached],
     last: &[Unreached],
     fits: impl Fn(&[Unreached]) -> bool,

@@ -40,7 +40,7 @@ impl<'a> ReadBasis<'a> {
 
         let known = |exchange: &&Exchange<'a>| {
             timeline
-                .known(exchange)
+                .answer_received_at(exchange)
                 .is_some_and(|known| known < replied)
         };
         let mut own = timeline

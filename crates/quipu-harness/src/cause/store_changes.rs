@@ -16,7 +16,7 @@ use super::timeline::{Exchange, Timeline};
 #[derive(Debug, Default)]
 pub(super) struct Changes<'a> {
     pub(super) lost: Vec<Lost<'a>>,
-    pub(super) again: Vec<Again<'a>>,
+    pub(super) again: Vec<RepeatedAdd<'a>>,
 }
 
 /// A write that replaced changes unknown to its node, or that repeated the value they had led to.
@@ -36,7 +36,7 @@ pub(super) struct Lost<'a> {
 
 /// An add that changed the store twice.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Again<'a> {
+pub(super) struct RepeatedAdd<'a> {
     pub(super) operation: usize,
     pub(super) first: Exchange<'a>,
     pub(super) second: Exchange<'a>,
@@ -84,7 +84,7 @@ impl<'a> Changes<'a> {
             return;
         };
 
-        let asked = timeline.asked(exchange);
+        let asked = timeline.request_sent_at(exchange);
         let begun = adds.partition_point(|add| add.received < asked);
         // Few adds are in progress at a time, and they are among the last that began.
         let recent = &mut adds[begun.saturating_sub(MAX_IN_FLIGHT)..begun];
@@ -92,7 +92,9 @@ impl<'a> Changes<'a> {
         // An add of 0 explains only one write of an unchanged value.
         let is_spent = |add: &PendingAdd<'_>| add.delta == 0 && add.done.is_some();
 
-        if let Some(add) = fitting(recent, to - from, |add| is_open(add) && !is_spent(add)) {
+        if let Some(add) =
+            best_matching_add(recent, to - from, |add| is_open(add) && !is_spent(add))
+        {
             let same = recent
                 .iter()
                 .filter(|add| is_open(add) && add.delta == to - from)
@@ -100,7 +102,7 @@ impl<'a> Changes<'a> {
             let add = &mut recent[add];
             match add.done {
                 None => add.done = Some(*exchange),
-                Some(first) => self.again.push(Again {
+                Some(first) => self.again.push(RepeatedAdd {
                     operation: add.operation,
                     first,
                     second: *exchange,
@@ -180,7 +182,7 @@ fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<PendingAdd<'a>>> {
 
 /// Returns the index of the open add of `delta` that best explains a change: the first that has not changed the store
 /// yet, or else the last that has.
-fn fitting(
+fn best_matching_add(
     adds: &[PendingAdd<'_>],
     delta: i128,
     is_open: impl Fn(&PendingAdd<'_>) -> bool,
@@ -224,7 +226,10 @@ fn base_of<'a>(
     }
     let shows = |other: &&Exchange<'a>| {
         let shown = other.put().or(other.seen.held.as_ref());
-        number(shown) == Some(value) && timeline.known(other).is_some_and(|known| known < moment)
+        number(shown) == Some(value)
+            && timeline
+                .answer_received_at(other)
+                .is_some_and(|known| known < moment)
     };
     known.find(shows).copied().map(Some)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::reading::number;
 use super::stale::{ReadBasis, key_of};
-use super::store_changes::{Again, Changes, Lost};
+use super::store_changes::{Changes, Lost, RepeatedAdd};
 use super::timeline::{Exchange, Timeline};
 use super::{Cause, CauseKind, first_of, swaps};
 use crate::check::AcceptableSums;
@@ -189,11 +189,11 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
 
 fn done_twice(
     timeline: &Timeline<'_>,
-    again: &Again<'_>,
+    again: &RepeatedAdd<'_>,
     read: usize,
     count: usize,
 ) -> Option<Cause> {
-    let Again {
+    let RepeatedAdd {
         operation,
         first,
         second,
@@ -218,7 +218,7 @@ fn done_twice(
         Some(answer) if answer.received.is_empty() => {
             format!("the answer of {service} to the first change was lost, and n{node} retried")
         }
-        Some(answer) if answer.received.first() > Some(&timeline.asked(second)) => {
+        Some(answer) if answer.received.first() > Some(&timeline.request_sent_at(second)) => {
             format!("the answer of {service} to the first change arrived after n{node} had retried")
         }
         _ => format!("n{node} changed {service} again after the first change had succeeded"),

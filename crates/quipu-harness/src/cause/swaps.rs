@@ -52,12 +52,14 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
         .iter()
         .filter(|exchange| !exchange.is_read())
     {
-        let (Some(changes), Some(known)) = (changes.get(&exchange.node), timeline.known(exchange))
-        else {
+        let (Some(changes), Some(known)) = (
+            changes.get(&exchange.node),
+            timeline.answer_received_at(exchange),
+        ) else {
             continue;
         };
 
-        let asked = timeline.asked(exchange);
+        let asked = timeline.request_sent_at(exchange);
         let begun = changes.partition_point(|(received, _)| *received < asked);
         let replied = |operation: usize| {
             timeline.operations[operation]
@@ -168,7 +170,7 @@ fn acknowledged(
     let service = last.service;
     let action = quoted(&op.action);
     let own = if refused.len() == 1 {
-        rival(timeline, last)
+        own_winning_swap(timeline, last)
     } else {
         None
     };
@@ -229,7 +231,7 @@ fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause
         .filter_map(|exchange| increase(exchange))
         .try_fold(0, i128::checked_add)?;
 
-    let own = rival(timeline, first);
+    let own = own_winning_swap(timeline, first);
     let (kind, what) = match own {
         Some(own) => (CauseKind::OverlappingSwaps, overlap(own, first)),
         None => (
@@ -288,7 +290,7 @@ pub(super) fn of_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
 }
 
 /// Finds the same node's concurrent swap whose success made the swap `refused` fail.
-fn rival<'t, 'a>(
+fn own_winning_swap<'t, 'a>(
     timeline: &'t Timeline<'a>,
     refused: &'t Exchange<'a>,
 ) -> Option<&'t Exchange<'a>> {
@@ -304,7 +306,7 @@ fn in_flight<'t, 'a>(
     let earlier = timeline
         .exchanges
         .partition_point(|other| other.served < swap.served);
-    let asked = timeline.asked(swap);
+    let asked = timeline.request_sent_at(swap);
     timeline.exchanges[..earlier]
         .iter()
         .rev()
@@ -312,7 +314,9 @@ fn in_flight<'t, 'a>(
         .filter(move |other| {
             (other.node, other.service, key_of(other)) == (swap.node, swap.service, key_of(swap))
                 && matches!(other.seen.request, KvRequest::CompareAndSwap { .. })
-                && timeline.known(other).is_some_and(|known| known > asked)
+                && timeline
+                    .answer_received_at(other)
+                    .is_some_and(|known| known > asked)
         })
 }
 

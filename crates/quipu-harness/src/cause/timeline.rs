@@ -19,7 +19,7 @@ const QUOTED_CHARS: usize = 80;
 pub(super) struct Timeline<'a> {
     pub(super) run: &'a Run,
     /// The messages of each operation in the history.
-    pub(super) operations: Vec<Asked>,
+    pub(super) operations: Vec<OperationMessages>,
     /// The requests that services carried out, in order.
     pub(super) exchanges: Vec<Exchange<'a>>,
     pub(super) passages: BTreeMap<u64, Passage>,
@@ -29,7 +29,7 @@ pub(super) struct Timeline<'a> {
 
 /// The request and the reply of one client operation.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Asked {
+pub(super) struct OperationMessages {
     pub(super) request: u64,
     /// The time at which the request reached its node.
     pub(super) received: Option<usize>,
@@ -63,7 +63,7 @@ impl<'a> Timeline<'a> {
     pub(super) fn new(run: &'a Run, node_count: u16) -> Self {
         let mut timeline = Self {
             run,
-            operations: vec![Asked::default(); run.history.len()],
+            operations: vec![OperationMessages::default(); run.history.len()],
             exchanges: Vec::new(),
             passages: BTreeMap::new(),
             crashes: BTreeMap::new(),
@@ -91,16 +91,16 @@ impl<'a> Timeline<'a> {
                     lost: None,
                 };
                 self.passages.insert(event.id, passage);
-                if let Some(operation) = clients.asks(event, &self.run.history) {
+                if let Some(operation) = clients.record_request(event, &self.run.history) {
                     self.operations[operation].request = event.id;
                 }
-                self.answered(event);
+                self.record_answer(event);
             }
             TraceKind::Received | TraceKind::Duplicated => {
                 if let Some(passage) = self.passages.get_mut(&event.id) {
                     passage.received.push(at);
                     let sent = passage.sent;
-                    self.arrived(at, event, sent, clients);
+                    self.record_arrival(at, event, sent, clients);
                 }
             }
             TraceKind::Lost(cause) => {
@@ -131,7 +131,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// Attaches an answer to the last exchange. A service answers right after carrying out a request.
-    fn answered(&mut self, event: &TraceEvent) {
+    fn record_answer(&mut self, event: &TraceEvent) {
         let Some(last) = self
             .exchanges
             .last_mut()
@@ -145,7 +145,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// Records the arrival of a request at its node, or of the reply that the client was waiting for.
-    fn arrived(&mut self, at: usize, event: &TraceEvent, sent: usize, clients: &Clients) {
+    fn record_arrival(&mut self, at: usize, event: &TraceEvent, sent: usize, clients: &Clients) {
         match (event.from, event.to) {
             (Endpoint::Client(client), Endpoint::Node(_)) => {
                 let asked = clients
@@ -185,7 +185,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// The time at which the answer of a service reached the node that had asked.
-    pub(super) fn known(&self, exchange: &Exchange<'_>) -> Option<usize> {
+    pub(super) fn answer_received_at(&self, exchange: &Exchange<'_>) -> Option<usize> {
         self.passages
             .get(&exchange.answer?)?
             .received
@@ -208,8 +208,10 @@ impl<'a> Timeline<'a> {
         let during = self.exchanges[since..]
             .iter()
             .take_while(|exchange| exchange.served < replied);
-        let is_known =
-            |exchange: &&Exchange<'a>| self.known(exchange).is_some_and(|known| known < replied);
+        let is_known = |exchange: &&Exchange<'a>| {
+            self.answer_received_at(exchange)
+                .is_some_and(|known| known < replied)
+        };
         during
             .filter(|exchange| exchange.node == node)
             .filter(is_known)
@@ -218,7 +220,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// The time at which the node asked.
-    pub(super) fn asked(&self, exchange: &Exchange<'_>) -> usize {
+    pub(super) fn request_sent_at(&self, exchange: &Exchange<'_>) -> usize {
         self.passages
             .get(&exchange.request_id)
             .map_or(exchange.served, |request| request.sent)
@@ -308,7 +310,7 @@ struct Clients {
 
 impl Clients {
     /// If the message is a client's request, records it and returns the index of its operation in the history.
-    fn asks(&mut self, event: &TraceEvent, history: &[Operation]) -> Option<usize> {
+    fn record_request(&mut self, event: &TraceEvent, history: &[Operation]) -> Option<usize> {
         let (Endpoint::Client(client), Endpoint::Node(node)) = (event.from, event.to) else {
             return None;
         };

@@ -51,8 +51,9 @@ impl<'t, 'a> Wait<'t, 'a> {
 
     /// The most specific explanation, with the messages that the node sent and received.
     pub(super) fn cause(&self) -> Cause {
-        let is_during =
-            |it: &&Exchange<'a>| it.node == self.op.node && self.contains(self.timeline.asked(it));
+        let is_during = |it: &&Exchange<'a>| {
+            it.node == self.op.node && self.contains(self.timeline.request_sent_at(it))
+        };
         let asked: Vec<_> = self
             .timeline
             .exchanges

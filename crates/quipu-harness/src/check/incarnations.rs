@@ -95,7 +95,7 @@ impl Incarnations {
         match &op.outcome {
             Outcome::Ok(_) => Some(op.completed),
             Outcome::Fail(_) => None,
-            Outcome::Info(_) if was_answered(op) => Some(self.arrived(op.completed)),
+            Outcome::Info(_) if was_answered(op) => Some(self.delivered_by(op.completed)),
             Outcome::Info(_) => {
                 let outages = self.outages.get(&op.node).map_or(&[][..], Vec::as_slice);
                 // A message to a dead node is lost, unless it is still in transit when the node restarts.
@@ -110,7 +110,7 @@ impl Incarnations {
                     .iter()
                     .map(|span| span.from)
                     .find(|died| *died > op.invoked);
-                Some(death.map_or(NEVER, |died| self.arrived(died)))
+                Some(death.map_or(NEVER, |died| self.delivered_by(died)))
             }
         }
     }
@@ -166,7 +166,7 @@ impl Incarnations {
     }
 
     /// The time by which every message in transit at `sent` has arrived. Messages to a paused node wait for it.
-    fn arrived(&self, sent: Time) -> Time {
+    fn delivered_by(&self, sent: Time) -> Time {
         let mut arrived = sent + self.max_transit;
         loop {
             let delaying = self
@@ -277,7 +277,7 @@ impl FromIterator<(Time, Time)> for EffectSpans {
 impl EffectSpans {
     /// The earliest invocation among the operations that may have taken effect at `made` or later, and so may have
     /// affected a contribution from that time. Takes logarithmic time.
-    pub(crate) fn about(&self, made: Time) -> Option<Time> {
+    pub(crate) fn earliest_invocation(&self, made: Time) -> Option<Time> {
         let later = self.0.partition_point(|span| span.to >= made);
         later.checked_sub(1).map(|last| self.0[last].from)
     }

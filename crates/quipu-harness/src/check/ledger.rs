@@ -223,8 +223,9 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
                     .any(|made| self.must_show(made, op) && remembers(made))
                 {
                     "acknowledged"
-                } else if read.is_some_and(|read| shows(read, key) && self.is_whole(key, read, op))
-                {
+                } else if read.is_some_and(|read| {
+                    shows(read, key) && self.is_unchanged_since_read(key, read, op)
+                }) {
                     "shown"
                 } else {
                     continue;
@@ -250,7 +251,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
 
     /// True if `read` may have shown contributions under the key, and none of them can have been removed before `op`
     /// ended.
-    fn is_whole(&self, key: &K, read: &Operation, op: &Operation) -> bool {
+    fn is_unchanged_since_read(&self, key: &K, read: &Operation, op: &Operation) -> bool {
         let made = self.under(key).iter();
         let mut shown = made
             .filter(|made| self.presence(made, View::At(read)) != Presence::Forbidden)
@@ -424,7 +425,7 @@ fn keys<K: Ord + Clone>(
             let about = |key: Option<&K>| {
                 of_keys
                     .get(&key)
-                    .and_then(|effects| effects.about(op.invoked))
+                    .and_then(|effects| effects.earliest_invocation(op.invoked))
             };
             [
                 about(Some(key)),

@@ -140,7 +140,7 @@ impl Finding {
     }
 
     /// Downgrades a valid finding to unknown if there is a reason why the check is inconclusive.
-    pub(crate) fn unless(self, inconclusive: Option<String>) -> Self {
+    pub(crate) fn unknown_if(self, inconclusive: Option<String>) -> Self {
         match inconclusive {
             Some(reason) if self.validity == Validity::Valid => Self {
                 validity: Validity::Unknown,
@@ -182,7 +182,7 @@ pub struct Checked {
 
 impl Checked {
     /// A closing remark on a valid run: the checks of every read that failed but did not count.
-    pub fn reservation(&self) -> Option<String> {
+    pub fn strict_only_remark(&self) -> Option<String> {
         let failed = self.reads.iter().filter(|check| check.violations > 0);
         let names: Vec<_> = failed.map(|check| check.name).collect();
         if self.verdict != Validity::Valid || names.is_empty() {

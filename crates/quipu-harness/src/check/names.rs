@@ -174,11 +174,11 @@ impl<'a, K: Ord> Names<'a, K> {
             for name in op.change().map_or(&[][..], |change| &change.removed) {
                 let maker = self.makers.get(&**name).copied();
                 let possible = match maker {
-                    Some(maker) => maker != *index && self.may_have_met(op, asked, maker),
+                    Some(maker) => maker != *index && self.may_have_removed(op, asked, maker),
                     None => self
                         .nameless
                         .iter()
-                        .any(|maker| self.may_have_met(op, asked, *maker)),
+                        .any(|maker| self.may_have_removed(op, asked, *maker)),
                 };
                 if !possible {
                     self.report(
@@ -217,7 +217,7 @@ impl<'a, K: Ord> Names<'a, K> {
             return Removed::default();
         }
         let is_taken = |maker: &mut usize| {
-            self.history[*maker].completed < op.invoked && self.may_have_met(op, asked, *maker)
+            self.history[*maker].completed < op.invoked && self.may_have_removed(op, asked, *maker)
         };
         Removed {
             ops: own.extract_if(.., is_taken).collect(),
@@ -226,7 +226,7 @@ impl<'a, K: Ord> Names<'a, K> {
     }
 
     /// True if `op` can have removed the contribution of `maker`: the key matches, and `maker` began before `op` ended.
-    fn may_have_met(&self, op: &Operation, asked: &Intent<K>, maker: usize) -> bool {
+    fn may_have_removed(&self, op: &Operation, asked: &Intent<K>, maker: usize) -> bool {
         let key = self.asked.get(&maker).and_then(|made| made.makes.as_ref());
         key.is_some_and(|key| asked.removes.reaches(key))
             && self.history[maker].invoked <= op.completed

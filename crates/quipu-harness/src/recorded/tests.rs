@@ -86,7 +86,7 @@ fn a_malformed_reply_is_reported_and_counts_when_strict() {
     let checked = check(&options, &history, &[]);
     assert_eq!(checked.verdict, Validity::Valid);
     let expected = "These checks failed, but count only with --strict: well-formed-replies.";
-    assert_eq!(checked.reservation().as_deref(), Some(expected));
+    assert_eq!(checked.strict_only_remark().as_deref(), Some(expected));
     options.strict = true;
     let checked = check(&options, &history, &[]);
     assert_eq!(

@@ -24,7 +24,7 @@ use crate::world::MakeNode;
 
 /// A scripted run, with everything that determines its simulation. Shrinking takes and returns runs that fail.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Failing {
+pub struct ScriptedRun {
     /// The test's options.
     pub options: Options,
     /// The operations and faults.
@@ -65,11 +65,11 @@ pub type Attempt<'a> = &'a dyn Fn(&Options, &Plan, u64) -> Option<(Run, Checked)
 /// Shrinks `failing` until no smaller run fails, `budget` runs are used up, or `watch` breaks, which is called for each
 /// run.
 pub fn shrink(
-    failing: Failing,
+    failing: ScriptedRun,
     make: &MakeNode,
     budget: u64,
-    watch: &mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
-) -> (Failing, Effort) {
+    watch: &mut dyn FnMut(&ScriptedRun, Effort) -> ControlFlow<()>,
+) -> (ScriptedRun, Effort) {
     let first_budget = budget.min(RUNS_BEFORE_REDRAW);
     let attempt =
         |options: &Options, plan: &Plan, seed| simulate(options, plan, seed, make, false).ok();
@@ -95,11 +95,11 @@ pub fn shrink(
 
 /// Like [`shrink`], for an external program, which `attempt` runs.
 pub fn shrink_program(
-    failing: Failing,
+    failing: ScriptedRun,
     attempt: Attempt<'_>,
     budget: u64,
-    watch: &mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
-) -> (Failing, Effort) {
+    watch: &mut dyn FnMut(&ScriptedRun, Effort) -> ControlFlow<()>,
+) -> (ScriptedRun, Effort) {
     let mut search = Search::new(failing, attempt, budget, watch);
     search.draw_short();
     search.minimize();
@@ -108,22 +108,22 @@ pub fn shrink_program(
 }
 
 struct Search<'a> {
-    best: Failing,
+    best: ScriptedRun,
     attempt: Attempt<'a>,
     budget: u64,
     runs: u64,
     stopped: bool,
     /// World seeds tried per candidate.
     tries: u64,
-    watch: &'a mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
+    watch: &'a mut dyn FnMut(&ScriptedRun, Effort) -> ControlFlow<()>,
 }
 
 impl<'a> Search<'a> {
     fn new(
-        best: Failing,
+        best: ScriptedRun,
         attempt: Attempt<'a>,
         budget: u64,
-        watch: &'a mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
+        watch: &'a mut dyn FnMut(&ScriptedRun, Effort) -> ControlFlow<()>,
     ) -> Self {
         Self {
             best,
@@ -190,7 +190,7 @@ impl<'a> Search<'a> {
         };
 
         // The replacement keeps the seed of the original run.
-        self.best = Failing {
+        self.best = ScriptedRun {
             options: options.clone(),
             script: run.script(),
             world_seed,
@@ -248,7 +248,7 @@ impl<'a> Search<'a> {
         for attempt in 0..self.tries {
             let world_seed = self.best.world_seed.wrapping_add(attempt);
             if let Some((_, kind)) = self.fails(&options, &plan, world_seed) {
-                self.best = Failing {
+                self.best = ScriptedRun {
                     options,
                     script,
                     world_seed,
@@ -349,7 +349,7 @@ impl<'a> Search<'a> {
 
     /// Removes the nodes that no operation, final read or fault names, and renumbers the rest.
     fn drop_nodes(&mut self) {
-        let Failing {
+        let ScriptedRun {
             options, script, ..
         } = &self.best;
         let workers = || {

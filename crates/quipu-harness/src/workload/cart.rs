@@ -86,7 +86,7 @@ impl Rules for Cart {
         let check_read =
             |lines: &Lines| anomalies(history, &ledger, ledger.keys(), lines, View::End);
         finals::finding(history, shown, |lines| json!(lines), check_read, of_all)
-            .unless(ledger.inconclusive_reason(shows))
+            .unknown_if(ledger.inconclusive_reason(shows))
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.

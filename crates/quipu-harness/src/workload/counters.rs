@@ -83,7 +83,7 @@ impl Rules for Counters {
             final_reads: finals,
             ..Finding::new("workload", validity, details, sentence)
         }
-        .unless(inconclusive_reason)
+        .unknown_if(inconclusive_reason)
     }
 
     /// Starts at the highest key. The client then reads each lower key, down to 0.

@@ -201,7 +201,7 @@ impl<'a> Writes<'a> {
         let mut anomalies = Vec::new();
         let mut anomaly = |kind, text| anomalies.push(Anomaly { kind, text });
 
-        self.account(&shown, &mut writes);
+        self.remove_explained(&shown, &mut writes);
         for value in writes {
             let reason = "the write was acknowledged, and no later writer had read it";
             anomaly(LOST, format!("lacks the value {value}: {reason}"));
@@ -271,7 +271,7 @@ impl<'a> Writes<'a> {
 
     /// Removes from `missing` the values that are `shown`, and transitively the values that their writes replaced or
     /// may have replaced.
-    fn account(&self, shown: &BTreeSet<u64>, missing: &mut BTreeSet<u64>) {
+    fn remove_explained(&self, shown: &BTreeSet<u64>, missing: &mut BTreeSet<u64>) {
         let write_of = |value: &u64| self.ledger.under(value).first().map(|made| made.op);
         // Latest first, because most missing values were replaced recently.
         let mut open: BTreeSet<usize> = shown.iter().filter_map(write_of).collect();

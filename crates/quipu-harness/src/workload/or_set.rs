@@ -62,7 +62,7 @@ impl Rules for OrSet {
             check_read,
             of_all,
         )
-        .unless(ledger.inconclusive_reason(shows))
+        .unknown_if(ledger.inconclusive_reason(shows))
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.

@@ -135,7 +135,7 @@ impl Rules for Queue {
         if delivery == Delivery::AtMostOnce {
             finding
         } else {
-            finding.unless(inconclusive_reason)
+            finding.unknown_if(inconclusive_reason)
         }
     }
 

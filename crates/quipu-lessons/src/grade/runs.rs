@@ -7,7 +7,7 @@ use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::{MistakeKind, Options, Plan, Run};
 use quipu_harness::report::page::{self, PageData, RunLabels};
 use quipu_harness::report::{results, summary};
-use quipu_harness::run::shrink::{Effort, Failing, shrink, shrink_program};
+use quipu_harness::run::shrink::{Effort, ScriptedRun, shrink, shrink_program};
 use quipu_harness::run::world_seed;
 use serde::Serialize;
 use serde_json::Value as Json;
@@ -189,7 +189,7 @@ pub fn shortest(
         )));
     };
 
-    let failing = Failing {
+    let failing = ScriptedRun {
         options: options.clone(),
         script: run.script(),
         world_seed: seed,
@@ -224,11 +224,11 @@ pub fn shortest(
 
 fn shrunk(
     subject: &Subject,
-    failing: Failing,
+    failing: ScriptedRun,
     watch: &mut dyn FnMut(Effort) -> ControlFlow<()>,
-) -> Failing {
+) -> ScriptedRun {
     let mut operations = 0;
-    let mut watch = |failing: &Failing, effort| {
+    let mut watch = |failing: &ScriptedRun, effort| {
         operations += failing.script.operations.len();
         subject.flow()?;
         if operations > SHRINK_OPERATIONS {
@@ -253,7 +253,7 @@ fn failure(
     seed: u64,
     (mut run, mut checked): (Run, Checked),
     late: Option<Lateness>,
-    script: Option<&Failing>,
+    script: Option<&ScriptedRun>,
 ) -> Failure {
     let probed = script.zip(subject.make());
     let readings = probed.map(|(script, make)| mark_culprit(script, make, &run, &mut checked));

@@ -7,7 +7,7 @@
 
 use quipu_harness::check::{Cause, CauseKind, Checked, FINAL_READ_PREFIX, Validity};
 use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
-use quipu_harness::run::shrink::Failing;
+use quipu_harness::run::shrink::ScriptedRun;
 use quipu_harness::workload::check;
 use quipu_harness::world::MakeNode;
 use quipu_node::Reply;
@@ -30,7 +30,7 @@ pub struct Reading {
 /// Makes the first cause in `checked` name the message at which the run goes wrong, if there is such a message. `run`
 /// is the complete, traced run of `failing`. Returns the values of the nodes, as far as they can be probed.
 pub fn mark_culprit(
-    failing: &Failing,
+    failing: &ScriptedRun,
     make: &MakeNode,
     run: &Run,
     checked: &mut Checked,

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quipu_harness::history::{Plan, Run};
-use quipu_harness::run::shrink::Failing;
+use quipu_harness::run::shrink::ScriptedRun;
 use quipu_harness::run::simulate;
 use quipu_harness::world::MakeNode;
 use quipu_node::{
@@ -17,7 +17,7 @@ use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
 /// Repeats `run` with probes. Returns one entry per event of its trace: for a delivery to a node, the reply to a read
 /// right after it. All entries are `None` if the nodes use a service, or if probing has changed the run.
-pub(super) fn values(failing: &Failing, make: &MakeNode, run: &Run) -> Vec<Option<Reply>> {
+pub(super) fn values(failing: &ScriptedRun, make: &MakeNode, run: &Run) -> Vec<Option<Reply>> {
     let mut probes = probes(failing, make, run).unwrap_or_default();
     let value = |event: &TraceEvent| {
         let Endpoint::Node(_) = event.to else {
@@ -36,7 +36,7 @@ pub(super) fn values(failing: &Failing, make: &MakeNode, run: &Run) -> Vec<Optio
     run.trace.iter().map(value).collect()
 }
 
-fn probes(failing: &Failing, make: &MakeNode, run: &Run) -> Option<Vec<Probe>> {
+fn probes(failing: &ScriptedRun, make: &MakeNode, run: &Run) -> Option<Vec<Probe>> {
     if run
         .trace
         .iter()

@@ -4,7 +4,7 @@ use quipu_crdt::{Causal, DotStore, Lattice, NodeName, OrSet, ReplicaId};
 use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_node::nodes::{NodeKind, Safeguard};
 
-use crate::comparison::{Comparison, challenge, described};
+use crate::comparison::{Comparison, challenge_options, describe_test};
 use crate::diagram::Diagram;
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Extension, Question, Report, Story};
@@ -18,7 +18,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         time_limit: 20,
         rate: 20.0,
         loss: 0.05,
-        ..challenge()
+        ..challenge_options()
     };
     let forgetful = TestNode::built_in(NodeKind::OrSet, "--without incarnation", |settings| {
         settings.without = Some(Safeguard::Incarnation);
@@ -38,7 +38,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             "Nodes in a test: they are killed at random, lose what was not yet durable, and restart with \
              their old id. {} % of the messages between nodes are lost. Test: {}.",
             100.0 * options.loss,
-            described(&options)
+            describe_test(&options)
         )),
     ];
     failure.extend(comparison.failure_blocks());

@@ -6,13 +6,13 @@ use quipu_harness::check::Validity;
 use quipu_harness::history::{
     Action, NemesisKind, Options, Plan, Script, ScriptedOperation, TimedFault, Workload,
 };
-use quipu_harness::run::shrink::Failing;
+use quipu_harness::run::shrink::ScriptedRun;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::workload::{CART_ADDITION_LOST, CART_LINE_RESURRECTED};
 use quipu_node::nodes::NodeKind;
 use quipu_sim::{Fault, Partition};
 
-use crate::comparison::{Measured, challenge, described};
+use crate::comparison::{Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError, replay};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::Table;
@@ -25,7 +25,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         workload: Workload::Cart,
         nemesis: vec![NemesisKind::Partition],
         nemesis_interval: 2.0,
-        ..challenge()
+        ..challenge_options()
     };
     let toy = |label: &str, carts| {
         TestNode::gossiping(label, move || {
@@ -84,7 +84,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut failure = vec![Block::text(format!(
         "There are two naive ways to merge carts: the cart that was saved later replaces the other, or the \
          result is the union of both. Test: {}, with partitions.",
-        described(&options)
+        describe_test(&options)
     ))];
     let last = stories.pop();
     for (cart, story) in [replaced, united].into_iter().zip(stories) {
@@ -146,7 +146,7 @@ fn idea() -> Vec<String> {
 
 /// Both phones have two milk and then lose contact. One removes the milk and adds tea and eggs. The other adds one
 /// more milk and a bread.
-fn two_phones() -> Failing {
+fn two_phones() -> ScriptedRun {
     let at = |worker, millis, action| ScriptedOperation {
         at: Duration::from_millis(millis),
         worker,
@@ -179,7 +179,7 @@ fn two_phones() -> Failing {
         quiet_time: 5.0,
         ..Options::default()
     };
-    Failing {
+    ScriptedRun {
         options,
         script: Script {
             operations,
@@ -191,7 +191,7 @@ fn two_phones() -> Failing {
     }
 }
 
-fn finals(node: &TestNode, schedule: &Failing) -> Result<String, LessonError> {
+fn finals(node: &TestNode, schedule: &ScriptedRun) -> Result<String, LessonError> {
     let plan = Plan::Script(schedule.script.clone());
     let (run, _) = simulate(
         &schedule.options,

@@ -3,7 +3,7 @@
 use quipu_harness::history::{Options, SeqKv};
 use quipu_node::nodes::{NodeKind, Safeguard};
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::Table;
@@ -13,7 +13,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(60);
     let options = Options {
         seq_kv: SeqKv::Adversary,
-        ..challenge()
+        ..challenge_options()
     };
     let untagged = TestNode::built_in(NodeKind::Chain, "--without barrier", |settings| {
         settings.without = Some(Safeguard::Barrier);
@@ -30,7 +30,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             ..options.clone()
         };
         let measured = Measured::of(lab, &chain, &options, seeds)?;
-        let each = format!("{:.1}", measured.found.messages_per_operation());
+        let each = format!("{:.1}", measured.exploration.messages_per_operation());
         table.row([store.to_string(), measured.rate.stats(), each]);
         claims.push(Claim::never(&measured.rate));
     }
@@ -39,7 +39,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "In the node `chain`, every operation ends with a successful swap of one key. This variant does \
          not swap for reads. The store always gives the worst answer that sequential consistency allows. \
          Test: {}.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 
@@ -74,7 +74,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 "What does it cost?",
                 format!(
                     "{:.1} messages per operation here, and all operations share one key.",
-                    comparison.correct.found.messages_per_operation()
+                    comparison.correct.exploration.messages_per_operation()
                 ),
             ),
         ],

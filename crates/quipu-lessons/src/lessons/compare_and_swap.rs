@@ -3,14 +3,14 @@
 use quipu_harness::workload::is_lost_add;
 use quipu_node::nodes::{Fence, NodeKind};
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::Table;
 use crate::test_node::TestNode;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = challenge();
+    let options = challenge_options();
     let seeds = lab.seeds(80);
     let fenced = |kind| {
         TestNode::built_in(kind, "--fence fresh", |settings| {
@@ -24,7 +24,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
     let lost = |measured: &Measured| {
         measured
-            .found
+            .exploration
             .kinds
             .iter()
             .filter(|(kind, _)| is_lost_add(kind))
@@ -52,14 +52,14 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             name.into(),
             measured.rate.stats(),
             lost(measured).to_string(),
-            format!("{:.1}", measured.found.messages_per_operation()),
+            format!("{:.1}", measured.exploration.messages_per_operation()),
         ]);
     }
 
     let mut failure = vec![Block::text(format!(
         "Both nodes of this lesson write a fresh value before each read, which makes the read current. So \
          only `add` can fail. Test: {}.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 
@@ -90,8 +90,8 @@ fn questions(comparison: &Comparison, bare: &Measured, node_count: u16) -> Vec<Q
             format!(
                 "{:.1} messages per operation with swaps and {:.1} without, at this rate and with {} \
                  nodes. Retries after refused swaps make the difference.",
-                comparison.correct.found.messages_per_operation(),
-                comparison.failing.found.messages_per_operation(),
+                comparison.correct.exploration.messages_per_operation(),
+                comparison.failing.exploration.messages_per_operation(),
                 node_count
             ),
         ),

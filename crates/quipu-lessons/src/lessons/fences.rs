@@ -3,14 +3,14 @@
 use quipu_harness::history::{Options, SeqKv};
 use quipu_node::nodes::{Fence, NodeKind};
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::{Rate, Table};
 use crate::test_node::TestNode;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let usual = challenge();
+    let usual = challenge_options();
     let seeds = lab.seeds(40);
     let adversarial = Options {
         seq_kv: SeqKv::Adversary,
@@ -47,7 +47,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "There are three common ways to make the next read current: swapping the value for itself, taking a \
          lock, and writing a fresh value. This test writes a fresh value, on a store that always gives the \
          worst answer that sequential consistency allows (`--seq-kv adversary`). Test: {}.",
-        described(&adversarial)
+        describe_test(&adversarial)
     ))];
     failure.extend(comparison.failure_blocks());
     failure.push(Block::text(

@@ -2,7 +2,7 @@
 
 use quipu_harness::history::{NemesisKind, Options};
 
-use crate::comparison::{Comparison, challenge, described};
+use crate::comparison::{Comparison, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Question, Report};
 use crate::test_node::TestNode;
@@ -13,7 +13,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         nemesis: vec![NemesisKind::Partition],
         nemesis_interval: 2.0,
         quiet_time: 1.0,
-        ..challenge()
+        ..challenge_options()
     };
     let deltas = TestNode::own("each add sent once", DeltasOnce::default);
     let counter = TestNode::gossiping("state sent each round", || {
@@ -24,7 +24,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut failure = vec![Block::text(format!(
         "This node sends each add to its peers once, and adds every number that it receives. Test: {}, \
          with partitions between nodes.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 
@@ -76,7 +76,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 format!(
                     "{:.1} messages per operation here, each with one number per node. The message size \
                      grows with the number of nodes, not with the number of adds.",
-                    comparison.correct.found.messages_per_operation()
+                    comparison.correct.exploration.messages_per_operation()
                 ),
             ),
         ],

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quipu_harness::history::{Action, Options, Plan, Script, ScriptedOperation};
-use quipu_harness::run::shrink::Failing;
+use quipu_harness::run::shrink::ScriptedRun;
 use quipu_harness::run::{simulate, world_seed};
 
 use crate::lab::{Lab, LessonError, replay};
@@ -15,8 +15,19 @@ use crate::toys::{Gossiping, PerNode};
 const TICK: Duration = Duration::from_millis(500);
 /// The time of the add, in milliseconds.
 const BEGIN: u64 = 600;
-/// The delays after which another node is read, in milliseconds.
-const AFTER: [u64; 5] = [10, 50, 125, 250, 490];
+/// The time from the add to the read in the story, in milliseconds.
+const STORY_DELAY_MS: u64 = 50;
+
+/// The rates of stale reads at one delay after the add.
+struct Row {
+    delay_ms: u64,
+    /// Changes are sent only in rounds.
+    in_rounds: Rate,
+    /// Changes are also sent at once.
+    at_once: Rate,
+    /// Changes are also sent at once, but 30 % of messages are lost.
+    lossy: Rate,
+}
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(200);
@@ -33,32 +44,39 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "sent at once",
         "sent at once, 30 % of messages lost",
     ]);
-    let mut at: Vec<[Rate; 3]> = Vec::new();
-    for after in AFTER {
-        let row = [
-            stale(lab, &rounds, 0.0, after, seeds)?,
-            stale(lab, &pushed, 0.0, after, seeds)?,
-            stale(lab, &pushed, 0.3, after, seeds)?,
-        ];
+    let measure = |delay_ms| -> Result<Row, LessonError> {
+        Ok(Row {
+            delay_ms,
+            in_rounds: stale_rate(lab, &rounds, 0.0, delay_ms, seeds)?,
+            at_once: stale_rate(lab, &pushed, 0.0, delay_ms, seeds)?,
+            lossy: stale_rate(lab, &pushed, 0.3, delay_ms, seeds)?,
+        })
+    };
+    let earliest = measure(10)?;
+    let early = measure(STORY_DELAY_MS)?;
+    let quarter_round = measure(125)?;
+    let half_round = measure(250)?;
+    let latest = measure(490)?;
+    for row in [&earliest, &early, &quarter_round, &half_round, &latest] {
         table.row([
-            format!("{after} ms"),
-            row[0].stats(),
-            row[1].stats(),
-            row[2].stats(),
+            format!("{} ms", row.delay_ms),
+            row.in_rounds.stats(),
+            row.at_once.stats(),
+            row.lossy.stats(),
         ]);
-        at.push(row);
     }
 
-    let schedule = shortest(&rounds, seeds)?;
+    let schedule = first_stale_schedule(&rounds, seeds)?;
     let story_for = |node: &TestNode, title: &str| -> Result<Option<Story>, LessonError> {
-        let story_for = schedule
+        let replayed = schedule
             .as_ref()
             .map(|schedule| replay(node, schedule, title))
             .transpose()?;
-        Ok(story_for.map(|(story, _)| story))
+        Ok(replayed.map(|(story, _)| story))
     };
     let mut wrong = story_for(&rounds, "An add that another node does not show yet")?;
     if let Some(story) = &mut wrong {
+        // Replace the checker's verdict.
         story.lines.pop();
         story.lines.push(format!(
             "{}: the read lacks an add that was acknowledged before, and no check forbids that.",
@@ -67,22 +85,20 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     }
     let right = story_for(&pushed, "The same schedule, sent at once")?;
 
-    let first = &at[1];
-    let last = &at[4];
     let failure = vec![
         Block::text(format!(
             "Two nodes send each other their whole state every {} ms. One receives an add, and some time \
              later a client reads the other. How often does the read miss the add?",
             TICK.as_millis()
         )),
-        Block::Rate(first[0].clone()),
+        Block::Rate(early.in_rounds.clone()),
         Block::text(
             "This is not an error, because the value converges. But a reader waits half a round on \
             average.",
         ),
     ];
     let fix = vec![
-        Block::Rate(first[1].clone()),
+        Block::Rate(early.at_once.clone()),
         Block::Table(table),
         Block::text(
             "If a message is lost, the next round delivers the change. Sending at once gives speed, and \
@@ -96,36 +112,36 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         idea: idea(),
         fix: right.map(Block::Story).into_iter().chain(fix).collect(),
         extension: None,
-        questions: questions(&at),
+        questions: questions(&early, &half_round, &latest),
         claims: vec![
-            Claim::happens(&first[0]),
-            Claim::never(&first[1]),
+            Claim::happens(&early.in_rounds),
+            Claim::never(&early.at_once),
             Claim::new("one schedule shows a stale read", schedule.is_some()),
             Claim::new(
                 "fewer reads are stale as time passes",
-                at[0][0].share() > last[0].share(),
+                earliest.in_rounds.share() > latest.in_rounds.share(),
             ),
             Claim::new(
                 "if messages are lost, changes wait for the next round",
-                first[2].hits > 0,
+                early.lossy.hits > 0,
             ),
         ],
     })
 }
 
-fn questions(at: &[[Rate; 3]]) -> Vec<Question> {
+fn questions(early: &Row, half_round: &Row, latest: &Row) -> Vec<Question> {
     vec![
         Question::new(
             "Nodes gossip every half second. How stale is a read?",
             format!(
                 "It depends on the time since the add: {} of the reads missed it after {} ms, {} after {} \
                  ms and {} after {} ms.",
-                at[1][0].percent(),
-                AFTER[1],
-                at[3][0].percent(),
-                AFTER[3],
-                at[4][0].percent(),
-                AFTER[4]
+                early.in_rounds.percent(),
+                early.delay_ms,
+                half_round.in_rounds.percent(),
+                half_round.delay_ms,
+                latest.in_rounds.percent(),
+                latest.delay_ms
             ),
         ),
         Question::new(
@@ -133,10 +149,10 @@ fn questions(at: &[[Rate; 3]]) -> Vec<Question> {
             format!(
                 "They repeat lost messages. At 30 % loss, {} of the reads missed the add after {} ms, and \
                  {} after {} ms.",
-                at[1][2].percent(),
-                AFTER[1],
-                at[4][2].percent(),
-                AFTER[4]
+                early.lossy.percent(),
+                early.delay_ms,
+                latest.lossy.percent(),
+                latest.delay_ms
             ),
         ),
     ]
@@ -160,7 +176,7 @@ fn idea() -> Vec<String> {
 }
 
 /// An add on n0, and a read on n1 after a delay.
-fn schedule(seed: u64, loss: f64, after: u64) -> Failing {
+fn schedule(seed: u64, loss: f64, after: u64) -> ScriptedRun {
     let at = |worker, millis, action| ScriptedOperation {
         at: Duration::from_millis(millis),
         worker,
@@ -170,7 +186,7 @@ fn schedule(seed: u64, loss: f64, after: u64) -> Failing {
         at(0, BEGIN, Action::Add(1)),
         at(1, BEGIN + after, Action::Read),
     ];
-    Failing {
+    ScriptedRun {
         options: Options {
             node_count: 2,
             concurrency: 2,
@@ -190,7 +206,7 @@ fn schedule(seed: u64, loss: f64, after: u64) -> Failing {
     }
 }
 
-fn misses(node: &TestNode, schedule: &Failing) -> Result<bool, LessonError> {
+fn misses(node: &TestNode, schedule: &ScriptedRun) -> Result<bool, LessonError> {
     let plan = Plan::Script(schedule.script.clone());
     let (run, _) = simulate(
         &schedule.options,
@@ -205,7 +221,8 @@ fn misses(node: &TestNode, schedule: &Failing) -> Result<bool, LessonError> {
         .any(|op| op.action == Action::Read && op.counter() == Some(0)))
 }
 
-fn stale(
+/// The rate of reads that miss an add made `after` milliseconds earlier.
+fn stale_rate(
     lab: &Lab<'_>,
     node: &TestNode,
     loss: f64,
@@ -227,9 +244,9 @@ fn stale(
 }
 
 /// The first schedule on which a read misses the add.
-fn shortest(node: &TestNode, seeds: u64) -> Result<Option<Failing>, LessonError> {
+fn first_stale_schedule(node: &TestNode, seeds: u64) -> Result<Option<ScriptedRun>, LessonError> {
     for seed in 0..seeds {
-        let schedule = schedule(seed, 0.0, AFTER[1]);
+        let schedule = schedule(seed, 0.0, STORY_DELAY_MS);
         if misses(node, &schedule)? {
             return Ok(Some(schedule));
         }

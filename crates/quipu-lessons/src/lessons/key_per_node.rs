@@ -3,13 +3,13 @@
 use quipu_harness::workload::is_stale_read;
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::test_node::TestNode;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = challenge();
+    let options = challenge_options();
     let seeds = lab.seeds(100);
     let keys = TestNode::plain(NodeKind::Keys);
     let slots = TestNode::plain(NodeKind::Slots);
@@ -18,7 +18,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
     let mut failure = vec![Block::text(format!(
         "In the node `keys`, each node writes only its own key, and a read sums all keys. Test: {}.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
     failure.push(Block::text(
@@ -36,7 +36,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         {
             comparison
                 .failing
-                .found
+                .exploration
                 .kinds
                 .keys()
                 .all(|kind| is_stale_read(kind))
@@ -60,7 +60,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "There is no contention: {:.1} messages per operation, independent of the other \
                      writers. Reads are still stale: {} of the tests ended with a stale read, and {} with \
                      one shared key.",
-                    comparison.failing.found.messages_per_operation(),
+                    comparison.failing.exploration.messages_per_operation(),
                     comparison.failing.rate.percent(),
                     cas.rate.percent()
                 ),
@@ -69,7 +69,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 "What does a current read cost?",
                 format!(
                     "{:.1} messages per operation with a swap before each read; {} of {} tests failed.",
-                    comparison.correct.found.messages_per_operation(),
+                    comparison.correct.exploration.messages_per_operation(),
                     comparison.correct.rate.hits,
                     comparison.correct.rate.trials
                 ),

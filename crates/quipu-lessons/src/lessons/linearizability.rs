@@ -3,7 +3,7 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, Measured, challenge, load};
+use crate::comparison::{Comparison, Measured, challenge_options, load};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Extension, Question, Report};
 use crate::test_node::TestNode;
@@ -12,7 +12,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::LinKv,
         time_limit: 5,
-        ..challenge()
+        ..challenge_options()
     };
     let seeds = lab.seeds(60);
     let stale = TestNode::plain(NodeKind::StaleKv);

@@ -1,10 +1,9 @@
 //! Two servers give two messages the same offset, and one of the messages is lost.
 
 use quipu_harness::history::{Options, Workload};
-use quipu_harness::run::explore::Exploration;
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::Table;
@@ -14,7 +13,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::Kafka,
         time_limit: 5,
-        ..challenge()
+        ..challenge_options()
     };
     let seeds = lab.seeds(40);
     let lossy = TestNode::plain(NodeKind::LossyKafka);
@@ -26,7 +25,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "The node `lossy-kafka` keeps each log in a shared store. To append a message, it reads the log and \
          writes it back with one more message. Test: {}. Then each client reads all logs from the \
          beginning.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 
@@ -46,7 +45,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     claims.push(Claim::never(&owned.rate));
     claims.push(Claim::new(
         "one owner per log needs fewer messages than compare-and-swap",
-        messages(&owned.found) < messages(&comparison.correct.found),
+        owned.exploration.messages_per_operation()
+            < comparison.correct.exploration.messages_per_operation(),
     ));
 
     Ok(Report {
@@ -69,15 +69,13 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-/// Messages between servers, and between servers and the store, for each operation.
-fn messages(found: &Exploration) -> f64 {
-    found.server_messages as f64 / found.operations.max(1) as f64
-}
-
 fn costs(comparison: &Comparison, owned: &Measured) -> Table {
     let mut table = Table::new(["node", "messages per operation"]);
     for (node, measured) in [("kafka", &comparison.correct), ("owned-kafka", owned)] {
-        table.row([node.into(), format!("{:.1}", messages(&measured.found))]);
+        table.row([
+            node.into(),
+            format!("{:.1}", measured.exploration.messages_per_operation()),
+        ]);
     }
     table
 }
@@ -115,8 +113,8 @@ fn questions(comparison: &Comparison, owned: &Measured) -> Vec<Question> {
                 "Because the leader can assign offsets without asking other servers. Here this takes {:.1} \
                  messages per operation, compared with {:.1} for coordination through a store. The price is \
                  that while the leader is unreachable, nobody can append to its logs.",
-                messages(&owned.found),
-                messages(&comparison.correct.found)
+                owned.exploration.messages_per_operation(),
+                comparison.correct.exploration.messages_per_operation()
             ),
         ),
     ]

@@ -3,13 +3,13 @@
 use quipu_harness::workload::is_lost_add;
 use quipu_node::nodes::{Fence, NodeKind};
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::test_node::TestNode;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = challenge();
+    let options = challenge_options();
     let lossy = TestNode::built_in(NodeKind::Lossy, "--fence fresh", |settings| {
         settings.fence = Fence::Fresh;
     });
@@ -23,11 +23,12 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let comparison = Comparison::run(lab, &lossy, &chain, &options, lab.seeds(60))?;
 
     let wrong = comparison.failing.wrong_finals();
-    let adds = comparison.failing.found.operations / comparison.failing.found.seeds.max(1);
+    let adds =
+        comparison.failing.exploration.operations / comparison.failing.exploration.seeds.max(1);
     let mut failure = vec![Block::text(format!(
         "The node `lossy` does this. Test: {}. A test fails if a final read returns a sum that no order of \
          the acknowledged adds can produce.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.push(Block::Rate(plain.rate.clone()));
     failure.push(Block::text(
@@ -39,7 +40,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
     let mut claims = comparison.claims();
     claims.push(Claim::happens(&plain.rate));
-    let kinds = &comparison.failing.found.kinds;
+    let kinds = &comparison.failing.exploration.kinds;
     claims.push(Claim::new(
         "with current reads, every failure is a lost update",
         !kinds.is_empty() && kinds.keys().all(|kind| is_lost_add(kind)),

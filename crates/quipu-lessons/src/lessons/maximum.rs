@@ -2,7 +2,7 @@
 
 use quipu_harness::history::Options;
 
-use crate::comparison::{Comparison, challenge, described};
+use crate::comparison::{Comparison, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Question, Report};
 use crate::test_node::TestNode;
@@ -11,7 +11,7 @@ use crate::toys::{Gossiping, OneNumber, PerNode, ROUND};
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         quiet_time: 1.0,
-        ..challenge()
+        ..challenge_options()
     };
     let one = TestNode::gossiping("one shared number", || {
         Gossiping::at_once(OneNumber::default(), ROUND)
@@ -24,7 +24,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut failure = vec![Block::text(format!(
         "Each node keeps the sum, sends it to the others after every add, and keeps the larger one. There \
          are no faults. Test: {}.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 

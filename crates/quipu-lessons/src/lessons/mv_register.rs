@@ -3,7 +3,7 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, challenge, described};
+use crate::comparison::{Comparison, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Question, Report};
 use crate::test_node::TestNode;
@@ -13,7 +13,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::MvRegister,
         quiet_time: 1.0,
-        ..challenge()
+        ..challenge_options()
     };
     let last = TestNode::gossiping("last writer wins", || {
         Gossiping::at_once(LastWriter::default(), ROUND)
@@ -21,12 +21,13 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let register = TestNode::plain(NodeKind::MvRegister);
     let comparison = Comparison::run(lab, &last, &register, &options, lab.seeds(80))?;
 
-    let writes = comparison.failing.found.operations / comparison.failing.found.seeds.max(1);
+    let writes =
+        comparison.failing.exploration.operations / comparison.failing.exploration.seeds.max(1);
     let mut failure = vec![Block::text(format!(
         "This register keeps the write with the highest number, and sends it to the others at once. The \
          check requires that a value is replaced only by a client that has read it, and that the final \
          reads account for every write. Test: {}, without faults.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 

@@ -3,7 +3,7 @@
 use quipu_harness::history::{NemesisKind, Options};
 use quipu_node::nodes::{Fence, NodeKind};
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::percent;
@@ -15,7 +15,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         time_limit: 20,
         nemesis: vec![NemesisKind::Partition],
-        ..challenge()
+        ..challenge_options()
     };
     let random = TestNode::built_in(NodeKind::Cas, "--fence random", |settings| {
         settings.fence = Fence::Random;
@@ -39,7 +39,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut failure = vec![Block::text(format!(
         "The official test of the challenge: {}, with partitions. The node `keys` is wrong, but it passes \
          most of its tests.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
     failure.push(Block::text(format!(

@@ -3,7 +3,7 @@
 use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_node::nodes::{NodeKind, Safeguard};
 
-use crate::comparison::{Comparison, challenge, described};
+use crate::comparison::{Comparison, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Question, Report};
 use crate::test_node::TestNode;
@@ -13,7 +13,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         workload: Workload::OrSet,
         nemesis: vec![NemesisKind::Partition],
         nemesis_interval: 2.0,
-        ..challenge()
+        ..challenge_options()
     };
     let union = TestNode::built_in(NodeKind::OrSet, "--without context", |settings| {
         settings.without = Some(Safeguard::Context);
@@ -23,7 +23,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
     let mut failure = vec![Block::text(format!(
         "This set merges by union: a node adds every element that it receives. Test: {}, with partitions.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 

@@ -3,7 +3,7 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::test_node::TestNode;
@@ -13,14 +13,14 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::PnCounter,
         quiet_time: 1.0,
-        ..challenge()
+        ..challenge_options()
     };
     let seeds = lab.seeds(80);
     let half = TestNode::gossiping("decrements not merged", || {
-        Gossiping::at_once(Halves::new(false), ROUND)
+        Gossiping::at_once(Halves::merging_increments_only(), ROUND)
     });
     let whole = TestNode::gossiping("both halves merged", || {
-        Gossiping::at_once(Halves::new(true), ROUND)
+        Gossiping::at_once(Halves::merging_both(), ROUND)
     });
     let comparison = Comparison::run(lab, &half, &whole, &options, seeds)?;
 
@@ -34,7 +34,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         Block::text(format!(
             "The first attempt is a G-Counter in which a node may also decrease its own number. The \
              maximum then restores the larger number from before the decrement. Test: {}.",
-            described(&options)
+            describe_test(&options)
         )),
         Block::Rate(single.rate.clone()),
         Block::text(

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quipu_harness::history::Options;
 use quipu_node::nodes::{Fence, NodeKind, Settings};
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::{Rate, Table};
@@ -16,7 +16,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(60);
     let options = Options {
         loss,
-        ..challenge()
+        ..challenge_options()
     };
     let eager = |settings: &mut Settings| {
         settings.fence = Fence::Fresh;
@@ -74,7 +74,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "This compare-and-swap counter retries if the store's reply does not arrive. {} % of all messages \
          between nodes and the store are lost. Test: {}.",
         100.0 * loss,
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 
@@ -93,14 +93,16 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 }
 
 fn questions(comparison: &Comparison, rarely: &str, loss: f64) -> Vec<Question> {
-    let available = |measured: &Measured| crate::stats::percent(measured.found.availability());
+    let available =
+        |measured: &Measured| crate::stats::percent(measured.exploration.availability());
     vec![
         Question::new(
             "One message in a thousand is lost, and the client retries. Does it matter?",
             format!(
                 "Yes. At 0.1 % loss, {rarely} of the tests with {} operations counted an add twice. At {} \
                  % loss, {} did.",
-                comparison.failing.found.operations / comparison.failing.found.seeds.max(1),
+                comparison.failing.exploration.operations
+                    / comparison.failing.exploration.seeds.max(1),
                 100.0 * loss,
                 comparison.failing.rate.percent()
             ),
@@ -110,8 +112,8 @@ fn questions(comparison: &Comparison, rarely: &str, loss: f64) -> Vec<Question> 
             format!(
                 "{:.1} messages per operation instead of {:.1}; {} of the operations succeeded, and {} \
                  with blind retries.",
-                comparison.correct.found.messages_per_operation(),
-                comparison.failing.found.messages_per_operation(),
+                comparison.correct.exploration.messages_per_operation(),
+                comparison.failing.exploration.messages_per_operation(),
                 available(&comparison.correct),
                 available(&comparison.failing)
             ),

@@ -3,14 +3,14 @@
 use quipu_harness::history::Options;
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, Measured, challenge, described};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::{Rate, Table};
 use crate::test_node::TestNode;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = challenge();
+    let options = challenge_options();
     let seeds = lab.seeds(100);
     let cas = TestNode::plain(NodeKind::Cas);
     let chain = TestNode::plain(NodeKind::Chain);
@@ -26,7 +26,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut failure = vec![Block::text(format!(
         "The node `cas` loses no update: it adds by compare-and-swap and repeats the swap until it \
          succeeds. Its reads are plain reads. Test: {}.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
     failure.push(Block::text(format!(

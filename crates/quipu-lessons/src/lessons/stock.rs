@@ -3,7 +3,7 @@
 use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_node::nodes::{NodeKind, Safeguard};
 
-use crate::comparison::{Comparison, challenge, described};
+use crate::comparison::{Comparison, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Extension, Question, Report};
 use crate::stats::percent;
@@ -14,7 +14,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         workload: Workload::BoundedCounter,
         nemesis: vec![NemesisKind::Partition],
         nemesis_interval: 2.0,
-        ..challenge()
+        ..challenge_options()
     };
     let unguarded = TestNode::built_in(NodeKind::BoundedCounter, "--without escrow", |settings| {
         settings.without = Some(Safeguard::Escrow);
@@ -26,7 +26,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         |found: &quipu_harness::run::explore::Exploration| percent(found.availability());
     let mut failure = vec![Block::text(format!(
         "This PN-Counter sells if the node's own data shows enough stock. Test: {}, with partitions.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 
@@ -51,8 +51,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     comparison.correct.rate.hits,
                     comparison.correct.rate.trials,
                     comparison.failing.rate.percent(),
-                    availability(&comparison.correct.found),
-                    availability(&comparison.failing.found)
+                    availability(&comparison.correct.exploration),
+                    availability(&comparison.failing.exploration)
                 ),
             ),
             Question::new(

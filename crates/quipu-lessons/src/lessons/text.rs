@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::{NodeKind, Safeguard};
 
-use crate::comparison::{Comparison, challenge, described};
+use crate::comparison::{Comparison, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report, Story};
 use crate::stats::{Rate, Table};
@@ -18,7 +18,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::Text,
         rate: 30.0,
-        ..challenge()
+        ..challenge_options()
     };
     let by_index = TestNode::built_in(NodeKind::Text, "--without origins", |settings| {
         settings.without = Some(Safeguard::Origins);
@@ -34,7 +34,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "The first problem is an edit by index. Every node applies all edits in the same order, so all \
          nodes end up with the same text. But an edit may be applied to a different text than the one it \
          was made for. Test: {}.",
-        described(&options)
+        describe_test(&options)
     ))];
     failure.extend(comparison.failure_blocks());
     failure.extend([

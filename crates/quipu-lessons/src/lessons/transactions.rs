@@ -3,7 +3,7 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, Measured, challenge, load};
+use crate::comparison::{Comparison, Measured, challenge_options, load};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::{Rate, Table};
@@ -68,7 +68,7 @@ fn of_model(model: &str) -> Options {
         workload: Workload::TxnRwRegister,
         time_limit: 2,
         consistency_models,
-        ..challenge()
+        ..challenge_options()
     }
 }
 
@@ -166,8 +166,8 @@ fn questions(comparison: &Comparison, rates: &[[Rate; 3]]) -> Vec<Question> {
                 "Here it costs {} messages between servers instead of {}, plus a wait for the store, which \
                  must be reachable. The cheaper node answers at once, even if it is cut off from all \
                  others.",
-                messages(&comparison.correct.found),
-                messages(&comparison.failing.found)
+                messages(&comparison.correct.exploration),
+                messages(&comparison.failing.exploration)
             ),
         ),
         Question::new(

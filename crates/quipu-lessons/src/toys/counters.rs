@@ -92,11 +92,20 @@ pub(crate) struct Halves {
 }
 
 impl Halves {
-    pub(crate) fn new(joins_down: bool) -> Self {
+    /// The correct counter.
+    pub(crate) fn merging_both() -> Self {
         Self {
             up: PerNode::default(),
             down: PerNode::default(),
-            joins_down,
+            joins_down: true,
+        }
+    }
+
+    /// A wrong counter, which ignores the decrements of other nodes.
+    pub(crate) fn merging_increments_only() -> Self {
+        Self {
+            joins_down: false,
+            ..Self::merging_both()
         }
     }
 }

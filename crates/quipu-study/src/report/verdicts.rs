@@ -6,7 +6,7 @@ use crate::sweep::{Section, Study};
 use crate::table::{Cell, Table};
 
 /// Finds a table's first row with these texts in these columns, and returns the number in one of its cells.
-fn number(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> Option<f64> {
+fn number(study: &Study, table: &str, filter: &[(&str, &str)], column: &str) -> Option<f64> {
     let table = study
         .sections
         .iter()
@@ -14,7 +14,7 @@ fn number(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> Opti
         .find(|other| other.name == table)?;
 
     let column_index = |name: &str| table.columns.iter().position(|other| *other == name);
-    let wanted = of
+    let wanted = filter
         .iter()
         .map(|(name, text)| Some((column_index(name)?, *text)))
         .collect::<Option<Vec<_>>>()?;
@@ -27,8 +27,8 @@ fn number(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> Opti
 }
 
 /// Like [`number`], as text for a sentence.
-fn number_text(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> String {
-    readable(number(study, table, of, column))
+fn number_text(study: &Study, table: &str, filter: &[(&str, &str)], column: &str) -> String {
+    readable(number(study, table, filter, column))
 }
 
 /// A number for a sentence: whole and with thousands separators from 10 on, and with two significant digits below.
@@ -50,14 +50,18 @@ fn readable(number: Option<f64>) -> String {
             .to_owned();
     }
 
-    let mut digits = format!("{number:.0}");
+    group_thousands(format!("{number:.0}"))
+}
+
+/// Inserts a comma between each group of three digits.
+fn group_thousands(mut digits: String) -> String {
     for offset in (1..digits.len()).rev().skip(2).step_by(3) {
         digits.insert(offset, ',');
     }
     digits
 }
 
-/// The results that support a decision.
+/// The results that support a decision. Each `for_*` method returns the evidence for one invariant, as sentences.
 struct Evidence<'a>(&'a Study);
 
 impl Evidence<'_> {
@@ -77,7 +81,8 @@ impl Evidence<'_> {
         )
     }
 
-    fn stock(&self, mechanism: &str, column: &str) -> String {
+    /// A result of selling a stock during a partition, with even demand.
+    fn stock_in_partition(&self, mechanism: &str, column: &str) -> String {
         number_text(
             self.0,
             "stock",
@@ -102,7 +107,7 @@ impl Evidence<'_> {
     }
 
     /// The share of adds that is served on the minority side of a partition.
-    fn cut(&self, mechanism: &str) -> String {
+    fn served_when_cut_off(&self, mechanism: &str) -> String {
         let row = [
             ("mechanism", mechanism),
             ("cut off from the home", "2 of 5"),
@@ -110,18 +115,18 @@ impl Evidence<'_> {
         number_text(self.0, "partition", &row, "other side %") + "%"
     }
 
-    fn counting(&self) -> String {
+    fn for_no_lost_adds(&self) -> String {
         format!(
             "An add takes {} at a round trip of 80 ms, and {} at a leader. Nodes that are cut off serve {} of their \
              adds, and {} with a leader.",
             self.p50("crdt-delta"),
             self.p50("leader"),
-            self.cut("crdt-delta"),
-            self.cut("leader")
+            self.served_when_cut_off("crdt-delta"),
+            self.served_when_cut_off("leader")
         )
     }
 
-    fn sessions(&self) -> String {
+    fn for_session_guarantees(&self) -> String {
         format!(
             "With sticky sessions, {} of operations miss the user's own add, and {} go back in time. If users \
              switch nodes, {} and {} do.",
@@ -132,17 +137,17 @@ impl Evidence<'_> {
         )
     }
 
-    fn bounds(&self) -> String {
+    fn for_lower_bound(&self) -> String {
         format!(
             "In a partition, escrow sells {} of 200 units and oversells {}. A plain CRDT that checks before each \
              sale oversells {}.",
-            self.stock("escrow", "sold"),
-            self.stock("escrow", "oversold"),
-            self.stock("crdt-delta", "oversold")
+            self.stock_in_partition("escrow", "sold"),
+            self.stock_in_partition("escrow", "oversold"),
+            self.stock_in_partition("crdt-delta", "oversold")
         )
     }
 
-    fn winners(&self) -> String {
+    fn for_single_winner(&self) -> String {
         format!(
             "No merge can undo two winners; `quipu compare advise --invariant exactly-one-winner` shows the shortest \
              case. A leader takes {}, and a quorum {}.",
@@ -151,7 +156,7 @@ impl Evidence<'_> {
         )
     }
 
-    fn freshness(&self) -> String {
+    fn for_fresh_reads(&self) -> String {
         format!(
             "Stale reads are {} of all operations with a leader, {} with a quorum, and {} with a CRDT.",
             self.anomaly("leader", "roam", "stale reads"),
@@ -185,9 +190,9 @@ pub(super) fn answer(study: &Study) -> Section {
             mechanism.title().into(),
             evidence.p50(name).into(),
             evidence.hot_key(name).into(),
-            evidence.cut(name).into(),
+            evidence.served_when_cut_off(name).into(),
             evidence.anomaly(name, "stay", "stale reads").into(),
-            evidence.stock(name, "oversold").into(),
+            evidence.stock_in_partition(name, "oversold").into(),
         ]);
     }
 
@@ -217,26 +222,30 @@ pub(super) fn decisions(study: &Study) -> Section {
             .to_owned();
 
     let rows = [
-        ("No add is lost", "CRDT with deltas", evidence.counting()),
+        (
+            "No add is lost",
+            "CRDT with deltas",
+            evidence.for_no_lost_adds(),
+        ),
         (
             "Read-your-writes, monotonic reads",
             "CRDT with sticky sessions",
-            evidence.sessions(),
+            evidence.for_session_guarantees(),
         ),
         (
             "Never negative (stock, balance)",
             "CRDT with escrow",
-            evidence.bounds(),
+            evidence.for_lower_bound(),
         ),
         (
             "Uniqueness, exactly one winner",
             "Leader; quorum if the leader may fail",
-            evidence.winners(),
+            evidence.for_single_winner(),
         ),
         (
             "Fresh reads everywhere (linearizable)",
             "Leader or quorum",
-            evidence.freshness(),
+            evidence.for_fresh_reads(),
         ),
         (
             "The client computes the new value",
@@ -258,11 +267,11 @@ pub(super) fn decisions(study: &Study) -> Section {
 }
 
 pub(super) fn where_crdts_lose(study: &Study) -> Section {
-    let of = |name: &str, wanted: &[(&str, &str)], column: &str| {
+    let cell = |name: &str, wanted: &[(&str, &str)], column: &str| {
         number_text(study, name, wanted, column)
     };
     let bytes = |mechanism: &str, rate: &str| {
-        of(
+        cell(
             "bytes",
             &[
                 ("mechanism", mechanism),
@@ -272,8 +281,8 @@ pub(super) fn where_crdts_lose(study: &Study) -> Section {
             "bytes per add",
         )
     };
-    let sold = |demand: &str| {
-        of(
+    let refused = |demand: &str| {
+        cell(
             "stock",
             &[
                 ("mechanism", "escrow"),
@@ -283,8 +292,8 @@ pub(super) fn where_crdts_lose(study: &Study) -> Section {
             "refused while some was left",
         )
     };
-    let identities = |incarnations: &str| {
-        of(
+    let counter_bytes = |incarnations: &str| {
+        cell(
             "space-counters",
             &[("replicas", "5"), ("lives of each", incarnations)],
             "PN-Counter",
@@ -300,15 +309,15 @@ pub(super) fn where_crdts_lose(study: &Study) -> Section {
                  it: {} of 200 units were oversold in a partition of ten seconds. Escrow solves this for a bound on \
                  a sum, and for no other invariant. It also refuses requests while there is stock, because other \
                  nodes hold the rights: {} requests if demand is even, and {} if all demand is at one node.",
-                of("stock", &[("mechanism", "crdt-delta"), ("partition", "yes"), ("demand", "even")], "oversold"),
-                sold("even"),
-                sold("at one node")
+                cell("stock", &[("mechanism", "crdt-delta"), ("partition", "yes"), ("demand", "even")], "oversold"),
+                refused("even"),
+                refused("at one node")
             ),
             format!(
                 "**Freshness.** Per million operations, {} reads are stale with deltas, {} with full states every 100 ms, \
                  and none with a leader. Reading the newest value requires a request to the leader.",
-                of("anomalies", &[("mechanism", "crdt-delta"), ("users", "stay")], "stale reads"),
-                of("anomalies", &[("mechanism", "crdt-full"), ("users", "stay")], "stale reads")
+                cell("anomalies", &[("mechanism", "crdt-delta"), ("users", "stay")], "stale reads"),
+                cell("anomalies", &[("mechanism", "crdt-full"), ("users", "stay")], "stale reads")
             ),
             format!(
                 "**Network traffic at low rates, or with full states.** With five replicas and 16 adds a second, an add \
@@ -324,8 +333,8 @@ pub(super) fn where_crdts_lose(study: &Study) -> Section {
             format!(
                 "**Space.** A number takes 8 bytes. A PN-Counter of five replicas takes {}, and {} after each replica \
                  has had 200 incarnations. It never shrinks, because removing slots requires agreement.",
-                identities("1"),
-                identities("200")
+                counter_bytes("1"),
+                counter_bytes("200")
             ),
             "**Operations that do not commute.** Addition commutes; computing interest from a value that was read, or \
              assigning the next free number, does not."

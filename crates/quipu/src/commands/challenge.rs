@@ -13,7 +13,7 @@ use quipu_harness::history::{
 };
 use quipu_node::nodes::BuiltIn;
 
-use super::test::{ProgramFlags, Repeat, Subject};
+use super::test::{NodeUnderTest, ProgramFlags, Repeat};
 use crate::exit::Exit;
 use crate::interrupt::{self, INTERRUPTED};
 use crate::node_flags::NodeFlags;
@@ -114,7 +114,7 @@ impl ChallengeCommand {
         let seed = self.seed.unwrap_or_else(random_seed);
         let workload = challenge.runs(seed)[0].workload;
         let node = self.node_or_solution(challenge, workload)?;
-        let subject = Subject {
+        let subject = NodeUnderTest {
             node: &node,
             program: &self.program,
         };
@@ -223,7 +223,7 @@ impl ChallengeCommand {
         &self,
         challenge: Challenge,
         first: u64,
-        subject: Subject<'a>,
+        subject: NodeUnderTest<'a>,
     ) -> Result<(Attempt<'a>, Outcome, Option<Tally>), Exit> {
         let out = self.out.as_deref();
         let output = if self.json {
@@ -250,7 +250,12 @@ impl ChallengeCommand {
         Ok((attempt, outcome, Some(tally)))
     }
 
-    fn attempt<'a>(&self, challenge: Challenge, seed: u64, subject: Subject<'a>) -> Attempt<'a> {
+    fn attempt<'a>(
+        &self,
+        challenge: Challenge,
+        seed: u64,
+        subject: NodeUnderTest<'a>,
+    ) -> Attempt<'a> {
         let runs = self.runs(challenge, seed);
 
         let mut args = vec!["quipu".into(), "challenge".into(), challenge.to_string()];

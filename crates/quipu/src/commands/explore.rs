@@ -9,7 +9,7 @@ use quipu_harness::check::Checked;
 use quipu_harness::history::{MistakeKind, NemesisKind, Options, Plan, Run};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::explore::{Exploration, SeedResult, explore};
-use quipu_harness::run::shrink::{Effort, Failing, shrink, shrink_program};
+use quipu_harness::run::shrink::{Effort, ScriptedRun, shrink, shrink_program};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::statistics::wilson_interval;
 use quipu_harness::text::counted;
@@ -17,7 +17,7 @@ use quipu_harness::world::MakeNode;
 use serde_json::{Value as Json, json};
 
 use super::report::{CRASH, Style, create_run_dir, run_dir_path};
-use super::test::{ProgramFlags, Repeat, Subject, with_command};
+use super::test::{NodeUnderTest, ProgramFlags, Repeat, with_command};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
@@ -127,8 +127,8 @@ impl ExploreCommand {
         self.subject().label(options.workload)
     }
 
-    const fn subject(&self) -> Subject<'_> {
-        Subject {
+    const fn subject(&self) -> NodeUnderTest<'_> {
+        NodeUnderTest {
             node: &self.node,
             program: &self.program,
         }
@@ -351,7 +351,7 @@ impl ExploreCommand {
 
         let workload = options.workload;
         let budget = self.shrink_runs();
-        let failing = Failing {
+        let failing = ScriptedRun {
             options,
             script: run.script(),
             world_seed: world_seed(seed),
@@ -359,7 +359,7 @@ impl ExploreCommand {
         };
 
         let progress = StepProgress::new(budget);
-        let mut watch = |so_far: &Failing, effort: Effort| {
+        let mut watch = |so_far: &ScriptedRun, effort: Effort| {
             let operations = so_far.script.operations.len() + so_far.script.final_reads.len();
             progress.update(effort.runs, || {
                 format!("shrunk to {}", counted(operations, "operation"))
@@ -383,8 +383,8 @@ impl ExploreCommand {
         self.show_shortest(shortest, effort)
     }
 
-    fn show_shortest(&self, shortest: Failing, effort: Effort) -> Result<Json, Exit> {
-        let Failing {
+    fn show_shortest(&self, shortest: ScriptedRun, effort: Effort) -> Result<Json, Exit> {
+        let ScriptedRun {
             options,
             script,
             world_seed,

@@ -103,7 +103,11 @@ impl LearnCommand {
             .iter()
             .map(|name| lesson(name))
             .collect::<Result<Vec<_>, _>>()?;
-        let progress = Progress::of_user(!self.no_progress);
+        let progress = if self.no_progress {
+            Progress::disabled()
+        } else {
+            Progress::of_user()
+        };
         if chosen.is_empty() && !self.all && self.pages.is_none() {
             list(&progress);
             return Ok(0);

@@ -53,7 +53,7 @@ impl NewCommand {
             return Ok(0);
         };
 
-        let exercise = Exercise::find(name).ok_or_else(|| unknown(name))?;
+        let exercise = Exercise::find(name).ok_or_else(|| unknown_exercise(name))?;
         let language = self.lang.ok_or_else(|| {
             Exit::usage("choose a language: add --lang go, --lang rust, --lang python or --lang js")
         })?;
@@ -70,7 +70,7 @@ impl NewCommand {
     }
 
     fn list(&self) {
-        let progress = Progress::of_user(true);
+        let progress = Progress::of_user();
         if self.json {
             let solved = progress.solved();
             let entry = |exercise: Exercise| {
@@ -114,7 +114,7 @@ fn languages() -> impl TypedValueParser<Value = Language> {
 }
 
 /// The usage error for an unknown exercise. It suggests the most similar name.
-fn unknown(name: &str) -> Exit {
+fn unknown_exercise(name: &str) -> Exit {
     const MIN_SIMILARITY: f64 = 0.7;
     let typed = name.to_lowercase();
     let rated = Exercise::all()

@@ -8,7 +8,7 @@ use quipu_harness::run::world_seed;
 
 use super::report::{Style, create_run_dir};
 use super::saved_results;
-use super::test::{ProgramFlags, Repeat, Subject};
+use super::test::{NodeUnderTest, ProgramFlags, Repeat};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
@@ -98,6 +98,13 @@ Examples:
   quipu replay store/g-counter/my-counter-shrunk-5 --bin ./repaired-counter
   quipu replay -w g-counter --virtual --bin ./my-counter --node-count 3 --rate 100 --time-limit 20 --seed 17";
 
+/// A run to replay.
+struct Replay {
+    saved: SavedRun,
+    /// The shell command that repeats this replay.
+    command: String,
+}
+
 impl ReplayCommand {
     pub(crate) fn run(mut self) -> Result<u8, Exit> {
         if let Some(dir) = &self.run
@@ -114,19 +121,19 @@ impl ReplayCommand {
 
         // Only virtual time can repeat a run.
         self.program.is_virtual = true;
-        let (saved, command) = match self.run.clone() {
+        let Replay { saved, command } = match self.run.clone() {
             Some(path) => self.load(&path)?,
-            None => self.run_from_flags()?,
+            None => self.replay_from_flags()?,
         };
         let options = saved.options.clone();
         let label = self.subject().label(options.workload);
         let dir = create_run_dir(self.out.as_deref(), &options, &format!("{label}-replay"))?;
 
         interrupt::listen();
-        let tested =
+        let outcome =
             self.subject()
                 .run_saved(saved, command, dir, Repeat::Twice, interrupt::flow)?;
-        tested
+        outcome
             .finished(&options)
             .report(match (self.story, self.json) {
                 (true, _) => Style::Story,
@@ -136,7 +143,7 @@ impl ReplayCommand {
     }
 
     /// Loads a saved run and selects its node or program, unless `--bin` replaces it.
-    fn load(&mut self, path: &Path) -> Result<(SavedRun, String), Exit> {
+    fn load(&mut self, path: &Path) -> Result<Replay, Exit> {
         let SavedRun {
             node_arguments,
             options,
@@ -151,37 +158,41 @@ impl ReplayCommand {
             "replay".into(),
             path.display().to_string(),
         ];
-        let replacement = self.program.to_args();
-        match (&replacement, &program) {
-            (Some(replacement), _) => args.extend(replacement.iter().cloned()),
-            (None, Some(program)) => {
-                let step_timeout = self.program.step_timeout;
-                if let Some(seconds) = step_timeout {
-                    args.push(format!("--step-timeout={seconds}"));
-                    args.push("--virtual".to_owned());
-                }
-                self.program = ProgramFlags::from_saved(&node_arguments, program)?;
-                self.program.step_timeout = step_timeout.or(self.program.step_timeout);
+        let mut original_hash = None;
+        if let Some(replacement) = self.program.to_args() {
+            args.extend(replacement);
+        } else if let Some(program) = program {
+            // A step timeout on the command line overrides the saved one.
+            let step_timeout = self.program.step_timeout;
+            if let Some(seconds) = step_timeout {
+                args.push(format!("--step-timeout={seconds}"));
+                args.push("--virtual".to_owned());
             }
-            (None, None) => {
-                self.node = NodeFlags::from_args(&node_arguments).map_err(Exit::usage)?;
-            }
+            self.program = ProgramFlags::from_saved(&node_arguments, &program)?;
+            self.program.step_timeout = step_timeout.or(self.program.step_timeout);
+            original_hash = Some(program.hash);
+        } else {
+            self.node = NodeFlags::from_args(&node_arguments).map_err(Exit::usage)?;
         }
 
         self.subject().check(options.workload)?;
         let saved = self.subject().saved(options, world_seed, script)?;
-        if let (None, Some(original), Some(current)) = (replacement, program, &saved.program)
-            && original.hash != current.hash
+        if let Some(original_hash) = original_hash
+            && let Some(current) = &saved.program
+            && current.hash != original_hash
         {
             eprint_line(
                 "warning: the program has changed since this run was saved, so the run may differ",
             );
         }
-        Ok((saved, shell_command(&args)))
+        Ok(Replay {
+            saved,
+            command: shell_command(&args),
+        })
     }
 
     /// Builds the run that the flags describe.
-    fn run_from_flags(&self) -> Result<(SavedRun, String), Exit> {
+    fn replay_from_flags(&self) -> Result<Replay, Exit> {
         if self.test.seed.is_none() {
             return Err(Exit::usage(
                 "nothing to replay: give the directory of a run, or the options of a test with --seed",
@@ -194,11 +205,12 @@ impl ReplayCommand {
         self.subject().check(options.workload)?;
         let command = self.subject().command("replay", &options);
         let world_seed = world_seed(options.seed);
-        Ok((self.subject().saved(options, world_seed, None)?, command))
+        let saved = self.subject().saved(options, world_seed, None)?;
+        Ok(Replay { saved, command })
     }
 
-    const fn subject(&self) -> Subject<'_> {
-        Subject {
+    const fn subject(&self) -> NodeUnderTest<'_> {
+        NodeUnderTest {
             node: &self.node,
             program: &self.program,
         }

@@ -288,7 +288,7 @@ impl Finished<'_> {
         match &self.exited()[..] {
             _ if run.interrupted => print_line(unfinished(checked.verdict)),
             [] => {
-                let verdict = match checked.reservation() {
+                let verdict = match checked.strict_only_remark() {
                     Some(reservation) => {
                         format!(
                             "{} {reservation}",

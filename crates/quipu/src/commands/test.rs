@@ -23,7 +23,7 @@ use crate::server_flags::ServerFlags;
 use crate::terminal::{ProgressLine, eprint_line};
 use crate::test_flags::{TestDefaults, TestFlags, option_args, shell_command};
 pub(crate) use program::ProgramFlags;
-pub(crate) use subject::{Subject, Tested, with_command};
+pub(crate) use subject::{NodeUnderTest, Tested, with_command};
 pub(crate) use virtual_program::Repeat;
 
 /// Test a built-in node, your own program or a server under faults.
@@ -153,8 +153,8 @@ impl TestCommand {
         })
     }
 
-    const fn subject(&self) -> Subject<'_> {
-        Subject {
+    const fn subject(&self) -> NodeUnderTest<'_> {
+        NodeUnderTest {
             node: &self.node,
             program: &self.program,
         }

@@ -74,7 +74,7 @@ pub(crate) fn check(
     };
 
     if outcome.is_solved() {
-        Progress::of_user(true).record_solved(project.exercise);
+        Progress::of_user().record_solved(project.exercise);
     }
     Ok(outcome)
 }
@@ -255,13 +255,13 @@ impl Outcome {
             ));
         }
         print_line(paint.coloured(Validity::Valid, &format!("You have solved {label}.")));
-        print_line(Progress::of_user(true).summary());
+        print_line(Progress::of_user().summary());
     }
 }
 
 /// Writes the project of the next unsolved exercise, unless it exists, and prints its text.
 pub(crate) fn start_next(project: &Project) -> Result<Option<Project>, Exit> {
-    let Some(exercise) = Progress::of_user(true).next(Some(project.exercise)) else {
+    let Some(exercise) = Progress::of_user().next(Some(project.exercise)) else {
         print_line("You have solved all other tasks and challenges.");
         return Ok(None);
     };

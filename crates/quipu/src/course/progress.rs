@@ -18,16 +18,17 @@ pub(crate) struct Progress(Option<PathBuf>);
 
 impl Progress {
     /// Returns the list in `$XDG_STATE_HOME/quipu` or `~/.local/state/quipu`.
-    pub(crate) fn of_user(is_enabled: bool) -> Self {
-        if !is_enabled {
-            return Self(None);
-        }
-
+    pub(crate) fn of_user() -> Self {
         let given = var_os("XDG_STATE_HOME")
             .map(PathBuf::from)
             .filter(|path| path.is_absolute());
         let state = given.or_else(|| Some(Path::new(&var_os("HOME")?).join(".local/state")));
         Self(state.map(|state| state.join("quipu").join("lessons")))
+    }
+
+    /// Returns a list that is always empty, and records nothing.
+    pub(crate) const fn disabled() -> Self {
+        Self(None)
     }
 
     /// The lines of the file, among them the names of the completed lessons.

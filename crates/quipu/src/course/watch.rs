@@ -58,7 +58,7 @@ pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit
             b'r' => checked = None,
             b'h' => page::print_hints(&project)?,
             b't' => page::print_exercise(&project)?,
-            b'l' => page::print_list(&Progress::of_user(true)),
+            b'l' => page::print_list(&Progress::of_user()),
             b'n' => {
                 if let Some(next) = checker::start_next(&project)? {
                     print_line(format!("Edit {}.", next.source().display()));

@@ -4,11 +4,19 @@ use std::fs;
 
 use crate::{Outcome, TempDir};
 
+// The exit codes of `quipu test`.
+const VALID: i32 = 0;
+const INVALID: i32 = 1;
+const UNKNOWN: i32 = 2;
+const USAGE_ERROR: i32 = 254;
+const CRASH: i32 = 255;
+
 /// Counts with `INCRBY`. With the argument `forgetful`, it acknowledges every third change without making it, and with
 /// `full` it refuses these changes.
 const COUNTER: &str = r#"
 import os, socketserver, sys, threading
 totals, lock, changes = {}, threading.Lock(), 0
+
 def answer(words):
     global changes
     if words[0] == "INCRBY":
@@ -22,6 +30,7 @@ def answer(words):
         total = str(totals.get(words[1], 0))
         return f"${len(total)}\r\n{total}"
     return ":1" if words[0] == "DEL" else "-ERR unknown command"
+
 class Client(socketserver.StreamRequestHandler):
     def handle(self):
         while head := self.rfile.readline():
@@ -29,15 +38,17 @@ class Client(socketserver.StreamRequestHandler):
             with lock:
                 reply = answer([line.strip().decode() for line in lines[1::2]])
             self.wfile.write(reply.encode() + b"\r\n")
+
 class Server(socketserver.ThreadingTCPServer):
     allow_reuse_address = daemon_threads = True
+
 Server(("127.0.0.1", int(os.environ["QUIPU_PORT"])), Client).serve_forever()
 "#;
 
 const LOAD: &str = "--rate 100 --time-limit 2 --nemesis-interval 0.5 --seed 1 --out run --json";
 
 /// Runs a test of the servers that `command` starts.
-fn tested(dir: &TempDir, args: &str, command: &str) -> Outcome {
+fn run_test(dir: &TempDir, args: &str, command: &str) -> Outcome {
     fs::write(dir.path("counter.py"), COUNTER).unwrap();
     let args = format!("test {args} {LOAD} --start");
     let args: Vec<_> = args.split_whitespace().chain([command]).collect();
@@ -46,13 +57,13 @@ fn tested(dir: &TempDir, args: &str, command: &str) -> Outcome {
 
 #[test]
 fn three_sites_count_everything_while_links_are_cut_and_processes_killed() {
-    let outcome = tested(
+    let outcome = run_test(
         &TempDir::new(),
         "-w pn-counter --quiet-time 3 --nemesis partition,kill",
         "quipu serve",
     );
     // On a busy machine, the kills can leave so many adds undecided that the verdict is "unknown".
-    assert!(matches!(outcome.code, Some(0 | 2)), "{outcome:?}");
+    assert!(matches!(outcome.code, Some(VALID | UNKNOWN)), "{outcome:?}");
     assert_eq!(outcome.json()["mistakes"], serde_json::json!([]));
 }
 
@@ -60,12 +71,12 @@ fn three_sites_count_everything_while_links_are_cut_and_processes_killed() {
 fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
     for workload in ["queue", "lock"] {
         let dir = TempDir::new();
-        let outcome = tested(
+        let outcome = run_test(
             &dir,
             &format!("-w {workload} --node-count 2 --quiet-time 3 --strict"),
             "quipu serve",
         );
-        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        assert_eq!(outcome.code, Some(VALID), "{outcome:?}");
 
         let again = dir.quipu("analyze run --json");
         assert_eq!(
@@ -77,7 +88,7 @@ fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
 }
 
 #[test]
-fn a_script_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
+fn a_fault_schedule_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
     let test = |command: &str| {
         let load = "test -w queue --rate 100 --concurrency 3n --time-limit 13 --quiet-time 2 --out run --json";
         let args: Vec<_> = load
@@ -91,7 +102,7 @@ fn a_script_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
     let elected = test("quipu serve --failover --consistency strong");
 
     // A valid verdict also needs the final reads of the dead site's clients.
-    assert_eq!(elected.code, Some(0), "{elected:?}");
+    assert_eq!(elected.code, Some(VALID), "{elected:?}");
     let outage = &elected.json()["outage"];
     assert_eq!(outage["healthy-nodes"], serde_json::json!(["n1", "n2"]));
     assert_eq!(outage["recovered?"], true, "{elected:?}");
@@ -101,11 +112,11 @@ fn a_script_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
 }
 
 #[test]
-fn a_script_needs_servers_that_the_test_starts() {
+fn a_fault_schedule_needs_servers_that_the_test_starts() {
     let outcome = TempDir::new().quipu("test --faults 1:kill:n0");
     assert_eq!(
         (outcome.code, &*outcome.stdout),
-        (Some(254), ""),
+        (Some(USAGE_ERROR), ""),
         "{outcome:?}"
     );
     assert!(
@@ -115,7 +126,7 @@ fn a_script_needs_servers_that_the_test_starts() {
 }
 
 /// Tests three sites at a distance and under faults, with two workloads that need a single order of operations.
-fn test_order(command: &str) -> [Outcome; 2] {
+fn run_linearizability_tests(command: &str) -> [Outcome; 2] {
     // With this seed, the home is available for about half of the time.
     let load = "--rate 60 --concurrency 2n --time-limit 6 --quiet-time 0 --seed 8 --out run --json";
     let faults = "--latency 20 --nemesis partition,kill,pause --nemesis-interval 2";
@@ -136,8 +147,8 @@ fn test_order(command: &str) -> [Outcome; 2] {
 
 #[test]
 fn three_sites_in_strong_mode_are_linearizable() {
-    for outcome in test_order("quipu serve --consistency strong") {
-        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    for outcome in run_linearizability_tests("quipu serve --consistency strong") {
+        assert_eq!(outcome.code, Some(VALID), "{outcome:?}");
         assert!(
             outcome.json()["stats"]["ok-count"].as_u64() >= Some(30),
             "{outcome:?}"
@@ -147,8 +158,8 @@ fn three_sites_in_strong_mode_are_linearizable() {
 
 #[test]
 fn three_sites_in_the_default_mode_are_not_linearizable() {
-    for outcome in test_order("quipu serve") {
-        assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    for outcome in run_linearizability_tests("quipu serve") {
+        assert_eq!(outcome.code, Some(INVALID), "{outcome:?}");
         assert_eq!(outcome.json()["workload"]["valid?"], false, "{outcome:?}");
     }
 }
@@ -158,22 +169,22 @@ fn three_sites_in_the_default_mode_are_not_linearizable() {
 fn a_server_that_forgets_acknowledged_changes_is_found_out() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
     let correct =
-        std::thread::spawn(move || tested(&TempDir::new(), one, "python3 counter.py correct"));
-    let forgetful = tested(&TempDir::new(), one, "python3 counter.py forgetful");
-    assert_eq!(forgetful.code, Some(1), "{forgetful:?}");
+        std::thread::spawn(move || run_test(&TempDir::new(), one, "python3 counter.py correct"));
+    let forgetful = run_test(&TempDir::new(), one, "python3 counter.py forgetful");
+    assert_eq!(forgetful.code, Some(INVALID), "{forgetful:?}");
     let correct = correct.join().unwrap();
-    assert_eq!(correct.code, Some(0), "{correct:?}");
+    assert_eq!(correct.code, Some(VALID), "{correct:?}");
 }
 
 #[test]
 #[ignore = "needs python3"]
 fn a_refused_change_has_not_happened() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
-    let outcome = tested(&TempDir::new(), one, "python3 counter.py full");
+    let outcome = run_test(&TempDir::new(), one, "python3 counter.py full");
     let stats = &outcome.json()["stats"];
     assert_eq!(
         (outcome.code, &stats["info-count"]),
-        (Some(0), &serde_json::json!(0)),
+        (Some(VALID), &serde_json::json!(0)),
         "{outcome:?}"
     );
     assert_ne!(stats["fail-count"], 0, "{outcome:?}");
@@ -182,20 +193,20 @@ fn a_refused_change_has_not_happened() {
 #[test]
 fn servers_that_do_not_know_each_other_disagree() {
     let dir = TempDir::new();
-    let outcome = tested(
+    let outcome = run_test(
         &dir,
         "-w g-counter --node-count 2 --quiet-time 0",
         "unset QUIPU_PEER; quipu serve",
     );
-    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    assert_eq!(outcome.code, Some(INVALID), "{outcome:?}");
 }
 
 #[test]
 fn a_server_that_does_not_start_ends_the_test_with_its_last_output() {
-    let outcome = tested(&TempDir::new(), "-w g-counter", "echo no licence; exit 3");
+    let outcome = run_test(&TempDir::new(), "-w g-counter", "echo no licence; exit 3");
     assert_eq!(
         (outcome.code, &*outcome.stdout),
-        (Some(255), ""),
+        (Some(CRASH), ""),
         "{outcome:?}"
     );
     assert!(
@@ -210,7 +221,7 @@ fn an_unreachable_server_is_wrong_usage() {
     let outcome = TempDir::new().quipu("test --redis 127.0.0.1:1");
     assert_eq!(
         (outcome.code, &*outcome.stdout),
-        (Some(254), ""),
+        (Some(USAGE_ERROR), ""),
         "{outcome:?}"
     );
     assert!(

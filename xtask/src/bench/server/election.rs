@@ -1,4 +1,4 @@
-//! The parts `decisions` and `plain`: the cost of an elected home, compared with a fixed one.
+//! The benchmarks `decisions` and `plain`: the cost of an elected home, compared with a fixed one.
 //!
 //! Each cluster has three sites. The first is the home, and has the first core. The others share the second with the client.
 
@@ -27,6 +27,26 @@ const SPAN: Duration = Duration::from_millis(800);
 
 /// The maximum CPU time for a plain write at an elected home, as a multiple of its CPU time at a fixed home.
 const MAX_CPU_RATIO: f64 = 1.02;
+
+/// The CPU time of a cluster: in seconds, or as a multiple of another cluster's.
+struct CpuTimes {
+    home: f64,
+    /// All sites together, including the home.
+    all: f64,
+}
+
+/// The results of one round of decisions.
+struct DecisionRound {
+    /// The median latency of one decision, in seconds.
+    single_latency: f64,
+    /// The median latency of a pipeline, in seconds.
+    pipeline_latency: f64,
+    fsyncs_per_pipeline: f64,
+    /// Decisions per second of 50 clients without pipelines.
+    single_rate: f64,
+    /// Decisions per second of 50 clients with pipelines.
+    pipeline_rate: f64,
+}
 
 /// Three linked sites.
 struct Sites {
@@ -104,13 +124,16 @@ impl Sites {
     }
 
     /// Returns the CPU time that the sites have used so far.
-    fn cpu_seconds(&self) -> Result<[f64; 2]> {
+    fn cpu_seconds(&self) -> Result<CpuTimes> {
         let each = self
             .servers
             .iter()
             .map(Server::cpu_seconds)
             .collect::<Result<Vec<_>>>()?;
-        Ok([each[0], each.iter().sum()])
+        Ok(CpuTimes {
+            home: each[0],
+            all: each.iter().sum(),
+        })
     }
 }
 
@@ -156,14 +179,13 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
                 .map(round)
                 .collect::<Result<Vec<_>>>()?;
 
-            let [one, pipeline, syncs, rate, pipelined] =
-                [0, 1, 2, 3, 4].map(|column| median(rounds.iter().map(|round| round[column])));
+            let median_of = |field: fn(&DecisionRound) -> f64| median(rounds.iter().map(field));
             let cells = [
-                duration(one),
-                duration(pipeline),
-                format!("{syncs:.1}"),
-                per_second(rate),
-                per_second(pipelined),
+                duration(median_of(|round| round.single_latency)),
+                duration(median_of(|round| round.pipeline_latency)),
+                format!("{:.1}", median_of(|round| round.fsyncs_per_pipeline)),
+                per_second(median_of(|round| round.single_rate)),
+                per_second(median_of(|round| round.pipeline_rate)),
             ];
             table.add(name, &cells);
         }
@@ -177,7 +199,7 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
 }
 
 /// Measures one round of a row of decisions, with the client at `site`.
-fn measure_round(sites: &Sites, site: &Server) -> Result<[f64; 5]> {
+fn measure_round(sites: &Sites, site: &Server) -> Result<DecisionRound> {
     let one = median(latencies(site, 1)?.into_iter());
 
     let syncs = || sites.home().info("log_fsyncs");
@@ -188,9 +210,10 @@ fn measure_round(sites: &Sites, site: &Server) -> Result<[f64; 5]> {
 
     // Each client sends as many pipelines as fit into `SPAN`.
     let rate = |depth: u32, latency: f64, max_turns: u32| {
-        let turns = (1..max_turns)
-            .find(|turns| f64::from(*turns) * latency > SPAN.as_secs_f64())
-            .unwrap_or(max_turns);
+        let fitting = SPAN.as_nanos() / Duration::from_secs_f64(latency).as_nanos().max(1);
+        let turns = u32::try_from(fitting + 1)
+            .unwrap_or(u32::MAX)
+            .min(max_turns);
         site.benchmark(
             Load {
                 keyspace: 100_000_000,
@@ -200,13 +223,13 @@ fn measure_round(sites: &Sites, site: &Server) -> Result<[f64; 5]> {
         )
     };
 
-    Ok([
-        one,
-        pipeline,
-        syncs_each,
-        rate(1, one, 1000)?,
-        rate(DEPTH, pipeline, 40)?,
-    ])
+    Ok(DecisionRound {
+        single_latency: one,
+        pipeline_latency: pipeline,
+        fsyncs_per_pipeline: syncs_each,
+        single_rate: rate(1, one, 1000)?,
+        pipeline_rate: rate(DEPTH, pipeline, 40)?,
+    })
 }
 
 /// Sends pipelines of locks one after the other, and returns their latencies in seconds. Fails unless all are granted.
@@ -250,7 +273,11 @@ fn duration(seconds: f64) -> String {
 fn per_second(rate: f64) -> String {
     match rate {
         ..950.0 => format!("{:.0}0/s", rate / 10.0),
-        ..9950.0 => format!("{:.1}00/s", rate / 1000.0).replace('.', ","),
+        ..9950.0 => {
+            let hundreds = format!("{:.0}", rate / 100.0);
+            let (thousands_digit, hundreds_digit) = hundreds.split_at(1);
+            format!("{thousands_digit},{hundreds_digit}00/s")
+        }
         _ => format!("{}/s", thousands(rate)),
     }
 }
@@ -303,11 +330,13 @@ pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>> {
     );
     for row in rows {
         let rounds = row.cpu_ratios(options)?;
+        let pairs: Vec<_> = rounds.iter().map(|round| [round.home, round.all]).collect();
         eprintln!(
-            "  {}: CPU times of the home and of all sites {rounds:.3?}",
+            "  {}: CPU times of the home and of all sites {pairs:.3?}",
             row.name
         );
-        let [home, all] = [0, 1].map(|at| median(rounds.iter().map(|round| round[at])));
+        let home = median(rounds.iter().map(|round| round.home));
+        let all = median(rounds.iter().map(|round| round.all));
 
         let fixed = row.instructions(options, false)?;
         let elected = row.instructions(options, true)?;
@@ -330,17 +359,16 @@ impl PlainWrites {
     ///
     /// Both clusters work at the same time, because the machine's speed changes by more than the difference. Each
     /// round starts new ones.
-    fn cpu_ratios(&self, options: &Options) -> Result<Vec<[f64; 2]>> {
+    fn cpu_ratios(&self, options: &Options) -> Result<Vec<CpuTimes>> {
         let measure = |sites: &Sites, is_elected| {
             let before = sites.cpu_seconds()?;
-            self.run(
-                sites,
-                options.requests(1_000_000),
-                Duration::from_millis(10),
-            )?;
+            self.run(sites, options.scaled(1_000_000), Duration::from_millis(10))?;
             sites.wait_for_sync(is_elected)?;
             let after = sites.cpu_seconds()?;
-            anyhow::Ok([0, 1].map(|at| after[at] - before[at]))
+            anyhow::Ok(CpuTimes {
+                home: after.home - before.home,
+                all: after.all - before.all,
+            })
         };
 
         let round = |_| {
@@ -353,7 +381,10 @@ impl PlainWrites {
                 let fixed = fixed
                     .join()
                     .map_err(|_| anyhow!("a measurement has panicked"))??;
-                Ok([0, 1].map(|at| elected[at] / fixed[at]))
+                Ok(CpuTimes {
+                    home: elected.home / fixed.home,
+                    all: elected.all / fixed.all,
+                })
             })
         };
         (0..options.rounds(9)).map(round).collect()
@@ -369,7 +400,7 @@ impl PlainWrites {
         let valgrind = ["valgrind", "--tool=cachegrind", "--cache-sim=no", &output];
         let mut sites = Sites::start(options, &directory, is_elected, 0, &valgrind)?;
 
-        let requests = options.requests(500_000);
+        let requests = options.scaled(500_000);
         // The server is about ten times slower, and so are the locks.
         self.run(&sites, requests, Duration::from_millis(100))?;
         sites.wait_for_sync(is_elected)?;

@@ -1,4 +1,4 @@
-//! The part `home`: pipelines of commands for the home, sent to the home itself and to another site.
+//! The benchmark `home`: pipelines of commands for the home, sent to the home itself and to another site.
 //!
 //! Both sites and the client share both cores.
 
@@ -60,7 +60,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         let mut cells = Vec::new();
         let mut at_home = 0.0;
         for (pipeline, requests) in DEPTHS {
-            let requests = options.requests(requests);
+            let requests = options.scaled(requests);
             let load = Load {
                 cores: "0,1",
                 connections: 1,

@@ -1,4 +1,4 @@
-//! The part `large`: the peak memory of a server and its replica with one large value, beside Valkey.
+//! The benchmark `large`: the peak memory of a server and its replica with one large value, beside Valkey.
 //!
 //! A number is the peak resident size during a step, minus that of the idle server. A step lasts until the servers are
 //! idle again, so it includes the snapshot or the rewrite of the log that it causes. Valkey's child processes are left out.
@@ -85,19 +85,19 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
 /// Returns the bytes that each of the [`STEPS`] takes.
 fn peaks(pair: [Server; 2], [write, overwrite, read]: &[&str; 3], size: usize) -> Result<[f64; 6]> {
     let [mut server, replica] = pair;
-    let idle = settle(&server, &replica)?;
+    let idle = peaks_once_idle(&server, &replica)?;
     let added = |[peak, replicas]: [f64; 2]| [peak - idle[0], replicas - idle[1]];
 
     let mut value = random_bytes(size);
     call(&server, write, &value)?;
-    let written = added(settle(&server, &replica)?);
+    let written = added(peaks_once_idle(&server, &replica)?);
 
     expect(&server, read, &value)?;
-    let [reading, _] = added(settle(&server, &replica)?);
+    let [reading, _] = added(peaks_once_idle(&server, &replica)?);
 
     value.reverse();
     call(&server, overwrite, &value)?;
-    let overwritten = added(settle(&server, &replica)?);
+    let overwritten = added(peaks_once_idle(&server, &replica)?);
     expect(&replica, read, &value)?;
 
     drop(replica);
@@ -117,7 +117,7 @@ fn peaks(pair: [Server; 2], [write, overwrite, read]: &[&str; 3], size: usize) -
 }
 
 /// Waits until both servers are idle, and returns their peaks since the previous call.
-fn settle(server: &Server, replica: &Server) -> Result<[f64; 2]> {
+fn peaks_once_idle(server: &Server, replica: &Server) -> Result<[f64; 2]> {
     server.wait_for_replica()?;
     wait_until_idle(server)?;
     wait_until_idle(replica)?;

@@ -1,4 +1,4 @@
-//! The part `lua`: the CPU time of scripts that call no command, beside Redis.
+//! The benchmark `lua`: the CPU time of scripts that call no command, beside Redis.
 
 use anyhow::{Result, bail};
 

@@ -145,7 +145,7 @@ impl Options {
     }
 
     /// Returns `default`, scaled down for `--quick`. It can be a number of requests or keys, or a duration.
-    const fn requests(&self, default: u32) -> u32 {
+    const fn scaled(&self, default: u32) -> u32 {
         if self.is_quick { default / 20 } else { default }
     }
 

@@ -1,4 +1,4 @@
-//! The part `redis`: counters beside Redis without persistence, the memory of small keys, and the bytes between sites.
+//! The benchmark `redis`: counters beside Redis without persistence, the memory of small keys, and the bytes between sites.
 
 use std::thread;
 use std::time::Duration;
@@ -50,7 +50,7 @@ fn throughput(options: &Options) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for (column, (pipeline, requests)) in PIPELINES.into_iter().enumerate() {
         eprintln!("redis: INCR, pipeline {pipeline}");
-        let load = Load::new(pipeline, options.requests(requests));
+        let load = Load::new(pipeline, options.scaled(requests));
         let mut samples = [const { Vec::new() }; 3];
         let mut base = Vec::new();
         for _ in 0..rounds {
@@ -77,7 +77,7 @@ fn throughput(options: &Options) -> Result<Vec<Row>> {
     for (name, server) in [("Redis", &redis), ("quipu serve", &everysec[0])] {
         eprintln!("redis: CPU time of {name}");
         let (all, kernel): (Vec<_>, Vec<_>) = (0..rounds)
-            .map(|_| cpu_time(server, options.requests(2_000_000)))
+            .map(|_| cpu_time(server, options.scaled(2_000_000)))
             .collect::<Result<_>>()?;
         rows.push(Row::new(
             format!("CPU time per INCR, pipeline 16: {name}"),
@@ -127,8 +127,8 @@ fn sizes(options: &Options) -> Result<Vec<Row>> {
     let redis = start_redis(&directory, "redis", "no")?;
     let [one, other] = quipu_pair(options, &directory, "everysec")?;
     let fill = Load {
-        keyspace: options.requests(1_000_000),
-        ..Load::new(64, options.requests(3_000_000))
+        keyspace: options.scaled(1_000_000),
+        ..Load::new(64, options.scaled(3_000_000))
     };
 
     let mut rows = Vec::new();
@@ -183,7 +183,7 @@ fn sizes(options: &Options) -> Result<Vec<Row>> {
         Target::AtMost(40.0),
     );
 
-    let load = Load::new(16, options.requests(1_000_000));
+    let load = Load::new(16, options.scaled(1_000_000));
     row(
         "sent to a peer per INCR of random keys",
         sent(&one, load, &COUNTERS)?,

@@ -1,4 +1,4 @@
-//! The part `valkey`: common commands beside Valkey with the same durability. Both sync their log every second and have
+//! The benchmark `valkey`: common commands beside Valkey with the same durability. Both sync their log every second and have
 //! one replica.
 //!
 //! After each workload, its data is read from all four servers. Each replica must have exactly the data of its server,
@@ -218,7 +218,7 @@ fn ratios(
     times: &mut Table,
 ) -> Result<[f64; 3]> {
     let load = Load {
-        requests: options.requests(load.requests),
+        requests: options.scaled(load.requests),
         ..load
     };
     let mut rounds = Vec::new();

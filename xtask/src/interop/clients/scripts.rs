@@ -1,6 +1,6 @@
 //! Finds, installs and starts the scripts in `crates/quipu/tests/packages`.
 //!
-//! The script of a package begins with the comment `PACKAGE: USE`. A comment `Needs: ...` can follow; see [`Need`]. The scripts
+//! The script of a package begins with the comment `PACKAGE: PURPOSE`. A comment `Needs: ...` can follow; see [`Need`]. The scripts
 //! of `cargo xtask jobs` are called `jobs_QUEUE`, and those of `cargo xtask sentinel` are called `sentinel_PACKAGE`.
 //! All other files are their modules.
 
@@ -202,7 +202,7 @@ pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>> {
             language,
             path,
             package,
-            purpose: "jobs".to_owned(),
+            purpose: task.to_owned(),
             need: Need::Home,
         })
     });

@@ -180,11 +180,11 @@ impl<'a> Wait<'_, 'a> {
 
     /// The service refused the swaps for this request, and the node stalled, gave up, or kept trying.
     pub(super) fn after_refusals(&self, refused: &[Exchange<'a>]) -> Option<Cause> {
-        let known = |it: &Exchange<'_>| self.timeline.known(it).unwrap_or(it.served);
+        let known = |it: &Exchange<'_>| self.timeline.answer_received_at(it).unwrap_or(it.served);
         let pause = |(index, it): (usize, &Exchange<'a>)| {
-            let next = refused
-                .get(index + 1)
-                .map_or(0.0, |next| self.seconds_left(self.timeline.asked(next)));
+            let next = refused.get(index + 1).map_or(0.0, |next| {
+                self.seconds_left(self.timeline.request_sent_at(next))
+            });
             (self.seconds_left(known(it)) - next, *it)
         };
         let (seconds, before_pause) = refused

@@ -18,7 +18,7 @@ impl<'a> Wait<'_, 'a> {
     /// A service answered the node's first request, and the node has never acted on any answer.
     pub(super) fn unread_answer(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
         let first = asked.first()?;
-        let known = self.timeline.known(first)?;
+        let known = self.timeline.answer_received_at(first)?;
         let has_waited = self.seconds_left(known) > REACTION_SECONDS;
         if !has_waited || self.acts_on_answers(asked) || self.has_used_an_answer() {
             return None;
@@ -54,7 +54,7 @@ impl<'a> Wait<'_, 'a> {
     fn acts_on_answers(&self, asked: &[Exchange<'a>]) -> bool {
         let mut answers: Vec<usize> = asked
             .iter()
-            .filter_map(|it| self.timeline.known(it))
+            .filter_map(|it| self.timeline.answer_received_at(it))
             .collect();
         answers.sort_unstable();
         let follows = |at: &usize| {
@@ -65,7 +65,7 @@ impl<'a> Wait<'_, 'a> {
         };
         asked
             .iter()
-            .map(|it| self.timeline.asked(it))
+            .map(|it| self.timeline.request_sent_at(it))
             .filter(follows)
             .count()
             > self.other_requests()
@@ -85,11 +85,12 @@ impl<'a> Wait<'_, 'a> {
                 let during = timeline.exchanges[since..]
                     .iter()
                     .take_while(|it| it.served < replied);
-                let mut own =
-                    during.filter(|it| it.node == self.op.node && timeline.asked(it) > received);
+                let mut own = during.filter(|it| {
+                    it.node == self.op.node && timeline.request_sent_at(it) > received
+                });
                 own.any(|it| {
                     timeline
-                        .known(it)
+                        .answer_received_at(it)
                         .is_some_and(|known| self.is_reaction(known, replied))
                 })
             })

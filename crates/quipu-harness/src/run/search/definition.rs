@@ -57,7 +57,7 @@ impl Search<'_> {
     /// Extends the order depth-first. Returns true if it explains all answers, and otherwise leaves it unchanged.
     fn extend_order(&mut self, mut placed: Placed, map: Map) -> bool {
         let before = self.order.len();
-        if self.settle(&mut placed, &map) {
+        if self.place_read_only(&mut placed, &map) {
             return true;
         }
 
@@ -91,7 +91,7 @@ impl Search<'_> {
 
     /// Appends to the order each answered operation that `map` explains and that changes no observed key. Returns true
     /// if all answered operations are then placed.
-    fn settle(&mut self, placed: &mut Placed, map: &Map) -> bool {
+    fn place_read_only(&mut self, placed: &mut Placed, map: &Map) -> bool {
         loop {
             let mut moved = false;
             let mut open = false;
@@ -107,9 +107,9 @@ impl Search<'_> {
                     let held = map[usize::from(call.key)];
                     let (expected, put) = call.execute(held);
                     let changes_nothing = put == held && !call.is_write();
-                    let settles = result == expected
+                    let is_placeable = result == expected
                         && (changes_nothing || !self.observed.contains(&call.key));
-                    if settles && rpc.after & !placed[session] == 0 {
+                    if is_placeable && rpc.after & !placed[session] == 0 {
                         placed[session] |= 1 << index;
                         self.order.push((session, index));
                         moved = true;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{NemesisKind, Options, Plan, Run, SetupError};
 use quipu_harness::run::explore::{Exploration, SeedResult, explore};
-use quipu_harness::run::shrink::{Failing, shrink};
+use quipu_harness::run::shrink::{ScriptedRun, shrink};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, NodeKind, Safeguard, Settings};
@@ -127,7 +127,7 @@ fn assert_caught(options: &Options, make: &MakeNode, seeds: u64, kind: &str) {
 }
 
 /// Shrinks the first failing run with a kind of failure that contains `kind`.
-fn shortest(options: &Options, make: &MakeNode, kind: &str) -> Failing {
+fn shortest(options: &Options, make: &MakeNode, kind: &str) -> ScriptedRun {
     let failing = (0..20).find_map(|seed| {
         let options = Options {
             seed,
@@ -137,7 +137,7 @@ fn shortest(options: &Options, make: &MakeNode, kind: &str) -> Failing {
         let (run, checked) =
             simulate(&options, &Plan::Random, world_seed, make, false).expect("it runs");
         let kind = *checked.kinds.iter().find(|found| found.contains(kind))?;
-        Some(Failing {
+        Some(ScriptedRun {
             options,
             script: run.script(),
             world_seed,

@@ -8,7 +8,7 @@ use quipu_harness::report::results;
 use serde_json::{Value as Json, json};
 
 use crate::commands::report::{CRASH, Style, run_dir_path};
-use crate::commands::test::{Repeat, Subject, Tested};
+use crate::commands::test::{NodeUnderTest, Repeat, Tested};
 use crate::exit::Exit;
 use crate::interrupt::INTERRUPTED;
 use crate::terminal::{Paint, eprint_line, print_line};
@@ -17,7 +17,7 @@ use crate::terminal::{Paint, eprint_line, print_line};
 pub(super) struct Attempt<'a> {
     pub challenge: Challenge,
     pub seed: u64,
-    pub subject: Subject<'a>,
+    pub subject: NodeUnderTest<'a>,
     /// The shell command that repeats the attempt.
     pub command: String,
     pub runs: Vec<Options>,

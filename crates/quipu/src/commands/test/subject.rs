@@ -17,7 +17,7 @@ use crate::test_flags::{TestDefaults, option_args, shell_command};
 
 /// The flags that select the nodes of a test. `--bin` takes precedence.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Subject<'a> {
+pub(crate) struct NodeUnderTest<'a> {
     pub node: &'a NodeFlags,
     pub program: &'a ProgramFlags,
 }
@@ -53,7 +53,7 @@ impl Tested {
     }
 }
 
-impl Subject<'_> {
+impl NodeUnderTest<'_> {
     /// Checks the flags, and builds the program if necessary.
     pub(crate) fn check(self, workload: Workload) -> Result<(), Exit> {
         if self.program.bin.is_none() {
@@ -73,7 +73,7 @@ impl Subject<'_> {
         self.run_as(self.command("test", options), options, out, repeat)
     }
 
-    /// Like [`Subject::run`], for options that `quipu test` cannot express. `command` repeats the run.
+    /// Like [`NodeUnderTest::run`], for options that `quipu test` cannot express. `command` repeats the run.
     pub(crate) fn run_as(
         self,
         command: String,

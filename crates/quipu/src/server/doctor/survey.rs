@@ -230,7 +230,7 @@ impl SiteStatus {
             site.clock = Some(time.saturating_sub(received)..=time.saturating_sub(sent));
         }
         if site.is_witness() {
-            // This server has no keys, so it has no members, modes or races to ask for.
+            // A witness has no keys, so it has no members, modes or races to ask for.
             return Ok(site);
         }
 

@@ -1,4 +1,4 @@
-//! The part `latency`: percentiles of the latency at a fixed request rate, beside Valkey.
+//! The benchmark `latency`: percentiles of the latency at a fixed request rate, beside Valkey.
 //!
 //! Each server holds a million keys, syncs its log every second, and has no replica. It runs on the first core, together
 //! with its background threads and child processes. The load generator has the second core to itself.
@@ -92,7 +92,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         )?,
         start_valkey(options, &directory, "valkey", "0", &[])?,
     ];
-    let keys = options.requests(KEYS);
+    let keys = options.scaled(KEYS);
     for server in &servers {
         eprintln!("latency: writing {keys} keys");
         let commands = (0..keys).map(|key| vec!["SET".into(), key_name(key.into()), value()]);
@@ -100,7 +100,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     }
 
     let rate = options.rate.unwrap_or(RATE);
-    let steady = Duration::from_millis(options.requests(STEADY_MILLIS).into());
+    let steady = Duration::from_millis(options.scaled(STEADY_MILLIS).into());
     let mut results = [Vec::new(), Vec::new()];
     for round in 1..=options.rounds(5) {
         eprintln!("latency: round {round}");
