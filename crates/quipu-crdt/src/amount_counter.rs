@@ -65,7 +65,7 @@ impl<U: Unit> AmountCounter<U> {
         })
     }
 
-    /// The sum of all amounts known here. Exact.
+    /// The exact sum of all amounts known here.
     pub fn value(&self) -> Amount<U> {
         Amount::from_minor(self.minor.value())
     }
@@ -114,8 +114,7 @@ impl<U: Unit> fmt::Debug for AmountCounter<U> {
     }
 }
 
-// Implemented by hand: derived implementations would require the same traits of the unit, which has no
-// values.
+// Implemented by hand: `derive` would require the same traits of `U`, which is only a marker type.
 impl<U> Clone for AmountCounter<U> {
     fn clone(&self) -> Self {
         Self {

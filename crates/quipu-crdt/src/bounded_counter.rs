@@ -1,18 +1,18 @@
 //! A counter that never goes below zero (bounded counter, escrow counter).
 //!
-//! Each replica has a row that only it changes and that only grows. The row holds the rights that the replica
-//! created, consumed, and gave to each other replica.
+//! Each replica has a row that only it changes and that only grows. The row holds the rights that the replica created,
+//! consumed, and transferred to each other replica. The code calls a transfer a *gift*.
 //!
 //! ```text
 //! rights of r  =  created by r + given to r by all others - given away by r - consumed by r
 //! value        =  all created - all consumed  =  the sum of all rights
 //! ```
 //!
-//! *Why no read is negative.* If rows were sent alone, a reader could see `n1` consume a right that it got
-//! from `n0` without seeing `n0` create and give it, and read -1. So a delta also holds the rows on which its
-//! own row depends. The invariant of every state, delta and difference is: no row has consumed and given away
-//! more than it created and got, as far as this state knows. A join keeps the invariant, since each row in it
-//! is the newer of two and comes with the rows on which it depends. Only a replica that sold twice breaks it:
+//! *Why no read is negative.* If rows were sent alone, a reader could see `n1` consume a right that it received from
+//! `n0` without seeing `n0` create and transfer it, and read -1. So a delta also holds the rows on which its own row
+//! depends. Every state, delta and difference keeps this invariant: no row has consumed and transferred more than it
+//! created and received, as far as that state knows. A join keeps the invariant, since it takes the newer version of
+//! each row, which comes with the rows on which it depends. Only a replica that spends the same rights twice breaks it:
 //! see [`BoundedCounter::oversold`].
 
 mod error;
@@ -77,15 +77,14 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// node that has lost nothing can take them over with [`BoundedCounter::inherit`].
 ///
 /// # Cost
-/// For n replicas, a change takes O(log n) for each row in its delta: the replica's own row, the row of the
-/// replica that gave it rights, the row of the one that gave to that one, and so on. The rights of one
-/// replica take O(log n), the value O(n). Memory is about 130 bytes for each replica, and 64 for each further
-/// replica that it gave to.
+/// For n replicas, a change takes O(log n) for each row in its delta: the replica's own row and, transitively, the rows
+/// of the replicas from which its rights came. Reading the rights of one replica takes O(log n), and reading the value
+/// O(n). Memory is about 130 bytes for each replica, and 64 for each further replica that it transferred rights to.
 ///
 /// # Limits
-/// Each number of a replica is 64 bits wide, and a change that does not fit is an error. The value is 128
-/// bits wide and exact. For an upper bound, count the free places instead. The counter never moves rights by
-/// itself: the program transfers them, and the error lists the replicas that hold some.
+/// Each number of a replica is 64 bits wide, and a change that does not fit is an error. The value is 128 bits wide and
+/// exact. For an upper bound, count the remaining capacity instead. The counter never moves rights by itself: the
+/// program transfers them, and the error lists the replicas that hold some.
 ///
 /// *Source:* Balegas, Serra, Duarte, Ferreira, Rodrigues, Preguiça, Shapiro and Najafzadeh, *Extending
 /// Eventually Consistent Cloud Databases for Enforcing Numeric Invariants*, 2015; O'Neil, *The Escrow
@@ -133,7 +132,7 @@ impl BoundedCounter {
     ///
     /// # Errors
     /// [`RightsError::ToItself`] if both ids are the same; [`RightsError::Insufficient`] as for
-    /// [`BoundedCounter::decrement`]; [`RightsError::Overflow`] if the sum of all gifts to `to` would exceed
+    /// [`BoundedCounter::decrement`]; [`RightsError::Overflow`] if the sum of all transfers to `to` would exceed
     /// 2^64 - 1. Nothing is changed then.
     pub fn transfer(
         &mut self,
@@ -164,9 +163,9 @@ impl BoundedCounter {
     /// The deltas of an incarnation that uses inherited rights also hold the rows of the incarnations from
     /// which it got them. So a node whose row is complete should keep its id; it then has nothing to inherit.
     ///
-    /// Replicas that do not know `new` yet may give more rights to `old`. Call this method again to inherit
-    /// them. If an incarnation has inherited and its own row is not complete, no later one can inherit from
-    /// `old`, because the incomplete one may have changed `old`'s row too.
+    /// Replicas that do not know `new` yet may transfer more rights to `old`. Call this method again to inherit them.
+    /// If an incarnation inherited from `old` and then lost changes, no later incarnation may inherit from `old`,
+    /// because the lost changes may include changes to `old`'s row.
     ///
     /// # Errors
     /// [`RightsError::NotAnEarlierLife`] unless the two are different incarnations of one node;
@@ -192,8 +191,8 @@ impl BoundedCounter {
         created.saturating_sub(consumed)
     }
 
-    /// The amount that `replica` may take away, as far as known here. A replica knows its own rights exactly,
-    /// except for gifts that have not arrived yet.
+    /// The amount that `replica` may take away, as far as known here. A replica knows its own rights exactly, except
+    /// for incoming transfers that have not arrived yet.
     pub fn rights(&self, replica: ReplicaId) -> u128 {
         let own = self.rows.get(&replica).map_or(0, Row::alone);
         u128::try_from(own + self.gifts.total(replica).cast_signed()).unwrap_or(0)
@@ -234,7 +233,7 @@ impl BoundedCounter {
 
     /// Returns an error if `replica` holds fewer rights than `amount`.
     fn check_rights(&self, replica: ReplicaId, amount: u64) -> Result<(), InsufficientRights> {
-        // The replica's own row usually covers the amount, which saves looking up its gifts.
+        // The replica's own row usually covers the amount, which saves looking up its incoming transfers.
         let covered = self
             .rows
             .get(&replica)
@@ -252,8 +251,8 @@ impl BoundedCounter {
         })
     }
 
-    /// Changes one row and returns the delta: the row with those on which it depends, or nothing if the row
-    /// stayed the same.
+    /// Changes one row and returns the delta: that row and the rows on which it depends. The delta is empty if the row
+    /// did not change.
     fn grow(
         &mut self,
         replica: ReplicaId,
@@ -279,14 +278,14 @@ impl BoundedCounter {
         }
     }
 
-    /// The rows of `wanted`, and the rows of replicas that gave to them, the largest gift first, until no row
-    /// is overdrawn.
+    /// Returns the rows of `wanted` and the rows on which they depend. While a replica in the result is overdrawn, the
+    /// rows of replicas that transferred rights to it are added, the largest transfer first.
     fn with_support(&self, wanted: impl IntoIterator<Item = ReplicaId>) -> Self {
         let mut part = Self::default();
         let mut balances = BTreeMap::new();
         // The replicas whose balance in `part` may still be negative.
         let mut unchecked = BTreeSet::new();
-        // For each replica, the smallest of its gifts that was considered so far.
+        // For each replica, the smallest incoming transfer that was considered so far.
         let mut last_gift = BTreeMap::new();
         let mut next: Vec<ReplicaId> = wanted.into_iter().collect();
 
@@ -296,7 +295,7 @@ impl BoundedCounter {
             part.put(replica, row.clone());
             unchecked.insert(replica);
 
-            // Find the next row to add: that of a giver to an overdrawn replica.
+            // Find the next row to add: the row of a replica that transferred rights to an overdrawn replica.
             while next.is_empty()
                 && let Some(receiver) = unchecked.first().copied()
             {

@@ -325,8 +325,8 @@ impl<S: DotStore> Causal<S> {
         Ok(Self::end(&mut writer, delta))
     }
 
-    /// The first half of [`Causal::change`]: returns the store and a writer. The second half is
-    /// [`Causal::end`]. Mutators that must be inlined use these two, because closures are not always inlined.
+    /// The first half of [`Causal::change`]: returns the store and a writer. The second half is [`Causal::end`].
+    /// Mutators that must be inlined use `begin` and `end`, because closures are not always inlined.
     #[inline]
     pub(crate) fn begin(&mut self, replica: ReplicaId) -> (&mut S, Writer<'_>) {
         (&mut self.store, Writer::new(&mut self.context, replica))
@@ -393,7 +393,7 @@ impl<S: DotStore> Lattice for Causal<S> {
 
     /// The changes that a peer in the state `known` has not seen, and the removals of what it still holds.
     ///
-    /// This needs the peer's whole state. If only its version is at hand, use [`Causal::since`].
+    /// This needs the peer's whole state. If only its version is available, use [`Causal::since`].
     fn difference(&self, known: &Self) -> Self {
         let alive_there = known.store.dots_within(&self.context);
         let gone_here = alive_there.difference(&self.store.dots_within(&alive_there));

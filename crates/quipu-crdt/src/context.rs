@@ -51,7 +51,7 @@ use crate::{Dot, Lattice, NodeName, Overflow, ReplicaId, VersionVector};
 pub struct CausalContext {
     /// In ascending order of the replicas. No row is empty.
     rows: SmallVec<[Row; 1]>,
-    /// The index of the row that was used last. It is a guess: each use checks it, and comparisons ignore it.
+    /// The index of the row that was used last. It is only a hint: each use checks it, and comparisons ignore it.
     hint: usize,
 }
 
@@ -62,7 +62,7 @@ struct Row {
 }
 
 impl CausalContext {
-    /// The context with this one dot.
+    /// Creates a context that contains only `dot`.
     #[inline]
     pub fn of(dot: Dot) -> Self {
         let row = Row {
@@ -280,7 +280,7 @@ impl CausalContext {
         })
     }
 
-    /// Combines each row with the other's row of the same replica. Leaves out empty results.
+    /// Combines each row with the row of the same replica in the other context. Leaves out empty results.
     fn pointwise(
         &self,
         other: &Self,
@@ -335,9 +335,10 @@ impl CausalContext {
         }
     }
 
-    /// The index of a replica's row, or the index at which to insert it. The id is passed in registers. In
-    /// memory, the caller would have to write it there, and wait for the write, even where the call is not
-    /// made.
+    /// The index of a replica's row, or the index at which to insert it.
+    ///
+    /// The id is split into two integers so that it is passed in registers. A `ReplicaId` would be passed in memory,
+    /// and the inlined caller would pay for that store even on the fast path, which does not make this call.
     #[inline(never)]
     fn search(&self, name: u128, incarnation: u64) -> Result<usize, usize> {
         let replica = ReplicaId::new(NodeName::from_word(name), incarnation);
@@ -416,14 +417,14 @@ impl core::hash::Hash for CausalContext {
 }
 
 impl PartialOrd for CausalContext {
-    /// Inclusion; `None` if concurrent.
+    /// Orders contexts by set inclusion. Returns `None` if they are concurrent.
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         self.compare(other)
     }
 }
 
 impl fmt::Debug for CausalContext {
-    /// `{n0@1: 1..=3 5..=5}`
+    /// Writes the ranges of each replica: `{n0@1: 1..=3 5..=5}`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
         for (number, row) in self.rows.iter().enumerate() {

@@ -55,8 +55,8 @@ use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Wr
 /// | both increment the counter `a.n` by 1 | `n + 2` |
 /// | both insert several items at one index of a list | the items of one, then those of the other |
 ///
-/// *Rule:* a location holds the assignments, fields, items and steps that no assignment or removal had seen,
-/// neither of the location itself nor of a location around it.
+/// *Rule:* a location holds every assignment, field, list item and counter increment that has not been overwritten. An
+/// assignment or removal overwrites what its author had seen at its location and below it.
 ///
 /// # Reading
 /// [`Document::get`] returns a plain [`Json`] value, in which conflicts are visible. [`Json::resolved`] takes
@@ -67,9 +67,9 @@ use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Wr
 /// a list, finding the index takes O(n). [`Document::items`] iterates over a list in O(n). A list of n items
 /// takes O(n) memory, in whatever order it was filled. Removed values take no memory.
 ///
-/// The delta of an insertion has the same size in a list of any length, also if many people insert at one
-/// index in turn. It grows in one case: if people insert several items each into the middle of what another one
-/// has just inserted, it contains a name for each of these groups.
+/// The delta of an insertion has the same size in a list of any length, even if many people insert at one index in
+/// turn. It grows in one case: if each person inserts several items into the middle of the previous person's items, the
+/// delta contains an id for each of these nested groups.
 ///
 /// # Limits
 /// A document has at most [`Document::MAX_DEPTH`] levels, so that recursion cannot overflow the stack. Items

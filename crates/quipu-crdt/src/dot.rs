@@ -26,7 +26,7 @@ use crate::padded::padded;
 pub struct Dot {
     /// The replica that made the change.
     pub replica: ReplicaId,
-    /// The number of the change among those of the replica, from 1.
+    /// The sequence number of the change at its replica, from 1.
     pub counter: NonZeroU64,
 }
 

@@ -44,7 +44,7 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// A replica can add 2^64 - 1 in total; more is an error. The value is 128 bits wide and always exact.
 /// Replicas that have left keep their number, because it is part of the value: see [`ReplicaId`].
 ///
-/// *Source:* Shapiro, Preguiça, Baquero and Zawirski, *A comprehensive study of CRDTs*, 2011; the delta form is that of
+/// *Source:* Shapiro, Preguiça, Baquero and Zawirski, *A comprehensive study of CRDTs*, 2011; the deltas follow
 /// Almeida, Shoker and Baquero, 2018.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct GCounter {
@@ -67,7 +67,7 @@ impl GCounter {
         Ok(Self { slots: delta })
     }
 
-    /// The sum of all increments known here. Exact: 2^64 full slots fit.
+    /// The sum of all increments known here. It cannot overflow: 128 bits hold the sum of 2^64 replicas.
     #[inline]
     pub fn value(&self) -> u128 {
         self.slots.total()

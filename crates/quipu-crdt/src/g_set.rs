@@ -126,7 +126,7 @@ impl<T: Ord + Clone> Lattice for GSet<T> {
 }
 
 impl<T: Ord + Clone> PartialOrd for GSet<T> {
-    /// Inclusion; `None` if each has an element that the other lacks.
+    /// Orders sets by inclusion. Returns `None` if each has an element that the other lacks.
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         self.compare(other)
     }

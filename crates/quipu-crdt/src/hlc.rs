@@ -15,9 +15,9 @@ pub struct Hlc {
 
 /// A hybrid logical clock (HLC): its timestamps follow the wall clock, and are larger than every timestamp seen before.
 ///
-/// The clock keeps the largest timestamp that it gave out or observed. The next one is `(now, 0)` if `now` is
-/// later than that, else the same millisecond with a larger counter. The type reads no clock: the physical
-/// time is an argument.
+/// The clock keeps the largest timestamp that it has issued or observed. The next timestamp is `(now, 0)` if `now` is
+/// later; otherwise it keeps the millisecond and increments the counter. The type reads no clock: the physical time is
+/// an argument.
 ///
 /// ```
 /// use quipu_crdt::{Hlc, HybridClock};
@@ -39,7 +39,7 @@ pub struct Hlc {
 /// |---|---|
 /// | is set back from 5000 to 3000 | 5000.1, 5000.2, ... until it has passed 5000 again |
 /// | of another node is a year ahead | [`HybridClock::observe`] refuses them with [`Drift`], and this clock does not follow |
-/// | of this node is a year behind | it refuses those of all others: two clocks cannot tell which of them is wrong |
+/// | of this node is a year behind | this node refuses the timestamps of all other nodes: two clocks cannot tell which of them is wrong |
 ///
 /// # Restarts
 /// Save the [`latest`](HybridClock::latest) timestamp and continue with [`HybridClock::resume`]. A node that

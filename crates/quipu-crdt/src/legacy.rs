@@ -25,7 +25,7 @@ use crate::text::{Anchor, Bias};
 use crate::untrusted_vec::UntrustedVec;
 use crate::{Dot, NodeName, ReplicaId};
 
-/// The number that stood for a kind in c777c60, if it was another one.
+/// The number of a kind in release c777c60, if it differs from the current number.
 #[cfg(feature = "wire")]
 pub(crate) const fn number(kind: crate::wire::Kind) -> Option<u8> {
     match kind {
@@ -112,7 +112,7 @@ impl fmt::Display for InvalidLegacyPosition {
 }
 
 impl Positions {
-    /// Converts a path of c777c60 to its difference from the one before.
+    /// Converts a full path of release c777c60 to its prefix-compressed encoding.
     fn relative(&mut self, segments: Vec<Segment>) -> Result<Written, InvalidLegacyPosition> {
         let mut path = Vec::new();
         for segment in segments {
@@ -138,7 +138,7 @@ impl Positions {
 /// The first part of a position.
 enum First {
     Number(u32),
-    /// Of c777c60, in a format that shows lists.
+    /// A segment of release c777c60, in a self-describing format.
     Segment(Segment),
 }
 
@@ -203,8 +203,8 @@ struct Segment(
 );
 
 impl Segment {
-    /// Appends segments that sort like this one. The result depends on nothing else, so all replicas convert a position
-    /// in the same way.
+    /// Appends segments in the current format that sort as this legacy segment does. The result depends on nothing
+    /// else, so all replicas convert a position in the same way.
     ///
     /// An even rank has no more digits. An odd one continues in the next segment.
     fn convert(self, path: &mut Vec<WrittenSegment>) -> Result<(), InvalidLegacyPosition> {
@@ -270,8 +270,8 @@ impl<'de> Deserialize<'de> for DotOrRow {
     }
 }
 
-/// The anchor with these parts. c777c60 has no `before`: its anchors stay at the position of their character if that is
-/// deleted, and so do anchors that have the character itself there.
+/// Creates an anchor from its decoded fields. Anchors of release c777c60 have no `before`, and stay at the position of
+/// their character if it is deleted. Setting `before` to the character itself keeps that behaviour.
 fn anchor(character: Option<Dot>, bias: Bias, before: Option<Neighbour>) -> Anchor {
     let before = match before {
         Some(Neighbour(before)) => before,

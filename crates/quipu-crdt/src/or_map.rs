@@ -154,10 +154,10 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
 
         for (span, owner) in gone {
             self.index.remove(span);
-            // These dots belong to another key. A read context of that key named them, so they are removed as
-            // well.
+            // These dots belong to another key. The change used a read context from that key, so they are removed from
+            // that key as well.
             if owner != *key {
-                // The live dots were seen. No others matter, because nothing new arrives.
+                // The live dots are enough as the context of this side, because the join adds no new dots.
                 let seen = self
                     .entries
                     .get(&owner)

@@ -56,8 +56,8 @@ use index::{Index, hash_of};
 /// The index has a fixed hash function. An attacker who chooses the elements can make look-ups take O(n); to
 /// prevent this, use elements whose `Hash` is keyed.
 ///
-/// *Source:* Shapiro et al., *Conflict-free Replicated Data Types*, 2011; Bieniusa et al., *An optimized
-/// conflict-free replicated set*, 2012; the delta form is that of Almeida, Shoker and Baquero, 2018.
+/// *Source:* Shapiro et al., *Conflict-free Replicated Data Types*, 2011; Bieniusa et al., *An optimized conflict-free
+/// replicated set*, 2012; the deltas follow Almeida, Shoker and Baquero, 2018.
 #[derive(Clone)]
 pub struct OrSet<T> {
     elements: DotFun<T>,
@@ -87,7 +87,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         let row = self.elements.put(dot, element);
         match &mut self.index {
             Some(index) => index.insert_new(hash, row, dot.counter),
-            None => self.settle(),
+            None => self.update_repr(),
         }
         Ok(delta)
     }
@@ -99,7 +99,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         T: Borrow<Q>,
     {
         self.take(writer, hash_of(element), element);
-        self.settle();
+        self.update_repr();
         Self::default()
     }
 
@@ -165,7 +165,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         dots.into_iter()
     }
 
-    /// True if no dot of the element is before this one.
+    /// True if `dot` is the smallest live dot of `element`.
     fn is_first(&self, dot: Dot, element: &T) -> bool {
         match (self.elements.rows(), &self.index) {
             (Some(_), Some(index)) if index.elements() == self.elements.len() => true,
@@ -188,7 +188,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     }
 
     /// Removes an element from the store and the index. The caller must then insert an element or call
-    /// [`OrSet::settle`].
+    /// [`OrSet::update_repr`].
     #[inline]
     fn take<Q: Eq + ?Sized>(&mut self, writer: &mut Writer<'_>, hash: u32, element: &Q)
     where
@@ -220,8 +220,8 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
 
     /// Converts the elements to the representation that suits their number, and creates or drops the index.
     #[inline]
-    fn settle(&mut self) {
-        self.elements.settle();
+    fn update_repr(&mut self) {
+        self.elements.shrink_repr();
         if self.elements.rows().is_some() != self.index.is_some() {
             self.rebuild();
         }
@@ -284,7 +284,7 @@ impl<T: Clone + Ord + Hash> DotStore for OrSet<T> {
                     }
                 }
             });
-        self.settle();
+        self.update_repr();
     }
 
     fn is_empty(&self) -> bool {
@@ -315,7 +315,7 @@ impl<T: Clone + Ord + Hash> From<DotFun<T>> for OrSet<T> {
             elements,
             index: None,
         };
-        set.settle();
+        set.update_repr();
         set
     }
 }

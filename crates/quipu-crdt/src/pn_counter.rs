@@ -1,8 +1,7 @@
 //! A counter that goes up and down (PN-Counter).
 //!
-//! A slot holds both numbers of a replica, and a delta contains the whole slot. Each state of a slot is
-//! therefore one that its replica had, and no reader sees a decrement without the increment that came before
-//! it.
+//! A slot holds both sums of a replica, and a delta contains the whole slot. So a reader only sees pairs of sums that
+//! the replica really had, and never a decrement without the increments that came before it.
 
 use core::cmp::Ordering;
 use core::fmt;
@@ -13,8 +12,8 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// A counter that goes up and down (PN-Counter). Replicas change it without coordination, and no change is
 /// lost.
 ///
-/// The state holds two numbers for each replica: the sum of what it added, and the sum of what it took away.
-/// A join keeps the larger one of each.
+/// The state holds two numbers for each replica: the sum of its increments and the sum of its decrements. A join keeps
+/// the maximum of each number.
 ///
 /// ```
 /// use quipu_crdt::{Lattice, NodeName, PnCounter, ReplicaId};
@@ -43,7 +42,7 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// wide and always exact. The counter has no reset; [`ResettableCounter`](crate::ResettableCounter) has one.
 /// Replicas that have left keep their numbers: see [`ReplicaId`].
 ///
-/// *Source:* Shapiro, Preguiça, Baquero and Zawirski, *A comprehensive study of CRDTs*, 2011; the delta form is that of
+/// *Source:* Shapiro, Preguiça, Baquero and Zawirski, *A comprehensive study of CRDTs*, 2011; the deltas follow
 /// Almeida, Shoker and Baquero, 2018.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct PnCounter {
@@ -112,7 +111,7 @@ impl PnCounter {
         Ok(Self { slots: delta })
     }
 
-    /// The sum of all changes known here. Exact: 2^63 full slots fit.
+    /// The sum of all changes known here. It cannot overflow: 128 bits hold the sum of 2^63 replicas.
     #[inline]
     pub fn value(&self) -> i128 {
         self.slots.total()

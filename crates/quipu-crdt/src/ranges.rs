@@ -14,7 +14,7 @@ use crate::runs::Runs;
 pub(crate) type Ranges = Runs<()>;
 
 impl Ranges {
-    /// The set with this one number.
+    /// Creates a set with one number.
     #[inline]
     pub(crate) fn of(number: NonZeroU64) -> Self {
         Self::one(number, number.get(), ())
@@ -26,7 +26,7 @@ impl Ranges {
         Self::one(NonZeroU64::new(first).unwrap_or(NonZeroU64::MIN), last, ())
     }
 
-    /// The number of numbers.
+    /// The number of members of the set.
     pub(crate) fn len(&self) -> u64 {
         self.ranges()
             .map(|(first, last)| last - first + 1)

@@ -43,9 +43,9 @@ use crate::padded::padded;
 /// | [`BoundedCounter`](crate::BoundedCounter) | only as [`BoundedCounter::inherit`](crate::BoundedCounter::inherit) says | no |
 /// | [`Text`](crate::Text) | yes, if no member has more characters of it | no: the ids order the text |
 ///
-/// An entry of a plain counter cannot be removed, because it is a part of the value. If a living replica took
-/// the count over, every member that still has the old entry would count it twice, and a late message would
-/// bring the entry back to all. Instead, let a restarted node continue under its last id:
+/// An entry of a plain counter cannot be removed, because it is a part of the value. If an active replica took the
+/// count over, every member that still has the old entry would count it twice, and a late message would bring the entry
+/// back everywhere. Instead, let a restarted node continue under its last id:
 ///
 /// ```
 /// use quipu_crdt::{GCounter, Lattice, NodeName, ReplicaId};

@@ -1,14 +1,14 @@
 //! A counter that can be reset without losing steps that the reset had not seen.
 //!
-//! Each step is a change with its own dot, and the value is the sum of the live steps.
+//! Each increment or decrement (a *step*) is a change with its own dot, and the value is the sum of the live steps.
 //!
 //! *Why a dot for each step.* A reset may have seen any part of another replica's steps. In the embedded
 //! counter, each replica keeps its sum under one dot, and must at some step replace this dot by a new one. If
 //! it keeps the dot, a reset that saw 3 of 5 steps removes all 5. If it moves the whole sum to a new dot, a
 //! reset that saw the old dot removes nothing. With a dot for each step, a reset is exact.
 //!
-//! *Left out:* merging old steps into one. That is exact only when no replica can still send a reset that has
-//! seen a part of them.
+//! *Left out:* compacting old steps into one. That is exact only once the steps are causally stable, so that no replica
+//! can still send a reset that has seen just some of them.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -20,8 +20,8 @@ use crate::{Causal, CausalContext, Dot, DotStore, Overflow, ReplicaId, Writer};
 
 /// A counter that goes up and down and can be reset. The state is `Causal<ResettableCounter>`.
 ///
-/// A reset removes the steps that its author had seen, and no others. Use it for the counters of an
-/// [`OrMap`](crate::OrMap), where removing a key is a reset.
+/// A *step* is one increment or decrement. A reset removes the steps that its author had seen, and no others. Use this
+/// type for the counters of an [`OrMap`](crate::OrMap), where removing a key is a reset.
 ///
 /// ```
 /// use quipu_crdt::{Causal, Lattice, NodeName, ReplicaId, ResettableCounter};
@@ -59,7 +59,7 @@ use crate::{Causal, CausalContext, Dot, DotStore, Overflow, ReplicaId, Writer};
 /// the problem; Almeida, Shoker and Baquero, 2018.
 #[derive(Clone, Default)]
 pub struct ResettableCounter {
-    /// The live steps. None is 0.
+    /// The live steps. No step is 0.
     steps: DotRuns<i64>,
     /// The sum and number of all live steps.
     total: Total,

@@ -1,9 +1,8 @@
 //! Replicas that will never write again: see [`ReplicaId`] for the rules by type.
 //!
-//! *Why changes keep their dots.* The live changes of an ended replica could get new dots of a living one
-//! instead. But a concurrent removal names the old dot, so the removed value would return. And if two members
-//! did this at the same time, the steps of a counter would count twice. An id that is continued has neither
-//! problem.
+//! *Why changes keep their dots.* The live changes of a retired replica could instead be moved to new dots of an active
+//! replica. But a concurrent removal names the old dot, so the removed value would return. And if two members did this
+//! at the same time, the steps of a counter would count twice. Continuing under the retired id has neither problem.
 
 use core::fmt;
 
@@ -18,8 +17,8 @@ impl<S: DotStore> Causal<S> {
     /// - `members` has the version of every member, taken after it ended;
     /// - nobody else continues under the id. A node that takes back an id of its own is safe from that.
     ///
-    /// If one of them is not, two changes may get the same dot. Some members then lose one of the two without
-    /// an error.
+    /// If any of these conditions is false, two changes may get the same dot. Some members then silently lose one of
+    /// the two changes.
     ///
     /// ```
     /// use quipu_crdt::{Causal, Lattice, NodeName, OrSet, ReplicaId};
@@ -49,10 +48,9 @@ impl<S: DotStore> Causal<S> {
     /// Every member calls this method for itself. Until the last one has, states may differ in this entry,
     /// and a join may bring it back. This is harmless: remove it again.
     ///
-    /// `members` must have the versions of all other members, and no state or delta that was made before the
-    /// last of these versions may arrive later. If one does, and a value of the replica is alive in it, the
-    /// value returns although it was removed. The replica then has an entry in the context again, which is
-    /// how to notice.
+    /// `members` must have the versions of all other members, and no state or delta that was made before the last of
+    /// these versions may arrive later. If such a message does arrive and holds a live value of `ended`, the removed
+    /// value returns. You can detect this: `ended` then has an entry in the context again.
     ///
     /// # Errors
     /// [`StillAlive`] if a value that the replica wrote is alive here or at a member. Nothing is changed

@@ -43,7 +43,7 @@ impl<V> Run<V> {
 }
 
 impl<V> Runs<V> {
-    /// The numbers from `first` to `last`. There is none if `last` is smaller.
+    /// Creates one run from `first` to `last`. The result is empty if `last` is less than `first`.
     #[inline]
     pub(crate) fn one(first: NonZeroU64, last: u64, value: V) -> Self {
         let last = (first.get() <= last).then_some(Run { first, last, value });
@@ -90,7 +90,7 @@ impl<V> Runs<V> {
         self.iter().map(|(first, last, _)| (first, last))
     }
 
-    /// The runs that have a number from `first` to `last`, uncut.
+    /// The whole runs that overlap `first..=last`.
     #[inline]
     pub(crate) fn overlapping(
         &self,
@@ -123,7 +123,7 @@ impl<V> Runs<V> {
             .chain(in_last)
     }
 
-    /// The parts of runs from `first` to `last`.
+    /// The runs that overlap `first..=last`, clipped to that range.
     #[inline]
     pub(crate) fn between(&self, first: u64, last: u64) -> impl Iterator<Item = (u64, u64, &V)> {
         self.overlapping(first, last)
@@ -242,7 +242,7 @@ impl<V: Clone + PartialEq> Runs<V> {
         }
     }
 
-    /// Removes the runs that have a number from `first` to `last`, and returns them.
+    /// Removes and returns the runs that overlap `first..=last`.
     fn take(&mut self, first: u64, last: u64) -> SmallVec<[(u64, u64, V); 2]> {
         let starts: SmallVec<[u64; 2]> = self
             .overlapping(first, last)

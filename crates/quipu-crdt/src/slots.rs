@@ -28,7 +28,7 @@ pub(crate) trait Slot: Lattice + Copy + Eq {
 
 /// A map from replicas to slots, and the total of all slots. Maps are joined slot by slot.
 ///
-/// Joining m slots into n takes O(min(m log n, m + n)), and O(m) with the smallest factor if the ids are the same.
+/// Joining m slots into n takes O(min(m log n, m + n)). It is a single fast pass if both maps have the same ids.
 #[derive(Clone)]
 pub(crate) struct Slots<V: Slot> {
     /// No value is bottom.
@@ -40,7 +40,7 @@ pub(crate) struct Slots<V: Slot> {
 pub(crate) struct Count(pub(crate) u64);
 
 impl<V: Slot> Slots<V> {
-    /// The map with this one slot. It is empty if `value` is at bottom.
+    /// Creates a map with one slot. The map is empty if `value` is bottom.
     #[inline]
     pub(crate) fn of(replica: ReplicaId, value: V) -> Self {
         if value.is_bottom() {
@@ -86,8 +86,8 @@ impl<V: Slot> Slots<V> {
         })
     }
 
-    /// The general case of [`Slots::grow`], which searches for the slot. The id is passed in registers. In
-    /// memory, the caller would have to write it there each time, although this function is rarely called.
+    /// The slow path of [`Slots::grow`], which searches for the slot. The id is split into integers so that it is
+    /// passed in registers. Otherwise the inlined fast path would have to store the id to memory each time.
     #[inline(never)]
     fn grow_slow(
         &mut self,

@@ -1,9 +1,9 @@
 //! Versions: summaries of a state, with which a peer finds the missing changes.
 //!
-//! A causal context says which changes a replica has seen. It does not say which were removed, because a
-//! removal has no dot of its own. A [`Version`] therefore holds the context and, for each block of 1,024
-//! changes, a hash of those that are alive. A peer compares the hashes with its own. Where they differ, it
-//! names the removed changes of the block.
+//! A causal context says which changes a replica has seen. It does not say which were removed, because a removal has no
+//! dot of its own. A [`Version`] therefore holds the context and, for each block of 1,024 changes, a hash of the
+//! changes that are alive. A peer compares the hashes with its own, and sends the removed dots of each block that
+//! differs.
 //!
 //! ```text
 //! bob    seen {alice 1..=9}   alive {alice 1..=9}    sends his version: {alice 1..=9}, hash of 1..=9
@@ -25,7 +25,8 @@ use crate::{
     Lattice, LwwRegister, PnCounter, ReplicaId, Text, VersionVector, WindowedCounter,
 };
 
-/// A state that a peer can bring up to date when it knows the version.
+/// A state that can be synchronised by version: a replica sends a summary of its state, and a peer answers with the
+/// missing changes.
 ///
 /// | type | version |
 /// |---|---|
@@ -136,8 +137,7 @@ impl Version {
         self.alive.contains_key(&replica)
     }
 
-    /// The changes that may be alive at a peer with this version and are not in `alive`, the live changes
-    /// here.
+    /// The dots that may be alive at a peer with this version, but are not in `alive`, the set of live dots here.
     fn outdated(&self, alive: &CausalContext) -> CausalContext {
         let ours = blocks(alive);
         let mut outdated = CausalContext::default();

@@ -35,9 +35,9 @@ use crate::{Dot, Lattice, Overflow, ReplicaId};
 /// A join takes the larger count of each replica.
 ///
 /// # Cost
-/// For n replicas, numbering a change takes O(1) if the same replica made the last one here, else O(log n); a
-/// look-up O(log n); a join or comparison with m entries O(m + n). Memory and bytes are those of
-/// [`GCounter`](crate::GCounter).
+/// For n replicas, numbering a change takes O(1) if the same replica made the previous change here, else O(log n). A
+/// look-up takes O(log n), and a join or comparison with m entries O(m + n). Memory and encoded size are the same as
+/// for a [`GCounter`](crate::GCounter).
 ///
 /// *Source:* Parker et al., *Detection of mutual inconsistency in distributed systems*, 1983.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
@@ -116,7 +116,7 @@ impl Lattice for VersionVector {
 }
 
 impl PartialOrd for VersionVector {
-    /// Inclusion; `None` if concurrent.
+    /// Orders version vectors by inclusion. Returns `None` if they are concurrent.
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         self.compare(other)
     }

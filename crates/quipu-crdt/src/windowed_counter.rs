@@ -92,8 +92,7 @@ impl<D> Added<D> {
 impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
     WindowedCounter<WIDTH, WINDOW, LATENESS>
 {
-    /// The number of buckets that are kept, counted back from the newest. The oldest open window needs as
-    /// many.
+    /// The number of buckets that are kept, counted back from the newest. They cover the oldest open window.
     const KEPT: u64 = {
         assert!(
             WIDTH > 0 && WINDOW > 0,

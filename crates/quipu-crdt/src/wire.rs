@@ -21,8 +21,7 @@
 //! then         the state, as serde and postcard write it
 //! ```
 //!
-//! Versions have odd numbers. An even first byte begins the short encoding of a change of a text
-//! ([`Text::encode_short`]).
+//! Format versions are odd. An even first byte marks the short encoding of a text delta ([`Text::encode_short`]).
 //!
 //! Bytes of another version or another type are an error. The types of elements, such as numbers and text,
 //! are not checked.

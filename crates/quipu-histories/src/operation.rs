@@ -7,8 +7,8 @@ pub struct Operation<A> {
     pub process: u32,
     /// The position of the invocation in the history: an event number, or a time.
     ///
-    /// Operation A precedes B if A completed at a smaller position than that of B's invocation. Equal positions count
-    /// as concurrent, so event numbers are stricter than times.
+    /// Operation A precedes B if A's completion has a smaller position than B's invocation. Equal positions count as
+    /// concurrent, so event numbers are stricter than times.
     pub invoked: u64,
     /// The end of the operation.
     pub completion: Completion,
@@ -19,11 +19,11 @@ pub struct Operation<A> {
 /// The end of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Completion {
-    /// It happened, and the client knew at this position of the history.
+    /// The operation happened. The number is the position of its answer in the history.
     Ok(u64),
-    /// It did not happen, and never will.
+    /// The operation did not happen, and never will.
     Failed,
-    /// It may have happened, or may still happen.
+    /// The operation may have happened, or may still happen.
     Indeterminate,
 }
 

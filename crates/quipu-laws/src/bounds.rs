@@ -13,12 +13,13 @@ pub struct Bounds {
     pub deliveries: u8,
     /// The number of times that a replica loses everything and restarts as a new one.
     pub restarts: u8,
-    /// The number of operations tried, from the start of the alphabet.
+    /// The number of distinct operations to try. They are taken from the start of
+    /// [`Subject::alphabet`](crate::Subject::alphabet).
     pub kinds: usize,
 }
 
 impl Bounds {
-    /// Three replicas, this many operations of all kinds, this many deliveries, and no restart.
+    /// Creates bounds for three replicas, the whole alphabet of operations, and no restarts.
     pub const fn new(operations: u8, deliveries: u8) -> Self {
         Self {
             replicas: 3,
@@ -49,15 +50,15 @@ impl fmt::Display for Bounds {
 /// The size of a completed search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Census {
-    /// The bounds it kept to.
+    /// The bounds of the search.
     pub bounds: Bounds,
     /// The number of operations that each edit could choose from.
     pub alphabet: usize,
-    /// Global states: the operations made, and the knowledge of each replica.
+    /// The number of global states. A global state is the set of operations made, and what each replica knows of them.
     pub states: u64,
-    /// Steps between them.
+    /// The number of transitions between global states.
     pub transitions: u64,
-    /// States of single replicas.
+    /// The number of distinct states of single replicas.
     pub replica_states: u64,
 }
 

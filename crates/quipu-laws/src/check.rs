@@ -12,24 +12,24 @@ use crate::shrink::shrink;
 use crate::step::{Step, script};
 use crate::{Failure, Random, Replica, Subject, Weights};
 
-/// The selection of random executions.
+/// The settings of random executions.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The seed of the first execution; the next one has the next seed.
+    /// The seed of the first execution. Each further execution uses the next seed.
     pub seed: u64,
     /// The number of executions.
     pub executions: u64,
-    /// The largest number of steps in each.
+    /// The maximum number of steps in an execution.
     pub steps: usize,
-    /// The number of replicas in each, 2 to 7.
+    /// The number of replicas in an execution, 2 to 7.
     pub replicas: u8,
     /// The frequency of each kind of step.
     pub weights: Weights,
-    /// Checks the laws of one, two and three states on all reached states. This is most of the work. Without
-    /// it, only each step and the final exchange are checked.
+    /// If true, the algebraic laws are checked on single states, pairs and triples of the reached states. This is most
+    /// of the work. If false, only each step and the final exchange are checked.
     pub laws_on_states: bool,
-    /// A node that lost everything, or returns to an older state, keeps its id: the mistake that new incarnations
-    /// prevent.
+    /// If true, a node that lost everything, or returns to an older state, keeps its id. This is the mistake that new
+    /// incarnations prevent.
     pub amnesia: bool,
     /// Further arguments that `cargo test` needs to repeat these tests, such as `--features serde`.
     pub arguments: &'static str,
@@ -52,8 +52,8 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The default with 50 executions, few enough for every run of the tests, unless `QUIPU_LAWS_SEED` and
-    /// `QUIPU_LAWS_EXECUTIONS` of the environment choose others.
+    /// The default settings with 50 executions, few enough for every test run. The environment variables
+    /// `QUIPU_LAWS_SEED` and `QUIPU_LAWS_EXECUTIONS` override the seed and the number of executions.
     pub fn from_environment() -> Self {
         Self {
             executions: 50,
@@ -74,16 +74,16 @@ impl Settings {
     }
 }
 
-/// The size of a check that found nothing.
+/// The statistics of a check that found no failure.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// Executions.
+    /// The number of executions.
     pub executions: u64,
-    /// Steps in them.
+    /// The number of steps in all executions.
     pub steps: u64,
-    /// Operations in them.
+    /// The number of operations in all executions.
     pub edits: u64,
-    /// States reached and checked against history and laws.
+    /// The number of states that were checked against the specification and the laws.
     pub states: u64,
     /// The first seed.
     pub seed: u64,
@@ -160,7 +160,7 @@ pub(crate) fn explain(
     };
     let law = law_of(&steps);
 
-    // Shrinking must keep the same law, or it may end at another mistake.
+    // A shrunk script must break the same law, or shrinking may end at a different bug.
     let mut fails = |steps: &[Step]| law_of(steps) == law;
     let alphabet = start(Replica::first(0)).alphabet();
     let steps = if law.is_some() {

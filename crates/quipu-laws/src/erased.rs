@@ -45,7 +45,7 @@ pub(crate) type State = Rc<dyn AnyState>;
 /// Creates an empty replica, like [`Subject::new`].
 pub(crate) type Start = fn(Replica) -> State;
 
-/// The empty replicas of a type.
+/// Creates an empty replica of the type `S`.
 pub(crate) fn start<S: Subject>(replica: Replica) -> State {
     Rc::new(S::new(replica))
 }

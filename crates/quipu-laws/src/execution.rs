@@ -32,7 +32,7 @@ struct Message {
     covered: Operations,
 }
 
-/// The checks so far, for the report.
+/// The numbers of checks so far, for the report.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tally {
     pub(crate) edits: u64,
@@ -46,8 +46,8 @@ pub(crate) struct Execution {
     history: History<Operation>,
     hosts: Vec<Host>,
     messages: BTreeMap<u32, Message>,
-    /// One state for each set of known operations, including those formed by single deltas; every state if replicas
-    /// share ids.
+    /// One state for each distinct set of known operations, including the states formed by single deltas. If replicas
+    /// share ids, all states are kept.
     reached: Vec<Known>,
     /// The number of states checked.
     states: u64,
@@ -207,7 +207,8 @@ impl Execution {
         self.record_state_after(node, &before)
     }
 
-    /// Joins deltas in transit, as far as they exist and may arrive, and delivers them as one state.
+    /// Joins the deltas with these tags, skipping any that do not exist or may not arrive yet, and delivers them as one
+    /// state.
     fn group(&mut self, node: u8, tags: [u32; 3]) -> Result<(), Broken> {
         let visible = self.hosts[usize::from(node)].now.visible;
         let named = tags.iter().filter_map(|tag| self.messages.get(tag));
@@ -288,7 +289,7 @@ impl Execution {
         past[past.len().saturating_sub(usize::from(back) + 1)].clone()
     }
 
-    /// A node continues with this state, and with the id in it.
+    /// Replaces a node's state by `original`, including the replica id in it.
     fn become_copy(&mut self, node: u8, original: Known) -> Result<(), Broken> {
         self.hosts[usize::from(node)].now = original;
         self.record_state(node)
@@ -341,7 +342,7 @@ impl Execution {
         }
     }
 
-    /// Records a new state of a node, and checks that it includes the one before.
+    /// Records a new state of a node, and checks that it includes the previous state.
     fn record_state_after(&mut self, node: u8, before: &Known) -> Result<(), Broken> {
         let after = &self.hosts[usize::from(node)].now.state;
         if after.rules().pulls && !self.shares_ids {
@@ -370,7 +371,7 @@ impl Execution {
         self.check(&now)
     }
 
-    /// Checks a state against its history, and against another with the same knowledge.
+    /// Checks a state against its history, and against an earlier state that knows the same operations.
     fn check(&mut self, known: &Known) -> Result<(), Broken> {
         self.states += 1;
         if self.shares_ids {
@@ -414,7 +415,7 @@ impl Execution {
         let rules = self.bottom.rules();
 
         for (first, Known { state: a, visible }) in states.iter().enumerate() {
-            // Strides instead of all triples, because forty steps would give half a million.
+            // Sample triples with fixed strides, because forty steps would give half a million triples.
             let other = &states[(first * 7 + 3) % states.len()];
             let c = &states[(first * 5 + 1) % states.len()].state;
             let three = Reached {

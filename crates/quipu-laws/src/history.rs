@@ -34,7 +34,7 @@ impl Operations {
         self.0 |= 1 << id.0;
     }
 
-    /// True if it is among them.
+    /// True if the set contains `id`.
     pub fn contains(self, id: OperationId) -> bool {
         self.0 >> id.0 & 1 == 1
     }
@@ -52,14 +52,14 @@ impl Operations {
         Self(self.0 & other.0)
     }
 
-    /// This set without the other.
+    /// The operations of this set that are not in `other`.
     #[must_use]
     #[doc(alias = "difference")]
     pub fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
 
-    /// True if the other set contains all of this one.
+    /// True if `other` contains every operation of this set.
     pub fn is_subset(self, other: Self) -> bool {
         self.0 & !other.0 == 0
     }
@@ -110,7 +110,7 @@ pub struct Record<O> {
     pub replica: Replica,
     /// The operation.
     pub operation: O,
-    /// The operations that its replica knew then.
+    /// The operations that the replica had seen when it made this operation.
     pub seen: Operations,
     /// True if there was a delta. Without one, the operation was refused or had nothing to change.
     pub told: bool,
@@ -165,7 +165,7 @@ impl<O> History<O> {
         }
     }
 
-    /// Operation `id` and all earlier operations of its replica. The delta of a counter stands for these.
+    /// Operation `id` and all earlier operations of its replica. The delta of a counter covers these.
     pub fn by_same_replica_up_to(&self, id: OperationId) -> Operations {
         let author = self.record(id).replica;
         let until = self.iter().take_while(|(earlier, _)| *earlier <= id);
@@ -209,7 +209,7 @@ impl<'a, O> Past<'a, O> {
         self.visible
     }
 
-    /// All operations, known or not.
+    /// This past, extended to all operations of the history, including those that the observer does not know.
     #[must_use]
     pub fn whole(self) -> Self {
         self.history
@@ -228,7 +228,7 @@ impl<'a, O> Past<'a, O> {
 
     /// True if the observer knows an operation that `matches` and had seen operation `id`.
     ///
-    /// If `matches` selects removes, this means that the element of this add is gone.
+    /// For example, if `id` is an add and `matches` selects removes, true means that the add has been removed.
     pub fn seen_by(self, id: OperationId, matches: impl Fn(&O) -> bool) -> bool {
         self.iter()
             .any(|(_, later)| later.seen.contains(id) && matches(&later.operation))
@@ -252,11 +252,13 @@ impl<'a, O> Past<'a, O> {
         closed(self.visible) && self.iter().all(|(_, record)| closed(record.seen))
     }
 
-    /// The operations that no other has undone. An operation undoes those that were in force where it was made and
-    /// for which `undoes(later, earlier)` is true. An operation without a delta undoes nothing.
+    /// The operations that no other operation has undone. A later operation undoes an earlier operation if the earlier
+    /// was still in effect at the later's replica, and `undoes(later, earlier)` is true. An operation without a delta
+    /// undoes nothing.
     ///
-    /// In a causal past, these are the operations that no undoing operation had seen. With gaps there are more: of
-    /// three writes, each over the one before, an observer without the second one sees the first beside the third.
+    /// In a causal past, these are the operations that no undoing operation had seen. With gaps there may be more. For
+    /// example, if each of three writes overwrites the previous write, an observer who lacks the second write sees both
+    /// the first and the third.
     pub fn standing(self, undoes: impl Fn(&O, &O) -> bool) -> Operations {
         // For each operation, the operations that it undoes.
         let mut undone: Vec<Operations> = Vec::new();
@@ -292,7 +294,7 @@ impl<'a, O> Past<'a, O> {
     }
 }
 
-/// The operations that these have undone together.
+/// The union of the operations that each of `operations` has undone.
 fn all_of(undone: &[Operations], operations: Operations) -> Operations {
     let each = operations.iter().map(|id| undone[usize::from(id.0)]);
     each.fold(Operations::NONE, Operations::union)

@@ -7,11 +7,11 @@ use std::fmt;
 pub enum Law {
     /// After every step, a replica shows the value that the specification computes from the operations it knows.
     Specification,
-    /// Every state equals that of an oracle beside it: see [`Subject::check_oracle`](crate::Subject::check_oracle).
+    /// Every state agrees with a reference implementation: see [`Subject::check_oracle`](crate::Subject::check_oracle).
     Oracle,
     /// Replicas that know the same operations have equal states, however they learned them.
     EqualKnowledge,
-    /// The state after an edit is the state before it with the delta received.
+    /// The state after an edit equals the previous state joined with the edit's delta.
     DeltaIsTheChange,
     /// An edit that returns no delta has changed nothing.
     NoDeltaNoChange,
@@ -25,12 +25,12 @@ pub enum Law {
     Idempotent,
     /// Joining an empty replica changes nothing.
     BottomIsNeutral,
-    /// A replica has no difference to itself, and receiving that difference changes nothing.
+    /// The difference between a replica and itself is empty, and receiving it changes nothing.
     #[doc(alias = "EmptyDelta")]
     NoNews,
     /// Receiving the difference to another replica has the same effect as joining its whole state.
     Difference,
-    /// "Includes" is the order of the join.
+    /// `a.includes(b)` is true exactly if `a ⊔ b = a`.
     Includes,
     /// A state or delta is unchanged after encoding and decoding.
     Recode,

@@ -27,10 +27,11 @@ pub(crate) fn received(bottom: &State, state: &State, delta: &Delta) -> State {
     }
 }
 
-/// Three reached states, and the empty one.
+/// Three reached states, and the empty state.
 ///
-/// An observer joins them: it starts empty and has no operations of its own. A replica could not join a later state of
-/// itself, because types that do not separate the state from its owner may refuse that.
+/// An observer joins them: a replica that starts empty and has no operations of its own. The original replicas cannot
+/// do this, because types that do not separate the state from its owner may refuse to join a later state of the same
+/// replica.
 pub(crate) struct Reached<'a> {
     pub(crate) a: &'a State,
     pub(crate) b: &'a State,

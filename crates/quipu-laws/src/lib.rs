@@ -85,7 +85,7 @@ pub use subject::{Delivery, Replica, Subject};
 /// Runs random executions, and prints their number to stderr.
 ///
 /// # Panics
-/// If a law is broken. The message is the story of the failure.
+/// If a law is broken. The message lists the steps that lead to the failure.
 pub fn assert_checked<S: Subject>(name: &str, settings: &Settings) {
     match check::<S>(settings) {
         Ok(report) => print_uncaptured(&format!("{name}: {report}")),
@@ -96,7 +96,7 @@ pub fn assert_checked<S: Subject>(name: &str, settings: &Settings) {
 /// Runs all executions within the bounds, and prints the number of their states to stderr.
 ///
 /// # Panics
-/// If a law is broken. The message is the story of the failure.
+/// If a law is broken. The message lists the steps that lead to the failure.
 pub fn assert_exhausted<S: Subject>(name: &str, bounds: Bounds) -> Census {
     match exhaust::<S>(bounds) {
         Ok(census) => {

@@ -45,10 +45,11 @@ fn exhaust_type(start: Start, bounds: Bounds) -> Result<Census, Failure> {
 
 /// The number of a replica's state in [`Search::locals`].
 type LocalId = u32;
-/// The number of an operation in [`Search::operations`]. The operations that it had seen have smaller numbers.
-type MadeId = u32;
+/// The index of an operation in [`Search::operations`]. An operation has a larger index than every operation that it
+/// had seen.
+type OperationIndex = u32;
 /// A set of operations, in order.
-type Knowledge = Vec<MadeId>;
+type Knowledge = Vec<OperationIndex>;
 
 /// A replica in one of its states.
 struct Local {
@@ -58,7 +59,7 @@ struct Local {
 }
 
 /// An operation made in one state of one replica.
-struct Made {
+struct RecordedOperation {
     author: LocalId,
     after: LocalId,
     choice: usize,
@@ -69,7 +70,7 @@ struct Made {
 
 const MAX_REPLICAS: usize = 3;
 
-/// The number of the set of operations made, and the state of each replica.
+/// A global state: the index of the set of operations made so far, and the state of each replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Global {
     done: u32,
@@ -78,9 +79,9 @@ struct Global {
 
 #[derive(Clone, Copy)]
 enum Action {
-    Edit { node: usize, made: MadeId },
+    Edit { node: usize, made: OperationIndex },
     Pull { node: usize, from: usize },
-    Deliver { node: usize, made: MadeId },
+    Deliver { node: usize, made: OperationIndex },
     Restart { node: usize },
 }
 
@@ -100,14 +101,14 @@ struct Search {
     bottom: State,
     locals: Vec<Local>,
     local_ids: BTreeMap<(Knowledge, Replica), LocalId>,
-    operations: Vec<Made>,
+    operations: Vec<RecordedOperation>,
     /// The sets of operations done, by number.
     done: Vec<Knowledge>,
     done_ids: BTreeMap<Knowledge, u32>,
     /// Results of earlier joins, edits and deliveries.
     joins: BTreeMap<(LocalId, LocalId), LocalId>,
-    edits: BTreeMap<(LocalId, usize), MadeId>,
-    deliveries: BTreeMap<(LocalId, MadeId), LocalId>,
+    edits: BTreeMap<(LocalId, usize), OperationIndex>,
+    deliveries: BTreeMap<(LocalId, OperationIndex), LocalId>,
     /// Triples of states that were joined in all orders.
     triples: BTreeSet<[LocalId; MAX_REPLICAS]>,
     /// The global states in the order of their first visit.
@@ -214,7 +215,8 @@ impl Search {
             if self.done[global.done as usize].len() < usize::from(self.bounds.operations) {
                 for choice in 0..self.alphabet.len() {
                     let made = self.edit(local, choice).map_err(|broken| {
-                        let made = MadeId::try_from(self.operations.len() - 1).expect("few");
+                        let made =
+                            OperationIndex::try_from(self.operations.len() - 1).expect("few");
                         (self.path_and(index, Action::Edit { node, made }), broken)
                     })?;
                     let mut next = global;
@@ -309,19 +311,19 @@ impl Search {
     }
 
     /// The operation that `local` makes with this entry of the alphabet. It is checked once, and cached.
-    fn edit(&mut self, local: LocalId, choice: usize) -> Result<MadeId, Broken> {
+    fn edit(&mut self, local: LocalId, choice: usize) -> Result<OperationIndex, Broken> {
         if let Some(made) = self.edits.get(&(local, choice)) {
             return Ok(*made);
         }
 
-        let made = MadeId::try_from(self.operations.len()).expect("few");
+        let made = OperationIndex::try_from(self.operations.len()).expect("few");
         let before = &self.locals[local as usize];
         let replica = before.replica;
         let knowledge = union(&before.knowledge, &[made]);
         let before = before.state.clone();
         let (after, delta) = before.edited(&self.alphabet[choice]);
         // The operation is recorded before it is checked, so that a failure can name it.
-        self.operations.push(Made {
+        self.operations.push(RecordedOperation {
             author: local,
             after: local,
             choice,
@@ -356,8 +358,8 @@ impl Search {
         Ok(made)
     }
 
-    /// The operations that the delta of the last of these operations stands for.
-    fn covered_operations(&self, knowledge: &[MadeId], delta: &Delta) -> Knowledge {
+    /// The operations that the delta of the last operation in `knowledge` covers.
+    fn covered_operations(&self, knowledge: &[OperationIndex], delta: &Delta) -> Knowledge {
         let (history, numbers) = self.history(knowledge);
         let last = history
             .iter()
@@ -373,15 +375,15 @@ impl Search {
     }
 
     /// True if the type's [`Delivery`] allows `local` to receive the delta of this operation.
-    fn may_receive(&self, local: LocalId, made: MadeId) -> bool {
+    fn may_receive(&self, local: LocalId, made: OperationIndex) -> bool {
         let operation = &self.operations[made as usize];
-        let known = |id: &MadeId| {
+        let known = |id: &OperationIndex| {
             self.locals[local as usize]
                 .knowledge
                 .binary_search(id)
                 .is_ok()
         };
-        let has_delta = |id: &&MadeId| self.operations[**id as usize].delta.is_some();
+        let has_delta = |id: &&OperationIndex| self.operations[**id as usize].delta.is_some();
         let past = || {
             self.locals[operation.author as usize]
                 .knowledge
@@ -399,7 +401,7 @@ impl Search {
     }
 
     /// The state of `local` after receiving the delta of this operation. It is checked once, and cached.
-    fn receive(&mut self, local: LocalId, made: MadeId) -> Result<LocalId, Broken> {
+    fn receive(&mut self, local: LocalId, made: OperationIndex) -> Result<LocalId, Broken> {
         if let Some(after) = self.deliveries.get(&(local, made)) {
             return Ok(*after);
         }
@@ -456,7 +458,7 @@ impl Search {
         }
 
         let (history, numbers) = self.history(knowledge);
-        let known = |made: &MadeId| knowledge.binary_search(made).is_ok();
+        let known = |made: &OperationIndex| knowledge.binary_search(made).is_ok();
         let visible = history
             .iter()
             .zip(&numbers)
@@ -476,10 +478,11 @@ impl Search {
         Ok(id)
     }
 
-    /// These operations and all that they had seen, as a history, with the number of each in it.
-    fn history(&self, knowledge: &[MadeId]) -> (History<Operation>, Knowledge) {
-        let mut all: BTreeSet<MadeId> = BTreeSet::new();
-        let mut new: Vec<MadeId> = knowledge.to_vec();
+    /// Builds a history of these operations and all that they had seen. Also returns the operations in the history's
+    /// order.
+    fn history(&self, knowledge: &[OperationIndex]) -> (History<Operation>, Knowledge) {
+        let mut all: BTreeSet<OperationIndex> = BTreeSet::new();
+        let mut new: Vec<OperationIndex> = knowledge.to_vec();
         while let Some(made) = new.pop() {
             if all.insert(made) {
                 new.extend(&self.locals[self.operations[made as usize].author as usize].knowledge);
@@ -520,8 +523,8 @@ impl Search {
         }
     }
 
-    /// The number of the set of operations `done` with one more operation.
-    fn done_and(&mut self, done: u32, made: MadeId) -> u32 {
+    /// The index of the set that consists of the set `done` and the operation `made`.
+    fn done_and(&mut self, done: u32, made: OperationIndex) -> u32 {
         let all = union(&self.done[done as usize], &[made]);
         let next = u32::try_from(self.done.len()).expect("fewer than fit into memory");
         let id = *self.done_ids.entry(all.clone()).or_insert(next);
@@ -600,7 +603,7 @@ impl Search {
     }
 }
 
-fn union(a: &[MadeId], b: &[MadeId]) -> Knowledge {
+fn union(a: &[OperationIndex], b: &[OperationIndex]) -> Knowledge {
     let mut all = [a, b].concat();
     all.sort_unstable();
     all.dedup();

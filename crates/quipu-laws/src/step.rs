@@ -5,7 +5,7 @@ use std::fmt;
 use crate::Random;
 use crate::erased::{Operation, State};
 
-/// One step. Deltas are named by their edit, so a script stays valid when steps are removed.
+/// One step of a script. A delta is identified by the tag of its edit, so a script stays valid when steps are removed.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     /// A node changes its own state; its delta is called `tag`.
@@ -258,7 +258,7 @@ fn draw(
     }
 }
 
-/// A delta, half of the time one of the newest, because old ones rarely change anything.
+/// Draws the tag of a delta. Half of the time it is among the newest, because old deltas rarely change anything.
 fn some_tag(random: &mut Random, tags: u32) -> u32 {
     let newest = tags.min(if random.one_in(2) { 3 } else { u32::MAX });
     let age = u32::try_from(random.below(newest.max(1) as usize)).expect("below a u32");

@@ -26,7 +26,8 @@ impl Replica {
         }
     }
 
-    /// The replica as which a node continues: itself, or its first incarnation if it keeps its id despite data loss.
+    /// The id under which a node continues: `self`, or the node's first incarnation if it keeps its id despite data
+    /// loss.
     pub(crate) fn with_id(self, kept: bool) -> Self {
         if kept { Self::first(self.node) } else { self }
     }
@@ -54,7 +55,7 @@ impl Debug for Replica {
     }
 }
 
-/// The order and number of deliveries that deltas need.
+/// The delivery guarantee that the deltas of a type require.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
     /// In any order, any number of times, or never.
@@ -81,15 +82,15 @@ pub trait Subject: Clone + 'static {
     /// The value that a client sees.
     type View: PartialEq + Debug;
 
-    /// The deliveries that deltas need. Anything stricter than [`Delivery::Any`] is a weakness of the type; it is
-    /// respected, not tested.
+    /// The delivery guarantee that deltas require. Executions provide this guarantee, and do not test whether the type
+    /// needs it. Anything stricter than [`Delivery::Any`] is a weakness of the type.
     const DELIVERY: Delivery = Delivery::Any;
 
     /// False if whole states cannot be joined, so that [`Subject::pull`] must not be called.
     const PULLS: bool = true;
 
-    /// True if joins obey all laws even if replicas share ids, so that one name stands for two changes. Only then are
-    /// they checked in such executions.
+    /// True if joins obey all laws even when replicas share ids, so that two changes may have the same name. If false,
+    /// executions with shared ids do not check the laws of the join.
     const ALWAYS_JOINS: bool = false;
 
     /// Creates an empty replica.
@@ -139,8 +140,8 @@ pub trait Subject: Clone + 'static {
         all.swap_remove(choice)
     }
 
-    /// The operations that a receiver of this delta, made by operation `id`, then knows. A counter's delta holds the
-    /// whole slot of its replica; there it is [`History::by_same_replica_up_to`].
+    /// The operations that a replica knows after it receives this delta of operation `id`. For example, a counter's
+    /// delta holds the whole slot of its replica, so it covers [`History::by_same_replica_up_to`].
     fn covered_operations(
         history: &History<Self::Operation>,
         id: OperationId,
@@ -192,8 +193,8 @@ pub trait Subject: Clone + 'static {
         Ok(())
     }
 
-    /// Checks the full state against an oracle, for a subject that carries an oracle's state beside its own and
-    /// changes, joins and sends both alike. Called for every state reached, also if replicas share ids.
+    /// Checks the full state against an oracle: a reference implementation whose state the subject carries, changes,
+    /// joins and sends together with its own. Called for every state reached, even if replicas share ids.
     fn check_oracle(&self) -> Result<(), String> {
         self.as_the_oracle_says()
     }

@@ -57,8 +57,8 @@ impl<'a> Fields<'a> {
 
     /// The message number of a body that [`Fields::parse`] rejected, if it can be found. An error reply needs it.
     ///
-    /// Everything else is skipped unread, because it may be the reason for the rejection: a number out of range, or
-    /// endless lists.
+    /// Everything else is skipped unread, because it may be the reason for the rejection, such as a number out of range
+    /// or lists that are nested too deeply.
     pub(crate) fn salvage_msg_id(body: &str) -> Option<i64> {
         Self::salvage(body, "msg_id")
     }

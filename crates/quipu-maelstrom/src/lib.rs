@@ -71,7 +71,7 @@
 //! - `message.rs`: a line as a harness sees it. `fields.rs`: a line as a node sees it. `request.rs`, `reply_shape.rs`,
 //!   `service.rs` and `logs.rs` have the fields of each message, `reply.rs` the strict check of replies. `value.rs`:
 //!   data as JSON. `codes.rs`: error codes.
-//! - `stdio/`: the runtime behind stdin and stdout. `session.rs` is all of it except streams and clock.
+//! - `stdio/`: the runtime behind stdin and stdout. `session.rs` has all its logic, without I/O or a clock.
 
 mod codes;
 mod fields;

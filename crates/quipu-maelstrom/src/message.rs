@@ -96,16 +96,16 @@ pub struct Message {
 pub enum LineError {
     /// There is nothing on the line.
     Empty,
-    /// It is not JSON.
+    /// The line is not JSON.
     NotJson {
-        /// The position at which it stops being JSON, in bytes from 1.
+        /// The position of the syntax error, in bytes from 1.
         column: usize,
         /// The parser's error message.
         why: String,
     },
-    /// It is JSON, but not an object.
+    /// The line is JSON, but not an object.
     NotAnObject {
-        /// Its actual type.
+        /// The JSON type of the line.
         got: &'static str,
     },
     /// A field that every message has is missing.
@@ -221,7 +221,7 @@ pub fn parse_raw_line(line: &str) -> Result<RawMessage<'_>, LineError> {
             dest: frame.dest.0,
             body: frame.body.get().into(),
         }),
-        // The slow path finds the exact error, or accepts the line after all (for duplicate keys).
+        // The slow path finds the exact error. It may also accept the line, because it allows duplicate keys.
         _ => {
             let message = parse_line(line)?;
             Ok(RawMessage {

@@ -1,8 +1,8 @@
 //! Replies to clients: written by a node, and checked by a harness.
 //!
-//! Maelstrom accepts a reply only if its body has exactly the documented keys with values of the documented types,
-//! and optionally an integer `msg_id`. Otherwise the operation counts as indeterminate. [`check_reply`] does the same
-//! and explains the difference. Bodies of errors may have more keys.
+//! Maelstrom accepts a reply only if its body has exactly the documented keys with values of the documented types, and
+//! optionally an integer `msg_id`. Otherwise the operation counts as indeterminate. [`check_reply`] applies these rules
+//! and explains what is wrong. Bodies of errors may have more keys.
 
 use std::fmt;
 use std::sync::Arc;

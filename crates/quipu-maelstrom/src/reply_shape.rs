@@ -195,7 +195,7 @@ impl ReplyShape {
         })
     }
 
-    /// The reply in its general shape, for offsets that [`LogReply`] cannot hold.
+    /// Builds a [`Reply::Custom`], for offsets that [`LogReply`] cannot hold.
     fn custom(self, values: &[&Value]) -> Reply {
         let fields = self
             .fields()

@@ -315,7 +315,7 @@ pub(crate) fn required(
 }
 
 pub(crate) fn wrong_type(kind: &str, field: &str, expected: &str, got: &Value) -> MalformedRequest {
-    // As JSON: `1.0` and "1" must not look like 1.
+    // Show the value as JSON, so that `1.0` and `"1"` do not look like `1`.
     let got = to_json(got);
     malformed(format!(
         "`{field}` of `{kind}` must be {expected}, but it holds {}",

@@ -37,7 +37,7 @@ mod tests {
     use crate::node::{Effect, Identity, NodeId};
     use crate::rng::Rng;
 
-    /// The timers that are set when the alarm is set for these milliseconds, one after the other.
+    /// Sets the alarm for each of `dues`, in milliseconds, and returns the resulting effects.
     fn timers(alarm: &mut Alarm, dues: &[u64]) -> Vec<Effect> {
         let nodes: Arc<[NodeId]> = [NodeId::new("n0")].into();
         let identity = Identity {

@@ -23,7 +23,8 @@ use crate::time::Time;
 /// The standard name of [`Talks`].
 pub type Coroutines<T> = Talks<T>;
 
-/// The running coroutines of a node. `T` is the result of one: normally everything that the node needs to apply it.
+/// The running coroutines of a node. `T` is a coroutine's result, and normally holds everything that the node needs to
+/// finish the request.
 ///
 /// Start a coroutine with [`Talks::start`]. Pass every [`crate::Event::Answer`] to [`Talks::answer`] and every
 /// [`Timer::Talk`] to [`Talks::timer`]. Each of them returns the coroutine's result if it has ended.
@@ -128,7 +129,7 @@ impl<T> Talks<T> {
         self.open.is_empty()
     }
 
-    /// Runs a coroutine until it ends or waits. One that waits is kept, and its RPCs are sent.
+    /// Polls a coroutine. If it suspends, stores it and sends its RPCs.
     fn poll(&mut self, cx: &mut Cx<'_>, id: u64, mut coroutine: Coroutine<T>) -> Option<T> {
         coroutine.line.lock().now = cx.now();
         let polled = coroutine

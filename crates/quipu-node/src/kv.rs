@@ -105,7 +105,7 @@ pub enum Answer {
     Timestamp(u64),
 }
 
-/// The reason why an operation has no result, by what the caller may do.
+/// The reason why an operation failed. The variant tells the caller whether the operation may have happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KvError {
     /// The key does not exist. The operation did not happen.
@@ -329,8 +329,8 @@ impl KvClient {
         Self::new(line, Service::SeqKv, timeout)
     }
 
-    /// Limits the client to a deadline. No wait goes beyond it, and later calls fail at once with [`KvError::Refused`].
-    /// So every loop that ends on a rejection ends by the deadline.
+    /// Limits the client to a deadline. No call waits beyond it, and later calls fail at once with
+    /// [`KvError::Refused`]. So a retry loop that stops at that error ends by the deadline.
     pub const fn until(mut self, deadline: Time) -> Self {
         self.deadline = Some(deadline);
         self

@@ -29,7 +29,7 @@ pub enum Request {
     Add(i64),
     /// Adds an element to the set. Answer: [`Reply::AddOk`], or [`Reply::Changed`] from a set with removal.
     AddElement(Value),
-    /// Removes an element from the set, as far as the node knows it. Answer: [`Reply::Changed`].
+    /// Removes an element from the set. Only the adds that the node has seen are removed. Answer: [`Reply::Changed`].
     RemoveElement(Value),
     /// Writes the register. Answer: [`Reply::Changed`].
     Write {
@@ -67,9 +67,10 @@ pub enum Request {
         /// The new quantity.
         quantity: u64,
     },
-    /// Removes a product from the cart, as far as the node knows it. Answer: [`Reply::Changed`].
+    /// Removes a product from the cart. Only the additions that the node has seen are removed. Answer:
+    /// [`Reply::Changed`].
     RemoveItem(Arc<str>),
-    /// Buys everything that the node knows in the cart, and removes it. Answer: [`Reply::Changed`].
+    /// Buys and removes all items that the node has seen in the cart. Answer: [`Reply::Changed`].
     Checkout,
     /// Reads the whole state. Answer, depending on the node: [`Reply::Counter`], [`Reply::Messages`],
     /// [`Reply::Elements`], [`Reply::Siblings`], [`Reply::Text`] or [`Reply::Lines`].
@@ -153,8 +154,8 @@ pub enum Reply {
     },
 }
 
-/// The effect of a request on a set, register or cart: the names of the change that it made and of those that it
-/// removed.
+/// The effect of a request on a set, register or cart: the name of the change that it made, and the names of the
+/// changes that it removed.
 ///
 /// Names are unique. Clients may ignore them; a checker computes from them what the final state must contain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -264,7 +265,7 @@ impl Request {
     }
 }
 
-/// The kinds of errors, by what the caller may do. They are the errors of Maelstrom's protocol.
+/// The error codes of Maelstrom's protocol. [`ErrorKind::is_definite`] tells whether a request may have taken effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ErrorKind {
     /// No answer came in time. The request may have been carried out.
@@ -329,7 +330,8 @@ pub enum PeerMessage {
         #[serde(skip_serializing_if = "Option::is_none")]
         receipt: Option<Receipt>,
     },
-    /// Gossip: a receipt that no delta could carry, or the answer to a digest that was equal.
+    /// Gossip: a receipt that could not be piggybacked on a delta, or the answer to a digest with a matching
+    /// fingerprint.
     ///
     /// - *Guarantee:* the sender's incarnation `boot` has the deltas that `receipt` names.
     /// - *Lost:* the deltas are sent again and acknowledged again. *Duplicated or late:* it has no effect. It counts
@@ -378,7 +380,7 @@ pub enum PeerMessage {
         count: u64,
         /// The sum of their deltas.
         sum: i128,
-        /// The boot number of the sender's entry in the chain that this one replaces, if any.
+        /// The boot number of the sender's earlier tally in the chain, if this proposal replaces such a tally.
         #[serde(skip_serializing_if = "Option::is_none")]
         replaces: Option<u64>,
     },
@@ -399,7 +401,7 @@ pub enum PeerMessage {
     LogMessage {
         /// The boot number of the node that the client asked.
         boot: u64,
-        /// The number of such messages in this incarnation until then.
+        /// The sequence number of the message within that incarnation.
         count: u64,
         /// The log.
         key: Arc<str>,

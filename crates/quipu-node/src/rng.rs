@@ -15,7 +15,7 @@ impl Rng {
         Self(fastrand::Rng::with_seed(seed))
     }
 
-    /// Creates an independent generator, seeded by this one's next draw.
+    /// Creates an independent generator, seeded by the next draw from `self`.
     ///
     /// Draws from the fork do not advance this generator, so one more draw by a node does not change what the network
     /// does.

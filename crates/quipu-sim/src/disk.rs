@@ -36,8 +36,8 @@ impl Disk {
         None
     }
 
-    /// Marks one more record as durable. Returns the number of durable records and the effects that waited for this
-    /// one.
+    /// Marks the next record as durable. Returns the number of durable records, and the effects that were waiting for
+    /// that record.
     pub(crate) fn synced(&mut self) -> (u64, Vec<Effect>) {
         self.durable.extend(self.unsynced.pop_front());
         self.synced += 1;

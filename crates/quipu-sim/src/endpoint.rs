@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_nobody() {
+    fn other_names_are_rejected() {
         for name in ["", "n", "n01", "n+1", "n70000", "x1", "seq_kv", "c-1"] {
             assert!(name.parse::<Endpoint>().is_err(), "{name}");
         }

@@ -55,13 +55,13 @@ pub struct Partition {
 pub enum PartitionKind {
     /// One random node is cut off from all others.
     One,
-    /// Two random halves; with an odd number of nodes one has one node more.
+    /// Two random halves. With an odd number of nodes, one half is larger by one node.
     Majority,
     /// The largest group of fewer than a third of the nodes is cut off. With three nodes, that group is empty.
     MinorityThird,
-    /// Every node receives from a majority, each from a different one: its nearest neighbours in a random ring. If a
-    /// majority is an even number, one side has one more, so that cuts are one-way. With three nodes, a receives
-    /// nothing from b, b nothing from c, and c nothing from a.
+    /// Every node receives from a different majority: its nearest neighbours in a random ring. If the size of a
+    /// majority is even, a node has one more such neighbour on one side, so some cuts are one-way. With three nodes, a
+    /// receives nothing from b, b nothing from c, and c nothing from a.
     MajoritiesRing,
     /// One direction of one random link is cut. Maelstrom does not have this kind.
     OneWay,

@@ -10,11 +10,11 @@ use crate::network::Envelope;
 /// A destination's queue, the message its reader holds, and the messages that will arrive shortly.
 #[derive(Debug)]
 pub(crate) struct Inbox<P> {
-    /// Not read yet: earliest deadline on top.
+    /// The messages that the reader has not picked up yet, with the earliest deadline on top.
     pub(crate) queue: BinaryHeap<Queued<P>>,
-    /// Read, but its deadline has not come; the reader waits for it.
+    /// The message that the reader has picked up. The reader waits for its deadline.
     pub(crate) picked: Option<Envelope<P>>,
-    /// Read and being processed, in the order of arrival.
+    /// The messages that were read and are being processed, in the order of arrival.
     pub(crate) arriving: VecDeque<(Time, Envelope<P>)>,
     /// The arrival time of the message that was read last. Later ones may not overtake it.
     pub(crate) last_arrival: Time,

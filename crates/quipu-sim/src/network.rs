@@ -6,8 +6,8 @@
 //! delays faster ones behind it. Messages with a client at either end have no latency. Maelstrom's partitions only
 //! affect messages between nodes.
 //!
-//! Two runtimes use it: the simulator and the one for child processes. Both pass the time, ask [`Network::next_due`]
-//! for the next event, and call [`Network::poll`] for past events.
+//! Two runtimes use it: the simulator and the runtime for child processes. Both supply the current time, ask
+//! [`Network::next_due`] for the time of the next event, and call [`Network::poll`] for the events that are due.
 //!
 //! Beyond Maelstrom's command line, it can lose, duplicate and reorder messages between nodes, and between nodes and
 //! services. It can cut nodes off from the services. It can also add a short processing time per delivery
@@ -31,16 +31,17 @@ pub struct NetworkConfig {
     pub latency: Latency,
     /// Probability that a message without a client at either end is lost.
     pub loss: f64,
-    /// Probability that such a message arrives a second time. The copy is delayed by up to 120 ms (60 in the mean)
-    /// before it queues, so it is often late.
+    /// Probability that a message without a client at either end is duplicated. The copy is delayed by up to 120 ms (60
+    /// ms on average) before it queues, so it is often late.
     pub duplicate: f64,
-    /// Probability that such a message is delayed in the same way before it queues, so that later ones overtake it.
+    /// Probability that a message without a client at either end is delayed by up to 120 ms before it queues, so that
+    /// later messages overtake it.
     pub reorder: f64,
-    /// Mean processing time added to each delivery, drawn evenly between half and one and a half of it. It neither
+    /// Mean processing time added to each delivery, drawn uniformly between 0.5 and 1.5 times this value. It neither
     /// limits throughput nor changes the order of arrival. Zero in real time, where processing takes time anyway.
     pub hop: Duration,
-    /// Messages from different senders do not wait for one another. Each travels separately and meets the reader, and
-    /// a partition, when it arrives. This models a wide-area network; Maelstrom's is different.
+    /// If true, there is no head-of-line blocking: each message joins its destination's queue, and is checked against
+    /// partitions, only when its latency has passed. This models a wide-area network, and differs from Maelstrom.
     pub apart: bool,
 }
 
@@ -76,12 +77,12 @@ pub struct Envelope<P> {
     pub payload: P,
 }
 
-/// The fate of a message.
+/// The outcome of sending a message.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Passage<P> {
-    /// It is handed to its destination now.
+    /// The message is delivered to its destination now.
     Delivered(Envelope<P>),
-    /// It will never arrive.
+    /// The message will never arrive.
     Lost {
         /// The message.
         envelope: Envelope<P>,
@@ -145,7 +146,7 @@ struct Action {
 enum ActionKind {
     /// A delayed message joins the queue.
     Queue,
-    /// The deadline of the message the reader holds.
+    /// The message that the reader has picked up reaches its deadline.
     Ready,
     /// A message that was processed arrives.
     Arrive,

@@ -32,12 +32,13 @@ use versions::{Lookback, Versions};
 /// The way in which `seq-kv` uses the freedom of sequential consistency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum SeqKvModel {
-    /// Like Maelstrom, including its bugs. A request sees a random one of the last 32 states that is not older than
-    /// the caller's last one. Only changes run on the newest state. A caller that is 32 or more changes behind may go
-    /// back in time, so the store is not fully sequentially consistent.
+    /// Like Maelstrom, including its bugs. A request sees a random state among the last 32 that is not older than the
+    /// state that the caller saw last. Only changes run on the newest state. A caller that is 32 or more changes behind
+    /// may go back in time, so the store is not fully sequentially consistent.
     #[default]
     Maelstrom,
-    /// The same without that bug: sequentially consistent, with random old answers.
+    /// Like [`SeqKvModel::Maelstrom`], but callers never go back in time: sequentially consistent, with random stale
+    /// answers.
     Strict,
     /// Always the least helpful answer that is allowed. A node that passes is correct by definition, not by luck.
     Adversary,
@@ -67,7 +68,7 @@ impl FromStr for SeqKvModel {
 /// The adversary's knowledge about a caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Intent {
-    /// Nothing.
+    /// Nothing is known.
     #[default]
     Unknown,
     /// The caller serves only reads at the moment and will undo its changes, such as a lock that it takes.
@@ -86,7 +87,7 @@ pub struct Served {
 
 /// A served request, the state it ran on, and the changes that this state lacked.
 ///
-/// States are numbered from 0 by the changes before them in the store's own order.
+/// State n is the state after the first n changes in the store's own order.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Observation {
     /// The request.
@@ -108,7 +109,7 @@ pub struct Observation {
 /// One change of the store.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoreChange {
-    /// The state it made.
+    /// The number of the state that the change created.
     pub state: u64,
     /// The author of the change.
     pub by: Endpoint,
@@ -185,8 +186,8 @@ impl Services {
         }
     }
 
-    /// Turns [`Served::observation`] on or off; it is on by default. Without it, requests are faster and answers the
-    /// same.
+    /// Turns [`Served::observation`] on or off; it is on by default. Turning it off makes requests faster and does not
+    /// change their answers.
     pub const fn set_observing(&mut self, observing: bool) {
         self.observing = observing;
     }

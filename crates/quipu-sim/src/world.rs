@@ -165,7 +165,7 @@ impl Sim {
         );
     }
 
-    /// Sends a message in the name of the node `from`, which does not learn of it.
+    /// Sends a message with the node `from` as its sender, without involving that node.
     pub fn send_as(&mut self, from: u16, to: u16, message: PeerMessage) {
         self.send(
             Endpoint::Node(from),
@@ -358,7 +358,8 @@ impl Sim {
         }
     }
 
-    /// Makes sure that the node wakes when its next RPC expires. `woken` is true if it just woke for this.
+    /// Schedules a wake-up for the time at which the node's next RPC expires. `woken` is true if the previous such
+    /// wake-up has just fired.
     fn schedule_expiry(&mut self, node: u16, woken: bool) {
         let machine = &mut self.machines[usize::from(node)];
         if let Some(at) = machine.next_wake(woken) {
@@ -479,7 +480,7 @@ impl Sim {
         self.record_trace(id, from, to, TraceKind::Sent, label);
     }
 
-    /// Records the fate of a message, and delivers it if it arrived.
+    /// Records the delivery or loss of a message, and delivers it if it arrived.
     fn on_passage(&mut self, passage: Passage<Message>) -> Option<ClientReply> {
         let (envelope, kind) = match passage {
             Passage::Delivered(envelope) if envelope.copy => (envelope, TraceKind::Duplicated),

@@ -112,7 +112,7 @@ impl<U: Unit> Amount<U> {
     /// Adds two amounts.
     ///
     /// # Errors
-    /// [`AmountOverflow`] if it does not fit.
+    /// [`AmountOverflow`] if the sum does not fit into 128 bits.
     pub fn checked_add(self, other: Self) -> Result<Self, AmountOverflow> {
         self.minor
             .checked_add(other.minor)
@@ -123,7 +123,7 @@ impl<U: Unit> Amount<U> {
     /// Subtracts an amount.
     ///
     /// # Errors
-    /// [`AmountOverflow`] if it does not fit.
+    /// [`AmountOverflow`] if the difference does not fit into 128 bits.
     pub fn checked_sub(self, other: Self) -> Result<Self, AmountOverflow> {
         self.minor
             .checked_sub(other.minor)
@@ -134,7 +134,7 @@ impl<U: Unit> Amount<U> {
     /// Multiplies the amount, such as a price by a quantity.
     ///
     /// # Errors
-    /// [`AmountOverflow`] if it does not fit.
+    /// [`AmountOverflow`] if the product does not fit into 128 bits.
     pub fn checked_mul(self, times: i128) -> Result<Self, AmountOverflow> {
         self.minor
             .checked_mul(times)
@@ -165,8 +165,7 @@ impl fmt::Display for AmountOverflow {
 
 impl core::error::Error for AmountOverflow {}
 
-// Implemented by hand: derived implementations would require the same traits of the unit, which has no
-// values.
+// Implemented by hand: `derive` would require the same traits of `U`, which is only a marker type.
 impl<U> Clone for Amount<U> {
     fn clone(&self) -> Self {
         *self

@@ -7,7 +7,7 @@ use core::num::NonZeroU32;
 
 use super::{Amount, Unit};
 
-/// No weight is above zero, so no part could get the amount.
+/// The error for a split in which no weight is above zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoWeight;
 
@@ -44,7 +44,7 @@ impl<U: Unit> Amount<U> {
             return Err(NoWeight);
         }
 
-        // Whole rounds and the rest are computed separately, so that their products with a 32-bit weight fit
+        // The quotient and the remainder are multiplied separately, so that their products with a 32-bit weight fit
         // into 128 bits.
         let rounds = self.minor.unsigned_abs() / total;
         let rest = self.minor.unsigned_abs() % total;
@@ -72,7 +72,7 @@ impl<U: Unit> Amount<U> {
             .collect())
     }
 
-    /// The part of this amount with the given size.
+    /// Creates an amount with the magnitude `size` and the sign of `self`.
     fn with_sign_of(self, size: u128) -> Self {
         let minor = if self.minor < 0 {
             0_i128.checked_sub_unsigned(size)

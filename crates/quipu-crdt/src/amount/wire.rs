@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{Amount, Unit};
 use crate::encoding::{self, Number};
 
-/// The encoded unit: `["EUR", 2]`. Decoding rejects another one.
+/// The encoded unit: `["EUR", 2]`. Decoding rejects any unit other than `U`.
 pub(crate) struct Declared<U>(PhantomData<fn() -> U>);
 
 impl<U> Declared<U> {
@@ -38,7 +38,7 @@ impl<'de, U: Unit> Deserialize<'de> for Declared<U> {
     }
 }
 
-/// The code alone.
+/// The encoded code of the unit `U`, without its scale.
 struct Code<U>(PhantomData<fn() -> U>);
 
 impl<'de, U: Unit> Deserialize<'de> for Code<U> {

@@ -11,7 +11,7 @@ use crate::{Overflow, ReplicaId};
 /// The reason why a bounded counter was not changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RightsError {
-    /// The replica does not hold enough rights: ask one that does for some, or send the client there.
+    /// The replica does not hold enough rights. Ask another replica for a transfer, or send the client to that replica.
     Insufficient(InsufficientRights),
     /// A transfer from a replica to itself.
     ToItself,
@@ -33,7 +33,7 @@ pub enum RightsError {
 pub struct InsufficientRights {
     /// The number of rights that the change needs.
     pub asked: u64,
-    /// The number of rights that the replica holds, which is smaller.
+    /// The number of rights that the replica holds. It is less than `asked`.
     pub here: u128,
     /// The other replicas that hold rights, each with their number, the largest number first.
     pub elsewhere: Vec<(ReplicaId, u128)>,

@@ -1,5 +1,5 @@
-//! The gifts of rights by receiver: the inverse of the rows' `given`, so that no look-up has to scan all
-//! rows.
+//! An index of transfers (*gifts*) by receiver. It is the inverse of the rows' `given`, so that no look-up has to scan
+//! all rows.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use super::row::Row;
 use crate::ReplicaId;
 use crate::slots::Count;
 
-/// The rights that each replica got from others. They follow from the rows.
+/// The rights that each replica has received from others. The index is derived from the rows.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Gifts(BTreeMap<ReplicaId, Got>);
 
@@ -18,7 +18,7 @@ struct Got {
     from: BTreeSet<Gift>,
 }
 
-/// An amount and the replica that gave it.
+/// The total that one replica has transferred to a receiver, and the id of the sending replica.
 pub(super) type Gift = (u64, ReplicaId);
 
 impl Gifts {
@@ -41,7 +41,7 @@ impl Gifts {
         self.0.get(&replica).map_or(0, |got| got.total)
     }
 
-    /// The largest gift that `replica` got, or the next smaller one after `last`.
+    /// The largest transfer to `replica` that sorts before `last`, or the largest of all if `last` is `None`.
     pub(super) fn next_largest(&self, replica: ReplicaId, last: Option<Gift>) -> Option<Gift> {
         let from = &self.0.get(&replica)?.from;
         match last {

@@ -11,12 +11,12 @@ use crate::{Lattice, ReplicaId};
 pub(super) struct Row {
     pub(super) created: u64,
     pub(super) consumed: u64,
-    /// The sum of the gifts to each other replica.
+    /// The sum of the transfers to each other replica.
     pub(super) given: Slots<Count>,
 }
 
 impl Row {
-    /// The balance of this row without gifts from others. It is below 0 if the replica used such gifts.
+    /// The balance of this row, ignoring incoming transfers. It is below 0 if the replica has spent transferred rights.
     pub(super) fn alone(&self) -> i128 {
         i128::from(self.created) - i128::from(self.consumed) - self.given.total().cast_signed()
     }
@@ -43,7 +43,7 @@ impl Lattice for Row {
             && self.given.includes(&other.given)
     }
 
-    /// Returns the whole row or nothing. A row without its gifts to others would show rights that are gone.
+    /// Returns the whole row or nothing. A row without its outgoing transfers would show rights that are gone.
     fn difference(&self, known: &Self) -> Self {
         if known.includes(self) {
             Self::default()

@@ -21,8 +21,8 @@ pub enum Json {
     /// Text that is written as a whole. Use a [`Text`](crate::Text) for text that several people edit at
     /// once.
     Text(String),
-    /// A number to which replicas add at the same time. The number that is written must fit into 64 bits: it
-    /// is the first step.
+    /// A number to which replicas can add concurrently. The initial value must fit into 64 bits, because it is stored
+    /// as the counter's first increment.
     Counter(i128),
     /// A list.
     List(Vec<Json>),

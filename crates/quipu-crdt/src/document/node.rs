@@ -22,7 +22,7 @@ pub(super) type Inner = (
     ResettableCounter,
 );
 
-/// The depth up to which positions do not share memory, because it would not pay off.
+/// Positions up to this depth do not share memory, because sharing would not pay off.
 const DEEP: u32 = 4;
 
 /// The values at one location.
@@ -367,7 +367,7 @@ fn around(items: &OrMap<Position, Node>, index: usize) -> [Option<&Position>; 2]
     }
 }
 
-/// Copies items so that their positions share memory with those of `known`, the list that they will be joined
+/// Copies items so that their positions share memory with the positions in `known`, the list that they will be joined
 /// with.
 #[inline]
 fn sharing(items: &OrMap<Position, Node>, known: &OrMap<Position, Node>) -> OrMap<Position, Node> {

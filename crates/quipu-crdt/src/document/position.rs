@@ -1,11 +1,11 @@
-//! The identifier of a list item. It sorts between those of its neighbours and needs no trace of removed
-//! items.
+//! The identifier of a list item. It sorts between the identifiers of its neighbours, so removed items need no
+//! tombstones.
 //!
-//! A position is a path of segments. The items that one replica inserts next to its own form one **run**. A
-//! segment has the rank of a run among its neighbours, the name of the run (the dot of its first item), and a
-//! [`Way`] within the run. An item that does not fit into a run beside it starts a new one, between two runs
-//! or below its left neighbour. Positions are sorted as lists of segments; a path comes before those that it
-//! begins.
+//! A position is a path of segments. The items that one replica inserts next to its own items form one **run**. A
+//! segment has the rank of a run among its neighbours, the name of the run (the dot of its first item), and a [`Way`]
+//! within the run. An item that cannot continue a neighbouring run starts a new run, between two runs or one level
+//! below its left neighbour. Positions are sorted lexicographically by segment; a path comes before the paths of which
+//! it is a prefix.
 //!
 //! ```text
 //! alice writes a b c         a = (0, alice:1, -)   b = (0, alice:1, R)   c = (0, alice:1, RR)
@@ -23,18 +23,16 @@
 //! ranks so that the gap between two runs lasts for thousands of insertions with a pattern. Without a pattern,
 //! each insertion takes one or two bits of the gap. When it is used up, the next run goes one segment deeper.
 //!
-//! Paths with a common beginning share it in memory and on the wire, so a list of n items takes O(n) at any
-//! depth. Two positions at depth d are compared in O(log d). Only a delta has to contain the whole path of its
-//! item.
+//! Paths with a common prefix share it in memory and on the wire, so a list of n items takes O(n) at any depth. Two
+//! positions at depth d are compared in O(log d). Only a delta has to contain the whole path of its item.
 //!
 //! *Limit.* An item in the middle of another replica's run goes one segment deeper. This cannot be avoided: two
 //! replicas may start runs in one gap at the same time, and their items must not be mixed. So all items of a
 //! run share its name, and whatever is between two of them needs this name, too. If n runs are each inserted
 //! into the middle of the one before, the last path has n names.
 //!
-//! *Source:* the runs follow Weidner and Kleppmann, *The Art of the Fugue*, 2023; ranks are those of Logoot
-//! (Weiss, Urso and Molli, 2009); the search for a common beginning is that of Myers, *An applicative
-//! random-access stack*, 1983.
+//! *Source:* the runs follow Weidner and Kleppmann, *The Art of the Fugue*, 2023; the ranks follow Logoot (Weiss, Urso
+//! and Molli, 2009); the search for a common prefix follows Myers, *An applicative random-access stack*, 1983.
 
 mod room;
 
@@ -63,7 +61,7 @@ struct Path {
     last: Segment,
     /// The path without the last segment, if there is more than one.
     rest: Option<Position>,
-    /// A much shorter beginning of the path. Its depth depends only on the path's own depth.
+    /// A jump pointer to a shorter prefix of the path. The prefix's depth depends only on the path's own depth.
     leap: Option<Position>,
     depth: u32,
     /// The digest of the path. Different paths almost certainly have different digests.
@@ -76,14 +74,14 @@ pub(super) struct Segment {
     rank: i64,
     run: Dot,
     way: Way,
-    /// The number of changes of the run's replica since the first one of the run. It distinguishes two items
-    /// that were inserted at the same index, one after the other was removed. The first item of a run has
-    /// the hint for [`room`] instead.
+    /// The item's dot counter, relative to the dot that names the run. It distinguishes a new item from a removed item
+    /// that was at the same index. The first item of a run needs no such number, and stores a hint for [`room`] here
+    /// instead.
     number: u64,
 }
 
-/// The way from the first item of a run to another one. Each new item hangs to the left or right of the one
-/// before. All odd steps go to one side, and all even ones go to one side.
+/// The route from the first item of a run to another item. Each step goes to the left or right of the previous item.
+/// All odd steps go to the same side, and so do all even steps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Way {
     steps: u64,
@@ -118,9 +116,9 @@ impl Position {
             .or_else(|| Self::new_run(left, right, dot))
     }
 
-    /// True if this item is a run by itself, and another replica inserted its neighbour `other` later. The
-    /// next item then starts a new run. If it continued this one, a third replica that inserts between the two
-    /// would have to go a segment deeper.
+    /// True if this item is a run by itself, and another replica inserted its neighbour `other` later. The next item
+    /// then starts a new run. If it continued this run, a third replica that inserts between the two items would have
+    /// to go a segment deeper.
     fn is_answered_by(&self, other: Option<&Self>) -> bool {
         let last = self.0.last;
         let depth = self.0.depth - 1;
@@ -176,7 +174,7 @@ impl Position {
             (_, None) => after(common)?,
         };
 
-        // The segments above that depth are those of a neighbour.
+        // The segments above that depth are copied from a neighbour.
         let around = left.filter(|left| left.0.depth >= depth).or(right);
         let rest = match around {
             Some(path) if depth > 0 => Some(path.beginning(depth).clone()),
@@ -234,7 +232,7 @@ impl Position {
         (depth < self.0.depth).then(|| &self.beginning(depth + 1).0.last)
     }
 
-    /// The number of segments with which both paths begin.
+    /// The length of the common prefix of both paths, in segments.
     pub(super) fn common(&self, other: &Self) -> u32 {
         let depth = self.0.depth.min(other.0.depth);
         let mut one = self.beginning(depth);
@@ -263,7 +261,7 @@ impl Position {
         segments
     }
 
-    /// An equal position that shares the memory of its common beginning with `other`.
+    /// Returns an equal position that shares the memory of its common prefix with `other`.
     pub(super) fn sharing(&self, other: &Self) -> Self {
         let common = self.common(other);
         let rest = (common > 0).then(|| other.beginning(common).clone());
@@ -401,14 +399,14 @@ pub(super) mod wire {
     use super::{MAX_RANK, MAX_STEPS, Position, Segment, Side, Way};
     use crate::Dot;
 
-    /// A position as its difference from the one before it in the list: the number of segments with which both
-    /// begin, and the remaining segments.
+    /// A prefix-compressed position: the number of segments that it shares with the previous position in the list, and
+    /// the remaining segments.
     #[derive(Debug, Serialize)]
     #[cfg_attr(test, derive(serde::Deserialize))]
     pub(crate) struct Written(pub(crate) u32, pub(crate) Vec<WrittenSegment>);
 
-    /// The rank and name of the run, unless they are those of the position before; the way, as four times its
-    /// steps and a bit for each side; and the number.
+    /// An encoded segment: the run's rank and name (`None` if the previous position has the same run), the way (four
+    /// times its steps, plus a bit for each side), and the number.
     pub(crate) type WrittenSegment = (Option<(i64, Dot)>, u64, u64);
 
     /// The reason why an encoded position is invalid.

@@ -31,8 +31,8 @@ impl<V> Few<V> {
         self.find(dot).ok().map(|at| &self.0[at].1)
     }
 
-    /// Inserts or replaces a value. Returns it as the error if the dot is not here and there are `limit`
-    /// others.
+    /// Inserts or replaces a value. If the dot is new and the list already has `limit` entries, returns the value as
+    /// the error.
     #[inline]
     pub(super) fn insert(&mut self, dot: Dot, value: V, limit: usize) -> Result<(), V> {
         match self.find(dot) {
@@ -43,7 +43,7 @@ impl<V> Few<V> {
         Ok(())
     }
 
-    /// Replaces all values by this one.
+    /// Replaces all entries by the given entry.
     #[inline]
     pub(super) fn replace_all(&mut self, dot: Dot, value: V) {
         match &mut self.0[..] {

@@ -128,7 +128,7 @@ pub(crate) struct Entry<'a, V> {
 }
 
 impl<V> DotFun<V> {
-    /// The store with this one value.
+    /// Creates a store with one value.
     #[inline]
     pub fn of(dot: Dot, value: V) -> Self {
         Self {
@@ -151,7 +151,7 @@ impl<V> DotFun<V> {
         }
     }
 
-    /// Replaces all values by this one.
+    /// Replaces all entries by the given entry.
     #[inline]
     pub(crate) fn replace_all(&mut self, dot: Dot, value: V) {
         match &mut self.repr {
@@ -163,7 +163,8 @@ impl<V> DotFun<V> {
     /// Like [`DotFun::insert`], but returns the number of the row; 0 if there are no rows.
     #[inline]
     pub(crate) fn put(&mut self, dot: Dot, value: V) -> u32 {
-        // Usually the last value was inserted into the same row. Then no call has to pass the dot in memory.
+        // Fast path: the previous value usually went into the same row. This avoids a call that passes the dot in
+        // memory.
         if let Repr::Many(pages) = &mut self.repr
             && pages.is_hinted(dot.replica)
         {
@@ -203,11 +204,11 @@ impl<V> DotFun<V> {
     /// Removes the value under a dot and returns it.
     pub fn remove(&mut self, dot: Dot) -> Option<V> {
         let value = self.take(dot);
-        self.settle();
+        self.shrink_repr();
         value
     }
 
-    /// Like [`DotFun::remove`], but rows keep their numbers. Call [`DotFun::settle`] after the last removal.
+    /// Like [`DotFun::remove`], but rows keep their numbers. Call [`DotFun::shrink_repr`] after the last removal.
     pub(crate) fn take(&mut self, dot: Dot) -> Option<V> {
         match &mut self.repr {
             Repr::Few(few) => few.remove(dot),
@@ -218,7 +219,7 @@ impl<V> DotFun<V> {
     }
 
     /// Converts pages back to a list if few enough dots are left. There are no rows then.
-    pub(crate) fn settle(&mut self) {
+    pub(crate) fn shrink_repr(&mut self) {
         if let Repr::Many(pages) = &mut self.repr
             && pages.len() <= FEW_AGAIN
         {
@@ -296,7 +297,7 @@ impl<V> DotFun<V> {
         }
     }
 
-    /// The value of a dot of this word.
+    /// Returns the value of `dot`, which must be one of the dots in `word`.
     fn found(&self, word: Word, dot: Dot) -> Option<&V> {
         match &self.repr {
             Repr::Few(few) => few.entries().get(word.row as usize).map(|(_, value)| value),
@@ -397,7 +398,7 @@ impl<V: Clone> DotFun<V> {
             }
         });
 
-        self.settle();
+        self.shrink_repr();
     }
 
     /// The dots that are alive here, and that the other side has seen and removed.
@@ -412,7 +413,7 @@ impl<V: Clone> DotFun<V> {
         gone
     }
 
-    /// Removes a dot of this word, and returns its value.
+    /// Removes `dot`, which must be one of the dots in `word`, and returns its value.
     fn take_found(&mut self, word: Word, dot: Dot) -> Option<V> {
         match &mut self.repr {
             Repr::Few(few) => few.remove(dot),

@@ -17,7 +17,7 @@ pub(super) struct Pages<V> {
     rows: Vec<Row<V>>,
     /// The numbers of the rows in the order of their replicas.
     sorted: Vec<u32>,
-    /// The row that was written last. It is a guess: each use checks it, and comparisons ignore it.
+    /// The row that was written last. It is only a hint: each use checks it, and comparisons ignore it.
     hint: u32,
     /// The number of live dots.
     len: usize,
@@ -134,7 +134,7 @@ impl<V> Pages<V> {
                 .is_some_and(|mut rows| rows.all(|(a, b)| a.has_dots_of(b)))
     }
 
-    /// The rows with live dots of both sides in pairs, or `None` if their numbers differ.
+    /// Pairs up the non-empty rows of both stores. Returns `None` if the stores have different numbers of such rows.
     fn pairs<'a>(
         &'a self,
         other: &'a Self,

@@ -177,7 +177,7 @@ impl<V> Row<V> {
         let Some(first) = self.pages.first() else {
             return Err(0);
         };
-        // If no page is missing, the page is at this index. It is never after it.
+        // If no page is missing, the page is at this index. Otherwise it is at a lower index.
         let guess = usize::try_from(number.wrapping_sub(first.number)).unwrap_or(usize::MAX);
         match self.pages.get(guess) {
             Some(page) if page.number == number => Ok(guess),
@@ -207,12 +207,12 @@ impl<V: PartialEq> PartialEq for Row<V> {
 }
 
 impl<V> Page<V> {
-    /// The number of live dots before this one.
+    /// The number of live dots on this page before `bit`.
     #[inline]
     fn rank(&self, bit: u64) -> usize {
         let before = bit - 1;
         let live = self.live & before;
-        // Usually all are alive.
+        // Usually all earlier dots on the page are alive.
         let rank = if live == before {
             bit.trailing_zeros()
         } else {

@@ -38,7 +38,7 @@ pub(super) fn ranges_of(page: u64, mut bits: u64) -> impl Iterator<Item = (u64, 
     })
 }
 
-/// Dots of one replica on one page, found in a store.
+/// A bit set of up to 64 dots of one replica, all on one page, and their location in a store.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Word {
     pub(super) replica: ReplicaId,

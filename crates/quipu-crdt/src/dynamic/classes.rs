@@ -251,7 +251,7 @@ fn strings(strings: Vec<&String>) -> Json {
     strings.into_iter().map(String::as_str).collect()
 }
 
-/// Every count fits: it is a sum of 64-bit numbers that are held in memory.
+/// Converts a count to JSON. Every count fits into `i128`, because it is a sum of 64-bit numbers held in memory.
 fn number(count: impl TryInto<i128>) -> Json {
     count.try_into().map_or(Json::Null, Json::Counter)
 }

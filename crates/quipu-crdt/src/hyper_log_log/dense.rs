@@ -1,10 +1,9 @@
 //! All registers, 6 bits each.
 //!
-//! 32 registers make a block of three words. The lower 4 bits of registers 0 to 15 are in the first word,
-//! those of registers 16 to 31 in the second. The third has the upper 2 bits of both: of register i in the
-//! lower half of its i-th group of four bits, and of register 16 + i in the upper half of that group. So no
-//! register straddles a word, a block is exactly 24 bytes, reading a register takes two shifts, and 16
-//! registers at a time can be compared and joined within words.
+//! 32 registers make a block of three words. The first word holds the lower 4 bits of registers 0 to 15, and the second
+//! word the lower 4 bits of registers 16 to 31. The third word holds the upper 2 bits: its nibble i has register i in
+//! the lower half and register 16 + i in the upper half. So no part of a register straddles a word, a block is exactly
+//! 24 bytes, reading a register takes two shifts, and 16 registers at a time can be compared and joined within words.
 //!
 //! *Source:* Lamport, *Multiple byte processing with full-word instructions*, 1975.
 
@@ -75,9 +74,9 @@ impl<const PRECISION: u8> Dense<PRECISION> {
         read(&self.blocks[(index / LANES) as usize], index % LANES)
     }
 
-    /// True only if this hash changes nothing: its first 1 after the bits that select the register is within
-    /// as many bits as the register says. The lower four bits of the register are checked first. They are
-    /// enough unless there are very many elements.
+    /// A fast test that returns true only if adding this hash changes nothing, because its rank is not above the
+    /// register's value. The lower four bits of the register are checked first. They are enough unless there are very
+    /// many elements.
     #[expect(
         clippy::cast_possible_truncation,
         reason = "a precision is at most 18 bits"

@@ -26,7 +26,7 @@ pub(super) struct Harmonic<const PRECISION: u8> {
 }
 
 impl<const PRECISION: u8> Harmonic<PRECISION> {
-    /// The highest value of a register: that of a hash whose bits after the register's number are all zero.
+    /// The highest value of a register. It is the rank of a hash whose bits after the register index are all zero.
     pub(super) const FULL: u8 = 64 - PRECISION + 1;
 
     const COUNT: u32 = 1 << PRECISION;
@@ -49,8 +49,8 @@ impl<const PRECISION: u8> Harmonic<PRECISION> {
         full: 0,
     };
 
-    /// The input for registers whose terms have this sum, and of which so many are above zero and so many
-    /// full.
+    /// Creates the input from the sum of the terms, the number of registers above zero, and the number of full
+    /// registers.
     pub(super) const fn of(sum: u64, above_zero: u32, full: u32) -> Self {
         Self {
             sum,

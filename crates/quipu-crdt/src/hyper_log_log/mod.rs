@@ -88,7 +88,7 @@ pub struct HyperLogLog<const PRECISION: u8 = 11, const KEY: u64 = 0> {
     registers: Registers<PRECISION>,
 }
 
-/// Invariant: `Listed` if at most [`MAX_LEN`](Sparse::MOST) registers are above zero, else `All`.
+/// Invariant: `Listed` if at most [`MAX_LEN`](Sparse::MAX_LEN) registers are above zero, else `All`.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Registers<const PRECISION: u8> {
     Listed(Sparse<PRECISION>),
@@ -264,7 +264,7 @@ impl<const PRECISION: u8, const KEY: u64> Lattice for HyperLogLog<PRECISION, KEY
         }
     }
 
-    /// The registers that are higher than known.
+    /// The registers that are higher here than in `known`.
     fn difference(&self, known: &Self) -> Self {
         let mut lacking = Self::default();
         let visit = |entry: Entry| {

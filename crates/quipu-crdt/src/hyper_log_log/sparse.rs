@@ -60,7 +60,7 @@ impl Entry {
 /// The largest number of entries that are searched one by one.
 const FEW: usize = 8;
 
-/// Entries, one for each register, at most [`MAX_LEN`](Sparse::MOST).
+/// A list of at most [`MAX_LEN`](Sparse::MAX_LEN) entries, with at most one entry per register.
 #[derive(Clone)]
 pub(super) enum Sparse<const PRECISION: u8> {
     /// Unused slots are at the end.

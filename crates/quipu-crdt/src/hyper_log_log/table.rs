@@ -1,9 +1,8 @@
 //! A hash table of entries, with linear probing.
 //!
-//! Register numbers come from hashes. So an entry's home is as far down the table as its register is among
-//! all registers. At most half of the slots are taken, so operations take O(1), or O(entries) if somebody
-//! chose the hashes. For most registers without an entry, one load is enough to see that. The number of slots
-//! follows from the number of entries.
+//! Register indexes are already hashes, so an entry's *home* slot is its register index scaled to the size of the
+//! table. The load factor is at most one half, so operations take O(1), or O(entries) if an attacker chose the hashes.
+//! Most look-ups of a missing register need one load. The number of slots is determined by the number of entries.
 //!
 //! *Source:* Knuth, *The Art of Computer Programming*, volume 3, section 6.4, algorithm L.
 
@@ -12,9 +11,9 @@ use alloc::vec;
 
 use super::sparse::{Entry, Full, Sparse};
 
-/// The initial number of slots, unless the list is limited to fewer. With 64, which would have to grow once
-/// more, the first hundred additions take a sixth longer. A table then grows fourfold, so that few additions
-/// have to move entries.
+/// The initial number of slots, unless the list is limited to fewer. Starting with 64 would need one more resize, and
+/// make the first hundred additions a sixth slower. The table grows fourfold, so that few additions have to move
+/// entries.
 const SLOTS: usize = 256;
 
 /// A table of entries, at most one for each register.

@@ -242,7 +242,7 @@ impl Location {
     }
 }
 
-/// The table takes the position from the low bits and a tag from the highest.
+/// Extends a 32-bit hash to 64 bits. The table takes the bucket from the low bits and a tag from the highest bits.
 #[inline]
 const fn spread(hash: u32) -> u64 {
     (hash as u64) << 32 | hash as u64

@@ -36,10 +36,10 @@ pub enum Bias {
 /// # Ok::<(), quipu_crdt::text::TextError>(())
 /// ```
 ///
-/// An anchor means the same in every copy of the text. If its character is deleted, the anchor stays on its
-/// side of text that is inserted there. There is one exception, since a text does not record when a character
-/// was deleted: if the character before that of a [`Bias::Left`] anchor is deleted too, the anchor is after
-/// the text that replaces both.
+/// An anchor means the same in every copy of the text. If its character is deleted, the anchor stays on its side of
+/// text that is inserted there. There is one exception, since a text does not record when a character was deleted: if
+/// both the character of a [`Bias::Left`] anchor and the preceding character are deleted, the anchor ends up after the
+/// text that replaces them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Anchor {
@@ -48,9 +48,9 @@ pub struct Anchor {
     pub character: Option<Dot>,
     /// The side of the anchor on which the character is.
     pub bias: Bias,
-    /// For [`Bias::Left`], the character before `character`, in case that is deleted; `None` for the
-    /// beginning. Anchors that were saved by the first release have `character` here: if it is deleted, they
-    /// stay where it was.
+    /// For [`Bias::Left`], the character before `character`, used as a fallback if `character` is deleted; `None` for
+    /// the beginning. Anchors that were saved by the first release repeat `character` here, so they stay at its
+    /// position if it is deleted.
     pub before: Option<Dot>,
 }
 

@@ -59,8 +59,8 @@ impl Origin {
     }
 }
 
-/// Characters of one replica. Each but the first has the one before it as its left origin, and all have the
-/// same right origin.
+/// Consecutive characters of one replica. The left origin of each character but the first is its predecessor, and all
+/// characters have the same right origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Run {
     pub(super) id: Id,
@@ -89,7 +89,7 @@ impl Run {
         self.id.seq + self.chars
     }
 
-    /// Appends a run that continues this one. Returns false and changes nothing if the two cannot be one run.
+    /// Appends `next` if it continues this run. Otherwise returns false and changes nothing.
     pub(super) fn extend(&mut self, next: &Self) -> bool {
         let follows = next.id == self.id.plus(self.chars)
             && next.origins == [Origin::Own(self.end() - 1), self.origins[1]];
@@ -144,7 +144,7 @@ impl Part<'_> {
         self.id.seq + self.chars
     }
 
-    /// The first `chars` characters, or as many as there are, and the rest, which may be none.
+    /// Splits the part after `chars` characters, or at its end if it is shorter. The second part may be empty.
     pub(super) fn split(self, chars: u32) -> (Self, Self) {
         let chars = chars.min(self.chars);
 
@@ -200,8 +200,8 @@ pub(super) fn byte_of_char(text: &str, chars: usize) -> usize {
         .map_or(text.len(), |(byte, _)| byte)
 }
 
-/// Insertions of at most one run, and deletions. Most changes are one or the other. So a delta is small, which
-/// matters because every keystroke makes one.
+/// At most one inserted run, and any deletions. Most changes only insert or only delete, and those variants are small,
+/// which matters because every keystroke creates a delta.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     Insert(Run),
@@ -260,7 +260,7 @@ impl Ranges {
         }
     }
 
-    /// True if all characters of a run are among them.
+    /// True if these ranges contain all characters of `run`.
     #[cfg(feature = "serde")]
     pub(super) fn cover(&self, run: &Run) -> bool {
         let ranges = self.as_slice();
@@ -330,7 +330,7 @@ impl Snippet {
         Self::of_parts(text, "").unwrap_or_else(|| Self::Heap(text.into()))
     }
 
-    /// The two texts together, if they are short.
+    /// Concatenates two texts. Returns `None` if the result is too long to be stored inline.
     fn of_parts(text: &str, more: &str) -> Option<Self> {
         let mut bytes = [0; INLINE + 1];
         let (kept, rest) = bytes[..INLINE].split_at_mut_checked(text.len())?;

@@ -69,8 +69,8 @@ impl Sequence {
         }
     }
 
-    /// Inserts a text right after the one that the same replica typed last, which is what most insertions do.
-    /// `None` if this is another kind of insertion; then nothing is changed.
+    /// The fast path of an insertion: appends to the text that the same replica typed last. Returns `None` and changes
+    /// nothing for any other insertion.
     #[inline]
     fn continue_typing(&mut self, replica: ReplicaId, at: Offset, text: &str) -> Option<Inserted> {
         let Cursor { leaf, index, start } = self.cursor;
@@ -292,7 +292,7 @@ impl Sequence {
         }
     }
 
-    /// Inserts a new span into a gap. `start` is that of the gap's span.
+    /// Inserts a new span into a gap. `start` is the visible size of the text before the gap's span.
     #[inline]
     pub(super) fn put_at(&mut self, gap: Gap, start: Measure, span: Span) {
         let Gap {
@@ -369,9 +369,8 @@ impl Sequence {
         after.minus(before)
     }
 
-    /// Deletes the visible spans of a leaf from `index` on, as long as they have at most `max_chars` characters
-    /// together. Adds them to `deleted`. Returns the index of a span with no visible text between it and the
-    /// first of them.
+    /// Deletes whole visible spans of a leaf from `index` on, up to `max_chars` characters in total, and adds them to
+    /// `deleted`. Returns the index of a span that has no visible text between itself and the first deleted span.
     fn hide_all(
         &mut self,
         leaf: u32,
@@ -413,8 +412,8 @@ impl Sequence {
         last
     }
 
-    // Each of these returns the leaf and the index of a span right after the deleted characters, of the span
-    // with them, or of the given one.
+    // The three `hide_*` functions return the leaf and index of one of these spans: the span right after the deleted
+    // characters, the span that contains them, or the span that was passed in.
 
     fn hide_first(&mut self, leaf: u32, index: usize, gone: Measure) -> (u32, usize) {
         let spans = self.tree.spans_mut(leaf);
@@ -477,8 +476,8 @@ impl Sequence {
         (leaf, index)
     }
 
-    /// Inserts two spans, like [`Sequence::put`], and returns the location of the first. The second was in
-    /// `leaf`.
+    /// Inserts two spans, like [`Sequence::put`], and returns the location of the first. The characters of the second
+    /// span are already recorded as being in `leaf`.
     fn put_two(
         &mut self,
         leaf: u32,

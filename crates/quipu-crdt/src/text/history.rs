@@ -196,7 +196,8 @@ impl<K: Clone + PartialEq> History<K> {
         };
 
         if !step.is_visible(self.replica, text) {
-            // The step may have replaced characters by equal ones, which the step below it must revert too.
+            // The step may have replaced characters by equal characters with new ids. The next older step must revert
+            // those too.
             if let Some((_, below)) = stack.iter_mut().rfind(|(other, _)| *other == key) {
                 below.absorb(step);
             }
@@ -212,7 +213,7 @@ impl<K: Clone + PartialEq> History<K> {
         };
         let selection = reversal.selection(direction, text, self.unit);
 
-        // Restored text has new ids. The other steps of this text must refer to those.
+        // Restored text has new ids. Update the other steps of this text to use them.
         for (_, other) in self
             .stacks
             .iter_mut()

@@ -1,14 +1,15 @@
-//! Two contents under one id, after two replicas have written under one [`ReplicaId`](crate::ReplicaId).
+//! Id conflicts: different characters with the same id, after two replicas have written under one
+//! [`ReplicaId`](crate::ReplicaId).
 //!
-//! This must not happen, but it does: somebody restores a backup and continues under the old incarnation. Of
-//! several contents of one character the smallest is kept, compared by right origin, left origin and text. So
-//! the laws of the join hold in any order of arrival, and all replicas end with one text. The text may mix the
-//! characters of the two replicas, and lacks the contents that lost.
+//! This must not happen, but it does: somebody restores a backup and continues under the old incarnation. Of the
+//! conflicting characters, the smallest wins, compared by right origin, left origin and text. So the laws of the join
+//! hold in any order of arrival, and all replicas converge. The text may mix the characters of the two replicas, and
+//! lacks the characters that lost.
 //!
-//! Characters that others inserted next to a lost one are next to the one that won. Characters whose origins
-//! wait for each other are kept, and never shown.
+//! Text that was inserted next to a losing character ends up next to the winner. Characters whose origins form a cycle
+//! are kept, but never shown.
 //!
-//! *Cost.* A content that loses is dropped. If one wins, the text is rebuilt, which takes O(n log n) for n
+//! *Cost.* An incoming character that loses is dropped. If it wins, the text is rebuilt, which takes O(n log n) for n
 //! runs.
 
 use alloc::string::String;
@@ -51,8 +52,8 @@ impl Sequence {
         }
     }
 
-    /// The known content of a character and of those after it, up to the number `end` at most, and whether
-    /// they are deleted.
+    /// Returns the known characters from `id` on, ending at the sequence number `end` or earlier, and whether they are
+    /// deleted.
     fn known(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
         let count = end - id.seq;
         let replica = self.replicas.find(id.replica)?;
@@ -105,7 +106,7 @@ impl Sequence {
     }
 }
 
-/// Calls `visit` with those characters of `one` that win over the same ones of `other`.
+/// Calls `visit` with the characters of `one` that win over the characters of `other` with the same ids.
 fn visit_winners(
     one: Part<'_>,
     other: Part<'_>,

@@ -1,4 +1,5 @@
-//! Remote changes: a run gets its position (see [`super::order`]), or waits for the text on which it builds.
+//! Integration of remote changes. A run is placed in the document (see [`super::order`]), or buffered until its origins
+//! arrive.
 
 use alloc::vec::Vec;
 

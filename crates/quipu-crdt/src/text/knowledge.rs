@@ -104,8 +104,7 @@ impl Sequence {
         parts
     }
 
-    /// The parts that a document may lack if it knows as many first characters of each replica as `version`
-    /// says.
+    /// The parts that another document may lack, given that it has the characters that `version` covers.
     pub(super) fn since(&self, version: &VersionVector) -> Parts {
         let mut parts = Parts {
             runs: Vec::new(),
@@ -212,7 +211,7 @@ impl Sequence {
         one_run.then(|| Change::new(whole, Ranges::of(self.deleted().collect())))
     }
 
-    /// The number of first characters of each replica that are known without a gap.
+    /// For each replica, the length of the gapless prefix of its characters that is known here.
     pub(super) fn version(&self) -> VersionVector {
         let mut version = VersionVector::default();
         for (_, replica) in self.replicas.in_order() {

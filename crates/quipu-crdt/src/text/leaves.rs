@@ -8,7 +8,7 @@ use super::tree::NONE;
 /// The number of entries in a full chunk.
 const CHUNK: usize = 64;
 
-/// The characters from this number up to that of the next entry are in this leaf; in none if it is [`NONE`].
+/// Maps the characters from `start` up to the next entry's `start` to `leaf`. [`NONE`] means that they have no leaf.
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     start: u32,
@@ -21,7 +21,7 @@ pub(super) struct Leaves {
     chunks: Vec<Vec<Entry>>,
     /// The start of the first entry of each chunk after the first one.
     starts: Vec<u32>,
-    /// The number after the highest that has a leaf.
+    /// One more than the highest sequence number that has a leaf.
     end: u32,
     /// The leaf of the last entry.
     last: u32,
@@ -113,7 +113,8 @@ impl Leaves {
         let (chunk, index) = self.after(start - 1);
         let before = self.chunks[chunk][..index].last().map(|entry| entry.leaf);
 
-        // The leaf from `end` on: that of the last overwritten entry, or of the one before.
+        // The leaf of the characters from `end` on. It comes from the last overwritten entry or, if there is none, from
+        // the preceding entry.
         let mut after = before.unwrap_or(NONE);
         let is_gone = |entry: &&Entry| entry.start <= end;
         let gone = self.chunks[chunk][index..]

@@ -1,8 +1,8 @@
 //! Text that many people edit at once: [`Text`], and the types for offsets and edits.
 //!
-//! The state is a set of inserted characters and a set of deleted ids. Each character stores the two between
-//! which it was inserted, including deleted ones: its *left* and *right origin*. The origins determine the
-//! order of all characters (`FugueMax`), so replicas that know the same characters show the same text.
+//! The state is a set of inserted characters and a set of deleted ids (tombstones). Each character stores its *left*
+//! and *right origin*: its two neighbours at the time of insertion, which may be deleted characters. The origins
+//! determine the order of all characters (`FugueMax`), so replicas that know the same characters show the same text.
 //!
 //! *Two replicas under one id* give the same number to two characters. Only one of the two is kept, by a rule
 //! that compares their content and position. So all replicas still end with one text, which can be encoded and
@@ -10,9 +10,9 @@
 //! mixed. [`Text::since`] does not repair such a difference; joining whole states or [`Lattice::difference`]
 //! does.
 //!
-//! *Source:* Weidner, Gentle and Kleppmann, *The Art of the Fugue: Minimizing Interleaving in Collaborative
-//! Text Editing*, 2023 (`FugueMax`; the tree of the paper is [`plain`], against which this is tested step by
-//! step).
+//! *Source:* Weidner, Gentle and Kleppmann, *The Art of the Fugue: Minimizing Interleaving in Collaborative Text
+//! Editing*, 2023 (`FugueMax`). [`plain`] implements the paper's tree, and tests compare [`Text`] with it after every
+//! step.
 
 mod anchor;
 mod change;
@@ -92,8 +92,8 @@ use whole::Whole;
 /// becomes visible as soon as that text is there.
 ///
 /// # Deleted text
-/// Deleted text is kept as history. [`Text::without_deleted_text`] drops it. The ids of its characters stay,
-/// because other characters refer to them. This is safe at any time. The content of deleted text is not
+/// Deleted text is kept as history. [`Text::without_deleted_text`] drops it. The ids of its characters stay as
+/// tombstones, because other characters refer to them. Dropping is safe at any time. The content of deleted text is not
 /// compared, so two equal texts may have different encodings.
 ///
 /// # Cost
@@ -222,7 +222,8 @@ impl Text {
         self.read().has_gaps()
     }
 
-    /// The number of runs that were passed so far to find the positions of others, for tests of how costs grow.
+    /// The number of runs that joins have scanned so far to place concurrent insertions. Tests use it to check how
+    /// costs grow.
     #[doc(hidden)]
     pub fn runs_passed(&self) -> u64 {
         self.read().passed
@@ -290,7 +291,7 @@ impl Text {
         }
     }
 
-    /// The full data structure, for changes.
+    /// Returns the full data structure for writing. A small delta is converted first.
     #[inline]
     fn sequence(&mut self) -> &mut Sequence {
         if let Repr::Delta(_) = &self.repr {
@@ -309,7 +310,7 @@ impl Text {
         self.repr = Repr::Full(sequence.into());
     }
 
-    /// The full data structure, for reading.
+    /// Returns the full data structure for reading. For a small delta, it builds a temporary copy.
     fn read(&self) -> Cow<'_, Sequence> {
         match &self.repr {
             Repr::Full(sequence) => Cow::Borrowed(sequence),

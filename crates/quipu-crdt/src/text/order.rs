@@ -1,20 +1,18 @@
-//! The order of characters that were inserted between the same two: the rule of `FugueMax`, without storing
-//! its tree.
+//! The order of characters that were inserted concurrently between the same origins: the rule of `FugueMax`, without
+//! storing its tree.
 //!
-//! The tree follows from the origins. A character whose left origin is also that of its right origin was
-//! inserted before the right one, and is its left child. Any other character is a right child of its left
-//! origin. The text is the walk *left children, the character, right children*. Left children are in id
-//! order. Of right children, those with the farther right origins come first, then those with the smaller
-//! ids.
+//! The tree follows from the origins. If a character and its right origin have the same left origin, the character is a
+//! left child of its right origin. Any other character is a right child of its left origin. The text is the in-order
+//! traversal: *left children, the character, right children*. Left children are in id order. Right children are ordered
+//! by right origin, farthest first, and then by id.
 //!
-//! *Cost.* Runs are passed one by one, but only those that were inserted at the same position by replicas that
-//! did not know of each other. A left child searches for its position from the right. Otherwise, everybody who
-//! writes at the top of a text would have to pass, line by line, everything that others have written there.
+//! *Cost.* Runs are scanned one by one, but only runs that were inserted concurrently at the same position. A left
+//! child searches for its position from the right. Otherwise, everybody who writes at the top of a text would have to
+//! scan, line by line, everything that others have written there.
 //!
-//! *Odd texts.* Two replicas under one id can leave characters whose origins do not fit together (see
-//! [`super::id_conflict`]). The tree is then defined as above, with one more rule that makes the walk unique: a
-//! right origin that is not beyond the right subtree of the left origin counts as the nearest. This is
-//! checked only in such texts.
+//! *Odd texts.* Two replicas under one id can leave characters with inconsistent origins (see [`super::id_conflict`]).
+//! The tree is then defined as above, with one more rule that makes the traversal unique: a right origin that is not
+//! beyond the right subtree of the left origin counts as the nearest. This is checked only in such texts.
 
 use core::cmp::Ordering;
 
@@ -52,7 +50,7 @@ impl Sequence {
             let span = *self.tree.span(at.leaf, at.index);
             let origin = span.left_of(at.offset);
             if origin == left {
-                // The left subtree of a run comes before it and is passed with it.
+                // The left subtree of a run comes before the run, and is skipped together with it.
                 passing = self.left_of(span.right) == Some(left);
                 if !passing && self.comes_first(left, (right, id), (span.right, next)) {
                     return best;
@@ -78,13 +76,13 @@ impl Sequence {
         };
 
         let mut last = self.before(best);
-        // The left subtree of a character ends with one that has it as right origin.
+        // The left subtree of `right` ends with a character whose right origin is `right`.
         if !self.is_odd && self.right_of(last) != Some(right) {
             return best;
         }
 
         while last != left {
-            // The run with the same left origin whose subtree contains the last one.
+            // Climb from `last` to its ancestor that has the same left origin as the new run.
             let mut top = last;
             while let Some(origin) = self.left_of(top).filter(|origin| *origin != left) {
                 self.passed += 1;
@@ -124,7 +122,7 @@ impl Sequence {
             .is_lt()
     }
 
-    /// True if one author can have inserted a right child of `left` before `right`.
+    /// True if the origins are consistent: a single author could have inserted a right child of `left` before `right`.
     fn fits(&self, left: Local, right: Local) -> bool {
         let farthest = self.right_of(left).unwrap_or(Local::EDGE);
         right == farthest

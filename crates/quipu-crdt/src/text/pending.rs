@@ -1,5 +1,5 @@
-//! Changes that arrived before the text on which they build: runs without a position, and deletions of
-//! characters without a position.
+//! The buffer of changes that arrived out of order: runs whose origins are missing, and deletions of characters that
+//! are not in the document yet.
 //!
 //! They are part of the state, because another replica may need them. Runs are as long as possible, and
 //! ranges do not touch, so each content has one representation. The size is bounded by the received data.
@@ -94,19 +94,18 @@ impl Pending {
 
     /// Stores a run, none of whose characters is known, until `missing` arrives.
     pub(super) fn keep(&mut self, mut run: Run, missing: Id) {
-        // Merge the run with the next one, if that continues it.
+        // Merge the run with the next buffered run, if the next run continues it.
         let end = run.id.plus(run.chars);
         let last = run.id.plus(run.chars - 1);
         if let Some(next) = self.runs.get(&end)
             && run.extend(next)
         {
             self.runs.remove(&end);
-            // A run that continues another one waits for its left origin, which is the last character of the
-            // other one.
+            // The next run was waiting for its left origin, which is the last character of this run.
             self.waiting.remove(&(last, end));
         }
 
-        // If it continues the previous run, it waits together with that one.
+        // If the run continues the previous buffered run, merge the two, and let them wait as one run.
         if let Some((_, before)) = self.runs.range_mut(..run.id).next_back()
             && before.extend(&run)
         {
@@ -162,8 +161,8 @@ impl Pending {
         self.deleted.insert(replica_id(start), end);
     }
 
-    /// Returns whether a character without a position is deleted, and the number up to which this answer holds,
-    /// at most `end`.
+    /// Returns whether the unplaced character `id` is deleted, and the sequence number, at most `end`, up to which the
+    /// following characters have the same status.
     pub(super) fn deleted_at(&self, id: Id, end: u32) -> (bool, u32) {
         if let Some((from, to)) = self.deleted.range(..=id).next_back()
             && from.replica == id.replica
@@ -180,8 +179,8 @@ impl Pending {
         (false, next.map_or(end, |(from, _)| from.seq.min(end)))
     }
 
-    /// Removes the deletion of characters that get a position now, as deleted ones. All of them must be stored
-    /// here.
+    /// Removes a buffered deletion, because its characters are now being placed as tombstones. The whole range must be
+    /// buffered.
     pub(super) fn forget_deleted(&mut self, range: IdRange) {
         let id = Id {
             replica: range.replica,

@@ -23,7 +23,8 @@ pub(super) struct Replicas {
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
     pub(super) id: ReplicaId,
-    /// The number after the highest known one, of characters here, waiting or only known as deleted.
+    /// One more than the highest known sequence number, whether its character is placed, buffered, or only known as
+    /// deleted.
     pub(super) next: u32,
     /// The inserted text, in the order of arrival. Spans refer to slices of it.
     pub(super) text: String,

@@ -10,7 +10,7 @@ use super::replicas::Replicas;
 use super::span::{Local, Measure, Span};
 use super::tree::{Builder, Cursor, Tree};
 
-/// The distance from the span of the last edit up to which a position is sought from there, in any unit.
+/// An offset within this distance of the last edit, in any unit, is searched from the cursor and not from the root.
 const NEAR: usize = 128;
 
 #[derive(Clone, Debug)]
@@ -23,8 +23,7 @@ pub(super) struct Sequence {
     pub(super) cursor: Cursor,
     /// True if some characters have origins that no single author can have given them (see [`super::order`]).
     pub(super) is_odd: bool,
-    /// The number of runs that were passed to find the positions of others: the cost of joins beyond the runs
-    /// themselves.
+    /// The number of runs that were scanned to place concurrent insertions. It measures the extra cost of joins.
     pub(super) passed: u64,
 }
 
@@ -66,7 +65,7 @@ impl Log {
         }
     }
 
-    /// Records that one text was replaced by another. Leaves out their common beginning and end.
+    /// Records that `old` was replaced by `new`. Leaves out their common prefix and suffix.
     pub(super) fn rewritten(&mut self, old: &str, new: &str) {
         let common = |pairs: &mut dyn Iterator<Item = (char, char)>| -> usize {
             pairs
@@ -396,8 +395,8 @@ impl Sequence {
         }
     }
 
-    /// Returns whether a character is here or waiting, and the number up to which this answer holds, at most
-    /// `end`.
+    /// Returns whether the character `id` is placed or buffered, and the sequence number, at most `end`, up to which
+    /// the following characters have the same status.
     pub(super) fn knows(&self, id: Id, end: u32) -> (bool, u32) {
         let Some(number) = self.replicas.find(id.replica) else {
             return (false, end);
@@ -421,7 +420,8 @@ impl Sequence {
         (false, unknown)
     }
 
-    /// Returns whether a character is deleted, and the number up to which this answer holds, at most `end`.
+    /// Returns whether the character `id` is deleted, and the sequence number, at most `end`, up to which the following
+    /// characters have the same status.
     pub(super) fn deletes(&self, id: Id, end: u32) -> (bool, u32) {
         let Some(number) = self.replicas.find(id.replica) else {
             return (false, end);

@@ -11,7 +11,7 @@ pub(super) fn narrow(size: usize) -> u32 {
     size as u32
 }
 
-/// The local id of a character: the document's number for its replica, and its own number there, from 1.
+/// The local id of a character: the document's number for its replica, and its sequence number at that replica, from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Local {
     pub(super) replica: u32,
@@ -153,7 +153,7 @@ impl Span {
         }
     }
 
-    /// The number after that of the last character.
+    /// One more than the sequence number of the last character.
     #[inline]
     pub(super) fn end(&self) -> u32 {
         self.id.seq + self.chars
@@ -217,7 +217,7 @@ impl Span {
         self.grow(next.measure());
     }
 
-    /// Adds characters of this size at the end, whose text is right after that of the span.
+    /// Extends the span by characters of this size. Their text must directly follow the span's text in the buffer.
     #[inline]
     pub(super) fn grow(&mut self, size: Measure) {
         self.chars += narrow(size.chars);

@@ -15,7 +15,7 @@ use super::span::{Measure, Span};
 pub(super) const LEAF: usize = 64;
 /// The number of children of a full inner node.
 const INNER: usize = 16;
-/// No node: the parent of the root, the leaf after the last and the one before the first.
+/// The null index, used for the parent of the root and for the links at both ends of the list of leaves.
 pub(super) const NONE: u32 = u32::MAX;
 
 #[derive(Clone, Debug)]
@@ -47,15 +47,15 @@ pub(super) struct Tree {
 
 /// The path from the leaf that changed last to the root.
 ///
-/// Successive edits are usually in one leaf. So its growth is collected here, and added to the inner nodes
-/// when another leaf changes.
+/// Successive edits are usually in one leaf. So its size changes are accumulated here, and applied to the inner nodes
+/// only when another leaf changes.
 #[derive(Clone, Debug)]
 struct Path {
     leaf: u32,
     /// Each node, and the index of the child in it.
     steps: Vec<(u32, u32)>,
-    /// The change of the leaf's visible size that the nodes lack.
-    owed: Measure,
+    /// The change of the leaf's visible size that has not been applied to the inner nodes yet.
+    pending: Measure,
 }
 
 /// A span and the visible size of the text before it.
@@ -83,7 +83,7 @@ impl Tree {
             path: Path {
                 leaf: NONE,
                 steps: Vec::new(),
-                owed: Measure::default(),
+                pending: Measure::default(),
             },
         }
     }
@@ -183,23 +183,23 @@ impl Tree {
         if self.path.leaf != leaf {
             self.find_path(leaf);
         }
-        self.path.owed = self.path.owed.plus(gained);
+        self.path.pending = self.path.pending.plus(gained);
     }
 
-    /// Adds what the inner nodes lack, and forgets the path.
-    fn settle(&mut self) {
+    /// Applies the pending size change to the inner nodes, and clears the path.
+    fn apply_pending(&mut self) {
         self.path.leaf = NONE;
-        let owed = core::mem::take(&mut self.path.owed);
+        let pending = core::mem::take(&mut self.path.pending);
         for (node, slot) in self.path.steps.drain(..) {
             let size = &mut self.inner[node as usize].sizes[slot as usize];
-            *size = size.plus(owed);
+            *size = size.plus(pending);
         }
     }
 
-    /// The index of the child of `node` whose size lacks [`Path::owed`], if there is one. `level` is that of
-    /// its children.
+    /// The index of the child of `node` whose stored size does not include [`Path::pending`] yet, if there is such a
+    /// child. `level` is the level of the children.
     #[inline]
-    fn owing(&self, node: u32, level: usize) -> Option<usize> {
+    fn pending_child(&self, node: u32, level: usize) -> Option<usize> {
         self.path
             .steps
             .get(level)
@@ -207,10 +207,10 @@ impl Tree {
             .map(|step| step.1 as usize)
     }
 
-    /// Settles the previous path, and records the path from this leaf to the root.
+    /// Applies the pending change of the previous path, and records the path from `leaf` to the root.
     #[inline(never)]
     fn find_path(&mut self, leaf: u32) {
-        self.settle();
+        self.apply_pending();
         self.path.leaf = leaf;
         let mut child = leaf;
         let mut node = self.leaf(leaf).parent;
@@ -264,12 +264,12 @@ impl Tree {
         let mut node = self.root;
         for level in (0..self.height as usize).rev() {
             let inner = &self.inner[node as usize];
-            let owing = self.owing(node, level);
+            let pending_child = self.pending_child(node, level);
             let mut slot = 0;
             loop {
                 let mut end = sum(start, inner.sizes[slot]);
-                if owing == Some(slot) {
-                    end = sum(end, self.path.owed);
+                if pending_child == Some(slot) {
+                    end = sum(end, self.path.pending);
                 }
                 if end.in_unit(unit) >= offset {
                     break;
@@ -313,8 +313,11 @@ impl Tree {
             start = parent.sizes[..slot]
                 .iter()
                 .fold(start, |sum, size| sum.plus(*size));
-            if self.owing(node, level).is_some_and(|owing| owing < slot) {
-                start = start.plus(self.path.owed);
+            if self
+                .pending_child(node, level)
+                .is_some_and(|pending_child| pending_child < slot)
+            {
+                start = start.plus(self.path.pending);
             }
             child = node;
             node = parent.parent;
@@ -360,10 +363,10 @@ impl Tree {
         self.resize(leaf, two[0].visible().plus(two[1].visible()));
     }
 
-    /// Moves the spans from `at` on to a new leaf right after this one, and returns the new leaf.
+    /// Moves the spans from `at` on to a new leaf right after `leaf`, and returns the new leaf.
     pub(super) fn split(&mut self, leaf: u32, at: usize) -> u32 {
         let new = index(self.leaves.len());
-        self.settle();
+        self.apply_pending();
 
         let old = &mut self.leaves[leaf as usize];
         let mut spans = Vec::with_capacity(LEAF);
@@ -426,7 +429,7 @@ impl Tree {
         }
     }
 
-    /// Moves the children from `at` on to a new inner node right after this one.
+    /// Moves the children from `at` on to a new inner node right after `node`.
     fn split_inner(&mut self, node: u32, at: usize, level: u32) {
         let new = index(self.inner.len());
         let inner = &mut self.inner[node as usize];

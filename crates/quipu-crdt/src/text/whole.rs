@@ -7,7 +7,7 @@ use super::sequence::Sequence;
 #[cfg(feature = "wire")]
 use super::wire::Saved;
 
-/// A document. A loaded one is built when more than its text is needed.
+/// A full document. A loaded document is decoded lazily, when more than its visible text is needed.
 #[derive(Clone)]
 pub(super) enum Whole {
     Built(Box<Sequence>),

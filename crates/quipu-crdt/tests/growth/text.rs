@@ -5,7 +5,7 @@ use quipu_crdt::{Lattice, ReplicaId, Text};
 
 use crate::table::{Growth, assert_growth, replica};
 
-/// Writes this number of lines, each at the position that `at` returns.
+/// Inserts `lines` lines. `at` computes each position from the text's length and the line number.
 fn write(text: &mut Text, who: ReplicaId, lines: u64, at: fn(usize, u64) -> usize) {
     for line in 0..lines {
         let position = Offset::Chars(at(text.len(Unit::Chars), line));
@@ -14,11 +14,11 @@ fn write(text: &mut Text, who: ReplicaId, lines: u64, at: fn(usize, u64) -> usiz
     }
 }
 
-/// Checks the number of runs that are passed when two replicas join each other's text, in both directions.
+/// Checks that a join scans a linear number of text runs (spans of characters), in both directions.
 fn assert_joining_is_cheap(position: &str, at: fn(usize, u64) -> usize) {
     assert_growth(
         &format!("text: join n lines each, {position}"),
-        "runs passed",
+        "runs scanned",
         Growth::Linear,
         1_000,
         |lines| {

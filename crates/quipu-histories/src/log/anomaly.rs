@@ -36,7 +36,8 @@ pub enum Anomaly {
     InternalPollSkip,
     /// A send with a lower offset than the client's previous one.
     NonmonotonicSend,
-    /// A committed offset beyond all that clients committed, so that new clients, which begin there, skip messages.
+    /// A committed offset that is higher than any offset that clients committed. New clients begin there, and skip
+    /// messages.
     UncommittedOffset,
 }
 
@@ -85,7 +86,7 @@ impl Finding {
         description.to_string()
     }
 
-    /// The same as [`describe`](Self::describe).
+    /// The older name of [`describe`](Self::describe).
     pub fn words(&self, offset: impl Fn(u64) -> String) -> String {
         self.describe(offset)
     }

@@ -58,7 +58,7 @@ pub(super) fn check(
     }
 }
 
-/// Checks the messages of one log in a poll: in themselves, and after the client's previous poll.
+/// Checks the messages of one log in a poll: their order within the poll, and relative to the client's previous poll.
 fn check_poll(
     operation: usize,
     key: u64,

@@ -36,7 +36,7 @@ pub(super) fn check(
     }
 }
 
-/// For each log, the invocations of its commits, each with the highest offset until then.
+/// For each log, the invocation positions of its commits, each with the highest offset committed so far.
 fn commits(history: &[Operation<Action>]) -> BTreeMap<u64, Vec<(u64, u64)>> {
     let mut commits: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for operation in history

@@ -58,8 +58,8 @@ pub enum Action {
         /// The messages of each log, in the order of the reply.
         messages: Vec<(u64, Vec<Message>)>,
     },
-    /// Choose the logs to poll. The client continues where it was in logs that it had already; in others it begins at
-    /// the committed offset.
+    /// Choose the logs to poll. In logs that were already assigned, the client continues at its position. In newly
+    /// assigned logs, it begins at the committed offset.
     Assign {
         /// The logs.
         keys: Vec<u64>,
@@ -215,7 +215,7 @@ impl Log {
         }
     }
 
-    /// Checks that what was sent was polled, and the other way around.
+    /// Checks that every acknowledged message was polled, and that every polled message was sent.
     fn check_sends(&self, key: u64, history: &[Operation<Action>], findings: &mut Vec<Finding>) {
         for (value, send) in &self.sends {
             let Action::Send { offset, .. } = history[*send].action else {

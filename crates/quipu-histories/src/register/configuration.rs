@@ -23,7 +23,7 @@ pub(super) struct Configuration {
 }
 
 impl Configuration {
-    /// True if every continuation of `other` is also one of `self`.
+    /// True if `self` dominates `other`: every continuation that is possible from `other` is also possible from `self`.
     pub(super) fn covers(&self, other: &Self) -> bool {
         (self.state == other.state || other.state == State::Unseen)
             && other.available & !self.available == 0
@@ -34,7 +34,7 @@ impl Configuration {
                 .all(|(pool, number)| *number <= other.used_of(*pool))
     }
 
-    /// A rank for the narrow search, which keeps the lowest ones.
+    /// A rank for the narrow (beam) search, which keeps the configurations with the lowest ranks.
     pub(super) fn rank(&self) -> (u32, u32) {
         let indeterminate = self.used.iter().map(|(_, number)| number).sum();
         (indeterminate, self.required.count_ones())

@@ -1,8 +1,8 @@
 //! A minimal set of operations that contradict each other, in a history that is not linearizable.
 //!
-//! Leaving an operation out must never create a contradiction. A read that is left out is ignored. A write or swap
-//! that is left out may still happen in its time, but need not. Then fewer operations allow more orders, and a smallest
-//! contradiction can be found by bisection.
+//! Leaving an operation out must never create a contradiction. So a read that is left out is ignored, and a write or
+//! swap that is left out becomes optional: it may still take effect between its invocation and its answer. Leaving out
+//! more operations then only allows more orders, and a minimal contradiction can be found by bisection.
 
 use super::order::Trace;
 use super::reason::Reason;
@@ -10,7 +10,7 @@ use super::search::{self, Outcome};
 use super::tasks::Task;
 use super::{Action, Violation};
 
-/// Explains why `tasks` have no order. Those that completed up to the task `end` have none either.
+/// Explains why `tasks` have no linearization. The search must have failed at the completion of the task `end`.
 pub(super) fn explain(key: u64, tasks: &[Task], end: usize, max_steps: u64) -> Violation {
     let mut trace = Trace::new();
     let outcome = search::record(tasks, max_steps, &mut trace);
@@ -45,7 +45,8 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, max_steps: u64) -> V
     }
 }
 
-/// A contradiction from which no task can be left out, and whether that is certain.
+/// Finds a minimal contradiction, from which no task can be left out. The flag is false if the step limit was reached,
+/// so that the result may not be minimal.
 ///
 /// Each round finds the latest task without which the rest would have an order.
 fn smallest(tasks: &[Task], end: usize, max_steps: u64) -> (Vec<usize>, bool) {
@@ -93,7 +94,8 @@ fn smallest(tasks: &[Task], end: usize, max_steps: u64) -> (Vec<usize>, bool) {
     (core, is_certain)
 }
 
-/// The tasks up to a position, of which only `core` and `more` have to happen.
+/// The tasks up to the position `end`. Only the tasks in `core` and `more` are required; the others are left out as the
+/// module describes.
 fn left_out(tasks: &[Task], end: Option<u64>, core: &[usize], more: &[usize]) -> Vec<Task> {
     let mut left: Vec<Task> = tasks
         .iter()

@@ -16,11 +16,13 @@
 //! - A configuration is dropped if another one has the same value, at least the same operations available and at most
 //!   the same required.
 //!
-//! The problem is NP-complete, and many indeterminate operations can explain almost anything. So a first search
-//! keeps a few configurations that use few of them. If it fails, a second one lets them happen as often as needed,
-//! which proves most contradictions. Only if that fails, too, all configurations are kept.
+//! The problem is NP-complete, and many indeterminate operations can explain almost anything. So there are up to three
+//! searches. A *narrow* (beam) search keeps only a few configurations, those that use the fewest indeterminate
+//! operations. If it fails, a *generous* search lets each indeterminate operation happen as often as needed, which
+//! proves most contradictions. Only if that is inconclusive does a *full* search keep all configurations.
 //!
-//! A key has no order if the set becomes empty. `conflict.rs` then looks for the few operations that are to blame.
+//! A key is not linearizable if the set becomes empty. `conflict.rs` then looks for a minimal set of operations that
+//! contradict each other.
 
 mod configuration;
 mod conflict;
@@ -68,15 +70,15 @@ pub enum Action {
 /// The result for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The operations have an order.
+    /// The operations are linearizable.
     Linearizable,
-    /// They have none.
+    /// The operations are not linearizable.
     Impossible(Box<Violation>),
     /// The search exceeded its limit.
     Unknown,
 }
 
-/// The proof that the operations on a key have no order.
+/// The proof that the operations on a key are not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The key.

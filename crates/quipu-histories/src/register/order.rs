@@ -1,4 +1,4 @@
-//! An order of operations, rebuilt from the trace of a search.
+//! A linearization of operations, rebuilt from the trace of a search.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub struct Step {
     pub value: Option<i64>,
 }
 
-/// The operations that a search let take effect, as a tree.
+/// The operations that a search has linearized, as a tree with one path per configuration.
 pub(super) struct Trace {
     entries: Vec<Entry>,
     /// The present event.
@@ -62,8 +62,8 @@ impl Trace {
 
     /// An order of everything that completed before the present event.
     ///
-    /// The search records only tasks that change the register and are seen. The others fit between them: those that
-    /// leave the value as it is, and writes that are overwritten at once.
+    /// The search records only tasks that change the register and are seen. The other tasks are placed between those:
+    /// tasks that leave the value as it is, and writes that are overwritten at once.
     pub(super) fn order(&self, tasks: &[Task]) -> Vec<Step> {
         let mut changes = Vec::new();
         let mut entry = self.last;
@@ -111,7 +111,7 @@ impl Trace {
 enum Placement {
     /// The change that opens the gap.
     Change,
-    /// While the value stays and is seen.
+    /// During the time in which the value is unchanged and still seen.
     During,
     /// After the value was last seen, and before the write that closes the gap.
     Unseen,

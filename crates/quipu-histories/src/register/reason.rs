@@ -20,7 +20,7 @@ pub enum Reason {
         /// The operation that wrote or saw the newer value.
         newer: Action,
     },
-    /// Two swaps replaced the same value, which was there once.
+    /// Two swaps replaced the same value, although the register held that value only once.
     SwappedTwice {
         /// Both swaps.
         swaps: [Action; 2],
@@ -30,7 +30,7 @@ pub enum Reason {
         /// Both operations.
         overlapping: [Action; 2],
     },
-    /// A value was there, then another one, and then the first one again, although nothing wrote it again.
+    /// The register held a value, then another value, and then the first value again, although nothing wrote it again.
     CameBack {
         /// Three operations, one after the other.
         sequence: [Action; 3],

@@ -38,7 +38,7 @@ pub(super) fn run(tasks: &[Task], max_steps: u64) -> (Outcome, u64) {
     (Outcome::Unknown, steps)
 }
 
-/// Searches among some explanations. Returns the outcome, whether it is certain, and the number of steps.
+/// Searches within `scope`. Returns the outcome, whether it is certain, and the number of steps.
 pub(super) fn run_within(tasks: &[Task], scope: Scope, max_steps: u64) -> (Outcome, bool, u64) {
     let mut search = Search::new(tasks, scope, max_steps, None);
     let outcome = search.run();
@@ -55,21 +55,21 @@ pub(super) fn record(tasks: &[Task], max_steps: u64, trace: &mut Trace) -> Outco
     Search::new(tasks, Scope::Narrow(WIDTH), max_steps, Some(trace)).run()
 }
 
-/// The explanations that a search considers.
+/// The set of linearizations that a search considers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// Only so many configurations at a time: finds most orders in linear time.
+    /// A beam search that keeps at most this many configurations. It finds most linearizations in linear time.
     Narrow(usize),
-    /// Indeterminate operations happen as often as needed: finds most contradictions fast.
+    /// Each indeterminate operation may happen as often as needed. This finds most contradictions fast.
     Generous,
-    /// Everything that is possible.
+    /// An exhaustive search.
     Full,
 }
 
 /// The number of configurations that the first search keeps.
 const WIDTH: usize = 16;
 
-/// Indeterminate operations with the same action. They never end, so any of them is as good as the others.
+/// Indeterminate operations with the same action. They never complete, so they are interchangeable.
 struct Pool {
     action: Action,
     /// The tasks invoked so far that can still take effect in some configuration.
@@ -163,7 +163,7 @@ impl<'a> Search<'a> {
                 if self.scope == Scope::Generous {
                     let mut configurations = std::mem::take(&mut self.configurations);
                     for configuration in &mut configurations {
-                        self.settle(configuration);
+                        self.linearize_harmless(configuration);
                     }
                     self.configurations = configurations;
                 }
@@ -199,14 +199,15 @@ impl<'a> Search<'a> {
             }
             if task.is_required {
                 configuration.required |= bit;
-                self.settle(configuration);
+                self.linearize_harmless(configuration);
             }
         }
         self.configurations = configurations;
         slot
     }
 
-    /// Ends an operation: keeps the configurations in which it has taken effect, and those that lead there.
+    /// Handles the completion of an operation. Keeps the configurations in which it has taken effect, and extends the
+    /// others until it has.
     fn complete(&mut self, slot: u32, at: usize) {
         let bit = 1 << slot;
         let is_seen_later = self.is_seen_after(self.action(slot).leaves(), at);
@@ -244,7 +245,7 @@ impl<'a> Search<'a> {
             if matches!(configuration.state, State::Value(value) if !self.is_seen_after(value, at))
             {
                 configuration.state = State::Unseen;
-                self.settle(&mut configuration);
+                self.linearize_harmless(&mut configuration);
             }
             self.insert(&mut after, configuration);
         }
@@ -380,15 +381,15 @@ impl<'a> Search<'a> {
             after.required &= !self.writes;
         }
 
-        self.settle(&mut after);
+        self.linearize_harmless(&mut after);
         if let Some(trace) = &mut self.trace {
             after.last = trace.push(before.last, number);
         }
         after
     }
 
-    /// Lets the required operations take effect that make no difference to the others.
-    fn settle(&self, configuration: &mut Configuration) {
+    /// Linearizes the required operations that cannot affect any other operation, such as reads of the current value.
+    fn linearize_harmless(&self, configuration: &mut Configuration) {
         if matches!(configuration.state, State::Value(value) if self.is_free(value)) {
             configuration.state = State::Unseen;
         }
@@ -418,7 +419,8 @@ impl<'a> Search<'a> {
             })
     }
 
-    /// Adds a configuration unless another one covers it. Removes those that it covers.
+    /// Adds a configuration unless an existing configuration dominates it. Removes the configurations that it
+    /// dominates.
     fn insert(&mut self, configurations: &mut Vec<Configuration>, new: Configuration) -> bool {
         self.steps += 1 + configurations.len() as u64;
         if configurations.iter().any(|old| old.covers(&new)) {

@@ -13,7 +13,7 @@ pub(super) struct Task {
     pub(super) invoked: u64,
     /// `None` if it is indeterminate.
     pub(super) completed: Option<u64>,
-    /// False if it need not have happened.
+    /// False if the operation is optional: a linearization may leave it out.
     pub(super) is_required: bool,
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 /// The name of an anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Anomaly {
-    /// A cycle of dependencies, and the order that it needs besides them.
+    /// A cycle of dependencies. The [`Order`] says whether it also uses session or real-time edges.
     Cycle(Cycle, Order),
     /// A read of a value that a failed transaction wrote (G1a; Adya, 1999).
     AbortedRead,
@@ -22,7 +22,7 @@ pub enum Anomaly {
     DirtyUpdate,
     /// Two transactions read the same version and both replaced it (Berenson and others, 1995: P4).
     LostUpdate,
-    /// Two reads of a list, neither of which is the beginning of the other (Kingsbury and Alvaro, 2020).
+    /// Two reads of a list, neither of which is a prefix of the other (Kingsbury and Alvaro, 2020).
     IncompatibleOrder,
     /// A list with the same element twice (Kingsbury and Alvaro, 2020).
     DuplicateElement,
@@ -31,15 +31,16 @@ pub enum Anomaly {
 /// The kind of a cycle of dependencies, from the worst to the mildest (Adya, 1999).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cycle {
-    /// Only writes after writes: two transactions mixed their writes.
+    /// A write cycle: only write-write (ww) dependencies. Two transactions interleaved their writes.
     G0,
-    /// Writes after writes, and reads of what others wrote: information went in a circle.
+    /// Circular information flow: write-write (ww) and write-read (wr) dependencies.
     G1c,
-    /// Exactly one read that missed a write: the reader saw one effect of another transaction but not all.
+    /// Exactly one anti-dependency (rw), which is a read that missed a write. The reader saw some effects of another
+    /// transaction, but not all.
     GSingle,
-    /// Several reads that missed writes, never two in a row. Snapshot isolation forbids it (Cerone and Gotsman, 2016).
+    /// Several anti-dependencies (rw), never two in a row. Snapshot isolation forbids it (Cerone and Gotsman, 2016).
     GNonadjacent,
-    /// Any reads that missed writes, for example write skew.
+    /// Any number of anti-dependencies (rw), as in write skew.
     G2Item,
 }
 
@@ -68,7 +69,7 @@ pub struct Dependency {
 /// The reason why one transaction has to come before another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// The later one replaced the value of the earlier one, or appended after it (ww).
+    /// The later transaction overwrote the earlier transaction's value, or appended after it (ww).
     Overwrite {
         /// The key.
         key: u64,
@@ -77,30 +78,30 @@ pub enum Cause {
         /// The value of the later transaction.
         after: i64,
     },
-    /// The later one read the value of the earlier one (wr).
+    /// The later transaction read the earlier transaction's value (wr).
     Read {
         /// The key.
         key: u64,
         /// The value.
         value: i64,
     },
-    /// The earlier one read the key without the value that the later one wrote (rw).
+    /// An anti-dependency: the earlier transaction read the key without seeing the later transaction's value (rw).
     Miss {
         /// The key.
         key: u64,
         /// The value of the later transaction.
         value: i64,
     },
-    /// Both belong to one process.
+    /// Both transactions belong to one process.
     Session,
-    /// The earlier one ended before the later one began.
+    /// The earlier transaction ended before the later transaction began.
     RealTime,
 }
 
 /// An anomaly in a history. Transactions are indices into the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// A cycle of dependencies. Each one begins where the one before ends.
+    /// A cycle of dependencies. Each dependency begins where the previous dependency ends.
     Cycle {
         /// Its kind.
         kind: Cycle,
@@ -361,7 +362,7 @@ impl fmt::Display for Finding {
 }
 
 impl Cause {
-    /// The same as [`describe`](Self::describe).
+    /// The older name of [`describe`](Self::describe).
     pub fn words(&self, from: usize, to: usize) -> String {
         self.describe(from, to)
     }

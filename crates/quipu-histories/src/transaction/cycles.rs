@@ -6,14 +6,14 @@ use super::anomaly::{Cycle, Finding, Order};
 use super::graph::{Graph, Kind, State, Walk};
 use super::model::ConsistencyModel;
 
-/// The number of groups in which cycles are searched.
+/// The maximum number of groups (strongly connected components) in which cycles are searched.
 const MAX_GROUPS: usize = 32;
 
 /// The number of edges that the search for one kind of cycle in one group may follow.
 const MAX_EDGES: usize = 1_000_000;
 
-/// Finds a cycle in each group of transactions that depend on each other: the worst that the model forbids, and of
-/// those a shortest one. Also returns false if a limit was reached and a cycle may have been missed.
+/// Finds one cycle in each strongly connected component: a shortest cycle of the worst kind that the model forbids.
+/// Also returns false if a limit was reached and a cycle may have been missed.
 pub(super) fn find(graph: &Graph, model: &ConsistencyModel) -> (Vec<Finding>, bool) {
     let Some(mildest) = model.cycles() else {
         return (Vec::new(), true);
@@ -96,7 +96,7 @@ impl Shape {
     }
 }
 
-/// The groups of transactions that depend on each other.
+/// The strongly connected components, each as a list of transactions that depend on each other.
 fn groups(graph: &Graph, walk: Walk) -> Vec<Vec<u32>> {
     let components = graph.components(walk);
     let mut first: Vec<Option<u32>> = vec![None; components.len()];

@@ -28,11 +28,12 @@ pub(super) enum Kind {
 pub(super) struct Walk {
     /// The bits of the kinds.
     pub(super) kinds: u8,
-    /// True if the path must not contain two misses in a row.
+    /// True if the path must not contain two anti-dependencies (*misses*) in a row.
     pub(super) is_alternating: bool,
 }
 
-/// A transaction on a path, times two, plus one if an alternating path came there by a miss.
+/// A state of a path search: twice the transaction's index, plus 1 if an alternating path arrived by an
+/// anti-dependency.
 pub(super) type State = u32;
 
 impl Walk {
@@ -85,8 +86,8 @@ impl Edges {
 
     /// Adds the order that a model asks for.
     ///
-    /// Only transactions that follow directly are linked: those invoked before any other follower ended. So each
-    /// transaction gets about as many edges as there are clients.
+    /// A transaction is linked only to its direct followers: the later transactions that were invoked before any of
+    /// them completed. So each transaction gets about as many edges as there are clients.
     pub(super) fn add_order(&mut self, spans: &[Span], order: Order) {
         if order == Order::Data {
             return;
@@ -148,7 +149,7 @@ impl Edges {
     }
 }
 
-/// The transactions that began after `end`, up to the first that began after another one of them ended.
+/// The transactions that began after `end`, and before the first completion among those transactions.
 pub(super) fn direct_followers<'a>(
     by_invocation: &'a [usize],
     spans: &'a [Span],

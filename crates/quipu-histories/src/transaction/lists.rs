@@ -226,7 +226,7 @@ impl Read<'_> {
             Some(writer)
         });
 
-        // After an intermediate read, the next writer is the last one again.
+        // After an intermediate read, the next writer is the transaction whose value was read.
         if let Some((next, at)) =
             list.next_writer[elements.len()].filter(|(next, _)| Some(*next) != last_writer)
         {
@@ -257,7 +257,7 @@ impl Read<'_> {
             })
     }
 
-    /// True if the result is what earlier actions of the transaction lead to.
+    /// True if the result is consistent with the transaction's earlier reads and appends.
     fn agrees_with_earlier(&self) -> bool {
         let mut rest = self.elements;
         for action in self.actions[..self.number].iter().rev() {
@@ -273,7 +273,7 @@ impl Read<'_> {
         true
     }
 
-    /// True if it is the first action on the list, and an append follows.
+    /// True if this read is the transaction's first action on the list, and an append follows.
     fn is_update(&self) -> bool {
         let is_first = self.actions[..self.number]
             .iter()

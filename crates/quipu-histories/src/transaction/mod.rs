@@ -1,14 +1,14 @@
 //! Transactions over lists or registers: anomalies, and the consistency models that forbid them.
 //!
-//! The method is that of Elle (Kingsbury and Alvaro, VLDB 2020), based on Adya's definitions (1999). Each value is
-//! written once per key, so a read names the write that it saw. From the reads follows the order of the versions of
-//! each key, and from that which transaction depends on which:
-//! - ww: one replaced the version of another one, or appended after it.
-//! - wr: one read the version of another one.
-//! - rw: one read a version that another one replaced.
+//! The method is Elle's (Kingsbury and Alvaro, VLDB 2020), based on Adya's definitions (1999). Each value is written
+//! once per key, so a read identifies the write that it saw. The reads give the order of the versions of each key, and
+//! that order gives the dependencies between transactions. T2 depends on T1 in three cases:
+//! - ww: T2 replaced T1's version, or appended after it.
+//! - wr: T2 read T1's version.
+//! - rw (an anti-dependency): T1 read a version that T2 replaced.
 //!
-//! A cycle of dependencies shows that the transactions have no order. Its kind tells which models forbid it. Other
-//! anomalies need no cycle; see [`Anomaly`].
+//! A cycle of dependencies shows that the transactions have no serial order. The kind of the cycle determines which
+//! models forbid it. Other anomalies need no cycle; see [`Anomaly`].
 //!
 //! ```
 //! use quipu_histories::transaction::{Action, ConsistencyModel, Transaction, check_lists};
@@ -225,7 +225,7 @@ fn check_evidence(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) 
     let graph = edges.into_graph(spans.len());
     let (cycles, is_complete) = cycles::find(&graph, model);
 
-    // A lost update is also a cycle, which would only repeat it.
+    // A lost update also forms a cycle. Reporting that cycle would only repeat the finding.
     let is_explained = |cycle: &Finding| {
         let transactions = cycle.transactions();
         findings.iter().any(|finding| match finding {

@@ -55,7 +55,7 @@ const fn model(
     }
 }
 
-/// The model of one operation at a time, which this checker does not check.
+/// Creates a model of single operations, for which this checker forbids nothing.
 const fn single(name: &'static str) -> ConsistencyModel {
     ConsistencyModel {
         name,
@@ -153,7 +153,8 @@ impl ConsistencyModel {
         self.name
     }
 
-    /// The mildest cycle that it forbids, with all worse ones; `None` if it is a model of single operations.
+    /// The mildest kind of cycle that the model forbids; all worse kinds are forbidden too. `None` for a model of
+    /// single operations.
     pub const fn cycles(&self) -> Option<Cycle> {
         self.cycles
     }

@@ -7,7 +7,8 @@ use super::graph::{Span, direct_followers};
 use super::writes::Writes;
 use super::{Action, Evidence, Transaction};
 
-/// The number of writers that a version is linked with. More than one replace it only if updates were lost.
+/// The maximum number of writers that a version is linked with. A version has several successors only if updates were
+/// lost.
 const MAX_FOLLOWERS: usize = 64;
 
 /// The versions of one register. A version is a value, or `None` for the absent register.

@@ -18,7 +18,7 @@ pub(super) struct Write {
 /// All writes of a history, and which transactions are committed.
 pub(super) struct Writes {
     pub(super) by_value: BTreeMap<(u64, i64), Write>,
-    /// True for each transaction that succeeded, or of which a value was read although its end is unknown.
+    /// True for each transaction that succeeded, or whose outcome is unknown but whose write was read.
     pub(super) is_committed: Vec<bool>,
     is_failed: Vec<bool>,
 }

@@ -16,7 +16,7 @@ pub(super) enum InputError {
     NotAMessage(serde_json::Error),
     BeforeInit,
     MalformedInit(MalformedRequest),
-    /// An earlier `init` has used up the node's constructor, but could not be answered.
+    /// An earlier `init` consumed the node's constructor but could not be answered, so no node can be created.
     InitAfterFailure,
     /// The line is a message, but its body was rejected.
     Rejected {

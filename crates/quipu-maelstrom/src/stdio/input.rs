@@ -1,4 +1,4 @@
-//! Reads lines in the background, in blocks, so that many lines need only one hand-over.
+//! Reads lines on a background thread, in blocks, so that many lines need only one channel message.
 
 use std::io::{ErrorKind, Read};
 use std::mem;
@@ -12,8 +12,8 @@ use super::Clock;
 /// The size of one read.
 const BLOCK_BYTES: usize = 1 << 16;
 
-/// The number of blocks that may wait. Beyond it the reader waits and the pipe fills. The limit bounds memory, and is
-/// high enough to record the arrival time of everything that a harness sends within seconds.
+/// The number of blocks that may be queued. Beyond that, the reader blocks and the pipe fills (backpressure). The limit
+/// bounds memory, and is high enough to record the arrival time of everything that a harness sends within seconds.
 const MAX_WAITING_BLOCKS: usize = 1024;
 
 /// Whole lines that arrived together.

@@ -205,8 +205,8 @@ struct Running {
     prefix: Vec<u8>,
     peers: BTreeMap<Arc<str>, NodeId>,
     rpcs: PendingRpcs,
-    /// The message number of RPC 0. It is random for each start, so that an answer to an earlier process is not
-    /// taken for one to this process.
+    /// The message number of RPC 0. It is random for each start, so that a late answer to an earlier process cannot
+    /// match an RPC of this process.
     rpc_base: i64,
     timers: BTreeMap<(Time, u64), Timer>,
     /// The number of timers set so far. It orders timers that are due at the same time.

@@ -15,10 +15,10 @@ const MAX_RANGES: usize = 64;
 /// Invariant: the incarnation `boot` of the peer has everything in this node's log up to `acked`, and the ranges in
 /// `ahead`.
 ///
-/// A peer with a new boot number may have lost its state, so the link forgets everything about it. Messages to its
-/// earlier incarnation may still arrive and be acknowledged by the new one, but they may lack changes that the earlier
-/// incarnation had sent itself. So receipts for positions from before the restart was noticed do not count, and new
-/// knowledge starts with a full state that is sent afterwards.
+/// A peer with a new boot number may have lost its state, so the link forgets everything about it. Messages meant for
+/// the earlier incarnation may still arrive, and the new incarnation acknowledges them. But those messages omit the
+/// changes that came from the earlier incarnation, which the new incarnation may lack. So receipts for positions from
+/// before the restart was noticed are ignored, and the peer must first acknowledge a full state.
 #[derive(Debug, Default)]
 pub(super) struct Link {
     boot: Option<u64>,
@@ -85,15 +85,15 @@ impl Link {
         self.sent = self.sent.max(self.acked);
     }
 
-    /// Records that the peer has answered. If a retry was planned and is still needed, it is due after a full span.
+    /// Records that the peer has answered. A scheduled retry that is still needed is postponed to `now + retry_after`.
     pub(super) fn answered(&mut self, now: Time, retry_after: Duration) {
         self.failures = 0;
         let is_retry_needed = self.retry_at.is_some() && self.acked < self.sent;
         self.retry_at = is_retry_needed.then(|| now + retry_after);
     }
 
-    /// Schedules a receipt for `due`, merged with the pending one if possible. If there is a gap between the two,
-    /// returns the pending one, which must be sent now.
+    /// Schedules a receipt for `due`, merged with the pending receipt if possible. If the two cannot be merged, returns
+    /// the pending receipt, which must be sent now.
     pub(super) fn schedule_receipt(&mut self, receipt: Receipt, due: Time) -> Option<Receipt> {
         let Some((pending_receipt, since)) = self.pending_receipt else {
             self.pending_receipt = Some((receipt, due));
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_that_never_close_take_no_more_than_their_room() {
+    fn ranges_beyond_a_gap_are_bounded() {
         let mut link = Link::default();
         for range in 1..1000 {
             link.acknowledge(2 * range, 2 * range + 1);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn receipts_owed_become_one_if_no_gap_lies_between_them() {
+    fn adjacent_pending_receipts_are_merged() {
         let mut link = Link::default();
         let soon = Time::from_millis(1);
         let later = Time::from_millis(2);

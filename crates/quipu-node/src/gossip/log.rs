@@ -86,8 +86,8 @@ impl<S: Lattice> DeltaLog<S> {
         }
     }
 
-    /// The join of all entries after number `base`, except those from `known_by`. Returns `None` if the log no longer
-    /// reaches back to `base`.
+    /// The join of all entries after number `base`, except the entries that came from `known_by`. Returns `None` if
+    /// some entries after `base` have been dropped.
     pub(super) fn since(&self, base: u64, known_by: Option<Source>) -> Option<S> {
         let skip = usize::try_from(base.checked_sub(self.dropped)?).ok()?;
         let is_missing = |entry: &&Entry<S>| entry.source.is_none() || entry.source != known_by;
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_gives_a_fresh_number_and_no_delta() {
+    fn advancing_gives_a_new_position_and_no_delta() {
         let mut log = DeltaLog::new(10);
         assert_eq!((log.advance(), log.advance()), (1, 2));
         log.append(None, &set(&[1]));
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_no_longer_reaches_back_says_so() {
+    fn since_returns_none_if_entries_were_dropped() {
         let mut log = DeltaLog::new(2);
         for change in 0..4 {
             log.append(None, &set(&[change]));

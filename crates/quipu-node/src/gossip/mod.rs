@@ -4,10 +4,10 @@
 //! around it. It combines two mechanisms. Each of them alone would converge once links heal:
 //!
 //! 1. **Acknowledged push.** A node sends a change to its neighbours in the [`Overlay`] at once. If it has just sent a
-//!    push, it waits until the end of the flush span and sends everything that came in meanwhile. It passes on only
-//!    what was new to it, and not to the node that it came from. Deltas are numbered in a bounded log, and peers
-//!    acknowledge positions in it. Unacknowledged deltas are sent again, with back-off. Peers that are new, restarted,
-//!    or further behind than the log reaches receive the full state.
+//!    push, it waits for [`GossipSettings::flush`] and sends everything that came in meanwhile. It forwards only
+//!    changes that were new to it, and never back to their sender. Deltas are numbered in a bounded log, and a peer
+//!    acknowledges log positions with a *receipt*. Unacknowledged deltas are sent again, with back-off. Peers that are
+//!    new, restarted, or further behind than the log reaches receive the full state.
 //! 2. **Anti-entropy.** In each round, a node sends a fingerprint of its state to a random peer. A peer with the same
 //!    fingerprint returns a receipt. Otherwise it returns the changes that the node seems to lack, and receives in
 //!    return those that it lacks itself. This repairs what pushes miss: a node that crashed before it passed a change
@@ -15,8 +15,8 @@
 //!    does not answer, rare while nothing changes, and postponed while pushes keep arriving.
 //!
 //! *Safety.* Each message carries a state, and joining is idempotent and commutative. So loss costs time, duplicates
-//! cost nothing, and order does not matter. The only belief that must never be wrong is that a peer *has* a delta. It
-//! rests on receipts alone; [`link`] and [`log`] state the two invariants.
+//! cost nothing, and order does not matter. A node must only never assume that a peer has a delta that the peer lacks.
+//! It therefore relies on receipts alone; [`link`] and [`log`] state the two invariants.
 //!
 //! *Latency.* A node answers clients from its own state and never waits for gossip.
 //!
@@ -70,7 +70,7 @@ pub struct Gossip<S> {
     push_wanted: bool,
     /// The earliest time of the next push.
     next_push_at: Time,
-    /// The earliest time at which a link has something due.
+    /// The earliest time at which a retry or a receipt is due on any link.
     links_due_at: Time,
     rounds: Rounds,
     flush_alarm: Alarm,
@@ -242,7 +242,8 @@ impl<S: Replicated> Gossip<S> {
         }
     }
 
-    /// Does everything that is due and sets the timers. Must be called once, at the end of every step.
+    /// Ends a step: sends the pushes, retries, receipts and digests that are due, and sets the timers. Must be called
+    /// once, at the end of every step.
     pub fn settle(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
 
@@ -512,8 +513,8 @@ impl<S: Replicated> Gossip<S> {
 /// A time later than all others.
 const NEVER: Time = Time::from_nanos(u64::MAX);
 
-/// Chooses a random peer, normally one that answers and is not known to have everything. One choice in four is
-/// among all peers.
+/// Chooses a random peer for anti-entropy. Three times in four, it prefers responsive peers that may lack changes.
+/// Otherwise it chooses among all peers.
 fn choose_peer(cx: &mut Cx<'_>, links: &[Link], me: usize, head: u64) -> Option<usize> {
     let peers: Vec<usize> = (0..links.len()).filter(|peer| *peer != me).collect();
     let answering: Vec<usize> = peers

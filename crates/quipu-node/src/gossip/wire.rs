@@ -35,7 +35,8 @@ pub enum GossipState {
 /// `upto`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
-    /// The boot number of the log's node. A later incarnation numbers its log anew and ignores the receipt.
+    /// The boot number of the node whose log is acknowledged. A later incarnation has a new log, and ignores the
+    /// receipt.
     pub of: u64,
     /// The position before the first delta received.
     pub base: u64,

@@ -143,6 +143,6 @@ impl Node for CartNode {
             }
             other => self.cart.step(cx, other),
         }
-        self.cart.settle(cx);
+        self.cart.end_step(cx);
     }
 }

@@ -25,24 +25,24 @@ impl Failure {
 
     /// A failure of the single RPC that makes the change.
     pub(super) fn of_change(error: KvError) -> Self {
-        let unsettled = !error.is_definite();
-        Self::after(error, unsettled)
+        let indeterminate = !error.is_definite();
+        Self::after(error, indeterminate)
     }
 
-    /// A failure at any time. `unsettled` tells whether a change may have been made.
-    pub(super) fn after(error: KvError, unsettled: bool) -> Self {
+    /// A failure at any point of an operation. `indeterminate` is true if a change may already have been made.
+    pub(super) fn after(error: KvError, indeterminate: bool) -> Self {
         let text = match error {
             KvError::Refused(text) | KvError::Unknown(text) | KvError::Malformed(text) => text,
             other => other.text().into(),
         };
-        if unsettled {
+        if indeterminate {
             Self::Unknown(text)
         } else {
             Self::NotDone(text)
         }
     }
 
-    /// The same failure of a read. A read changes nothing, so it never has an unknown outcome.
+    /// Converts the failure for a read. A read changes nothing, so an unknown outcome becomes a definite failure.
     pub(super) fn of_read(self) -> Self {
         match self {
             Self::Unknown(text) => Self::NotDone(text),

@@ -86,7 +86,7 @@ pub enum NodeKind {
 const COUNTERS: &[&str] = &["g-counter", "pn-counter"];
 
 impl NodeKind {
-    /// All built-in nodes. The counters are ordered from the most naive on.
+    /// All built-in nodes. The counters are listed from the most naive to the most robust.
     pub const ALL: [Self; 27] = [
         Self::Echo,
         Self::UniqueIds,
@@ -249,8 +249,8 @@ impl NodeKind {
             .filter(move |kind| kind.serves().contains(&workload))
     }
 
-    /// The node that serves a workload if none is chosen. Of the counters, this is the one that is correct on every
-    /// sequentially consistent store. `None` if no node serves the workload.
+    /// The default node for a workload, or `None` if no node serves it. The default counter is correct on every
+    /// sequentially consistent store.
     pub fn by_default(workload: &str) -> Option<Self> {
         Self::serving(workload)
             .find(|kind| *kind == Self::Chain)

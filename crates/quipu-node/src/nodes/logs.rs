@@ -160,11 +160,11 @@ impl Store {
         next: impl Fn(Option<&Value>) -> (Option<Value>, T) + Send,
     ) -> Result<T, Failure> {
         // True after a swap without an answer.
-        let mut unsettled = false;
+        let mut indeterminate = false;
 
         for _ in 0..self.attempts {
             let stored = read_with_retries(&self.kv, key, self.attempts).await;
-            let stored = stored.map_err(|error| Failure::after(error, unsettled))?;
+            let stored = stored.map_err(|error| Failure::after(error, indeterminate))?;
             let (value, result) = next(stored.as_ref());
             let Some(value) = value else {
                 return Ok(result);
@@ -181,12 +181,14 @@ impl Store {
             match changed {
                 Ok(()) => return Ok(result),
                 Err(KvError::PreconditionFailed | KvError::KeyDoesNotExist) => {}
-                Err(error) if error.is_definite() => return Err(Failure::after(error, unsettled)),
-                Err(_) => unsettled = true,
+                Err(error) if error.is_definite() => {
+                    return Err(Failure::after(error, indeterminate));
+                }
+                Err(_) => indeterminate = true,
             }
         }
 
-        Err(Failure::after(KvError::PreconditionFailed, unsettled))
+        Err(Failure::after(KvError::PreconditionFailed, indeterminate))
     }
 }
 

@@ -83,7 +83,7 @@ impl Node for MvRegisterNode {
             }
             other => self.register.step(cx, other),
         }
-        self.register.settle(cx);
+        self.register.end_step(cx);
     }
 }
 

@@ -67,7 +67,7 @@ impl Node for OrSetNode {
             }
             other => self.set.step(cx, other),
         }
-        self.set.settle(cx);
+        self.set.end_step(cx);
     }
 }
 

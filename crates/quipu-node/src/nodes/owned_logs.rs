@@ -1,8 +1,8 @@
 //! `owned-kafka`: logs with one owner each. Only the owner appends, so offsets need no agreement between nodes.
 //!
-//! A node forwards a client's message to the owner of its log. The owner appends it, and the log spreads to all nodes by
-//! gossip. The first node replies when it sees the message there, so the owner sends no answer. Polls are answered from
-//! the node's own copy, without any message.
+//! A node forwards a client's message to the owner of its log. The owner appends it, and the log spreads to all nodes
+//! by gossip. The forwarding node replies to the client when the message appears in its own copy of the log, so the
+//! owner sends no answer. Polls are answered from the node's own copy, without any message.
 //!
 //! *Partitions.* A node that cannot reach an owner cannot send to its logs, but can still poll them.
 //!
@@ -118,7 +118,8 @@ impl OwnedLogs {
         is_higher
     }
 
-    /// The messages without a gap from each offset on. Gossip may deliver later messages first.
+    /// Returns the consecutive messages from each offset on. It stops at a gap, because gossip may deliver later
+    /// messages first.
     fn poll(&self, offsets: LogOffsets) -> LogMessages {
         let mut polled = LogMessages::new();
         for (key, from) in offsets {
@@ -268,7 +269,7 @@ impl Node for OwnedLogs {
             }
             other => self.entries.step(cx, other),
         }
-        self.entries.settle(cx);
+        self.entries.end_step(cx);
     }
 }
 

@@ -12,11 +12,12 @@ use crate::{Cx, Event, NodeId, PeerMessage};
 
 /// A gossiped state, and the replica that changes it on this node.
 ///
-/// *Durability.* Each change is a record: its delta, persisted before the reply and before any push, because those are
-/// later effects. After a crash, the state is the join of the records. Changes of peers come from the peers again. The
-/// contract of a node has no way to replace records, so the disk keeps all changes that this node ever made.
+/// *Durability.* The delta of each local change is persisted as a record. The runtime holds back the reply and any push
+/// until the record is durable. After a crash, the state is the join of the records, and peers send their own changes
+/// again. A node cannot replace or delete records, so the disk keeps every change that this node ever made.
 ///
-/// *Identity.* Each start is a separate replica. So names stay unique even if a disk lost its newest record.
+/// *Identity.* Each start is a separate replica, so the ids of changes stay unique even if a disk lost its newest
+/// record.
 ///
 /// *Without [`Safeguard::Incarnation`]*, nothing is durable, and all starts use the same replica.
 #[derive(Debug)]
@@ -64,7 +65,7 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
     }
 
     /// The earlier incarnations of this node. All their changes have been recovered.
-    pub(super) fn earlier(&self) -> &[ReplicaId] {
+    pub(super) fn earlier_incarnations(&self) -> &[ReplicaId] {
         &self.earlier
     }
 
@@ -122,7 +123,7 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
     }
 
     /// Sends everything that is due. Must be called once, at the end of every step.
-    pub(super) fn settle(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn end_step(&mut self, cx: &mut Cx<'_>) {
         self.gossip.settle(cx);
     }
 

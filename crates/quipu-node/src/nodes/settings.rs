@@ -14,11 +14,11 @@ pub struct Settings {
     /// The longest wait for a service's answer. Default: 2.2 s, so that two attempts fit before the client's deadline.
     /// `chain` and `slots` use shorter timeouts once they know how long answers take. `versioned` always waits 0.5 s.
     pub question_timeout: Duration,
-    /// `lossy`, `cas`, `keys`, `locked`: the time after its arrival at which a request is given up and answered with an
-    /// error. Default: 4 s, half a second before [`crate::ReplyTo::deadline`].
+    /// `lossy`, `cas`, `keys`, `locked`: the timeout of a client request, counted from its arrival. Default: 4 s, half
+    /// a second before [`crate::ReplyTo::deadline`].
     pub answer_within: Duration,
-    /// The maximum number of attempts of a loop, however much time is left. Default: 256, which is enough to catch up
-    /// with a store that shows each caller its past one change at a time.
+    /// The maximum number of attempts of a retry loop, however much time is left. Default: 256, which is enough to
+    /// catch up with a stale store that advances by only one change per request.
     pub attempts: u32,
     /// `lossy`, `cas`, `keys`: the fence before reads. Default: none.
     pub fence: Fence,
@@ -54,12 +54,12 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The time at which to give up a request, from the deadline of its reply.
+    /// The time at which a request with this reply deadline times out.
     pub(super) fn give_up_at(&self, deadline: Time) -> Time {
         deadline - REPLY_WITHIN.saturating_sub(self.answer_within)
     }
 
-    /// A client of a service, for one request. It stops in time for an answer to the request.
+    /// Creates a service client for one request. Its calls time out early enough for the request to be answered.
     pub(super) fn client(&self, service: Service, call: &Call) -> KvClient {
         KvClient::new(call.line.clone(), service, self.question_timeout)
             .until(self.give_up_at(call.deadline))
@@ -106,8 +106,8 @@ pub enum Remedy {
     /// position, on a text that differs from the one they were made for.
     Origins,
     /// All nodes of causal types, `chain` and `slots`: each start of a node numbers its changes anew, under its own
-    /// boot number. Causal types also make their changes durable. Without it, a node that was killed reuses names, and
-    /// one of the two changes with the same name is lost.
+    /// boot number. Causal types also make their changes durable. Without it, a restarted node reuses the ids of
+    /// earlier changes, and of two changes with the same id, one is lost.
     Incarnation,
 }
 

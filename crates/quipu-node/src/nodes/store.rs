@@ -27,7 +27,7 @@ const MAX_MESSAGE_BYTES: usize = 64 << 10;
 const COUNTER: &[u8] = b"counter";
 const SET: &[u8] = b"set";
 
-/// The key of the store that clients use.
+/// The type of the one key that clients use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Serves {
     /// A counter: `INCRBY` and `GET`.
@@ -56,7 +56,7 @@ pub struct StoreNode {
 struct RemoteNode {
     id: NodeId,
     name: NodeName,
-    /// The incarnation of the node to which this one is linked.
+    /// The peer's incarnation with which the link was established.
     incarnation: Option<ReplicaId>,
 }
 

@@ -83,7 +83,7 @@ impl Node for TextNode {
             }
             other => self.text.step(cx, other),
         }
-        self.text.settle(cx);
+        self.text.end_step(cx);
     }
 }
 
@@ -91,7 +91,7 @@ fn char_offset(position: u64) -> Offset {
     Offset::Chars(count(position))
 }
 
-/// Converts a number of characters. Numbers that do not fit are beyond the end of any text, and so is the result.
+/// Converts a number of characters to `usize`, saturating. A saturated result is beyond the end of any text.
 pub(super) fn count(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }

@@ -14,7 +14,8 @@ use super::text::{count, deleted, inserted};
 use crate::message::ErrorKind;
 use crate::{Cx, Event, Node, Reply, Request, Value};
 
-/// A grow-only set of edits. The number of each edit is higher than all that its author knew.
+/// A grow-only set of edits. Each edit has a Lamport number: it is higher than that of every edit that its author had
+/// seen.
 #[derive(Debug)]
 pub(super) struct TextByIndex {
     edits: Replica<GSet<Value>>,
@@ -114,6 +115,6 @@ impl Node for TextByIndex {
             }
             other => self.edits.step(cx, other),
         }
-        self.edits.settle(cx);
+        self.edits.end_step(cx);
     }
 }

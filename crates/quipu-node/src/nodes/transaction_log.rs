@@ -10,11 +10,11 @@ use crate::{Cx, ErrorKind, Event, MicroKind, MicroOperation, Node, Reply, Reques
 
 /// Registers that every node reads and writes in its own copy, even in a partition. The last write wins.
 ///
-/// The state is a grow-only set of the transactions that wrote something, spread by [`crate::Gossip`]. Each one has a
-/// timestamp of a hybrid clock, which is later than all that its node knew, and the set is in the order of these times.
-/// A read shows the last write to its key. So nobody sees a part of a transaction, and all nodes agree on the order:
-/// transactions are *read committed*, and *read atomic*. Concurrent transactions do not see each other, so updates can
-/// be lost.
+/// The state is a grow-only set of the transactions that wrote something, spread by [`crate::Gossip`]. The set is
+/// ordered by hybrid logical clock timestamps, and each new timestamp is later than every timestamp that its node has
+/// seen. A read returns the last write to its key. So nobody sees a part of a transaction, and all nodes agree on the
+/// order: transactions are *read committed*, and *read atomic*. Concurrent transactions do not see each other, so
+/// updates can be lost.
 ///
 /// The log grows with each transaction and is never shortened.
 ///
@@ -74,7 +74,7 @@ impl TransactionLog {
         Reply::Transacted(results)
     }
 
-    /// An operation with its result. A read shows earlier writes of its own transaction.
+    /// Returns the operation at `index` with its result filled in. A read sees earlier writes of its own transaction.
     fn result(&self, operations: &[MicroOperation], index: usize) -> MicroOperation {
         let operation = &operations[index];
         if operation.kind != MicroKind::Read {
@@ -165,6 +165,6 @@ impl Node for TransactionLog {
             }
             other => self.log.step(cx, other),
         }
-        self.log.settle(cx);
+        self.log.end_step(cx);
     }
 }

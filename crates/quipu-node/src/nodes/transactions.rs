@@ -4,11 +4,11 @@
 //! In the linearizable store, transactions are strictly serializable. In the sequentially consistent one, they are
 //! serializable: a transaction that only reads may see an old state.
 //!
-//! The price is contention. Of the transactions that write at the same time, one succeeds and the others start again,
-//! so there can be no more of them than the store can answer one after the other.
+//! The price is contention. Of several concurrent writing transactions, one succeeds and the others retry, so
+//! throughput is limited to what the store can commit one at a time.
 //!
-//! A network that delivers an RPC twice breaks both. When the rejection of the second copy arrives before the answer
-//! to the first, the transaction is executed again.
+//! A network that delivers an RPC twice breaks both guarantees. If the rejection of the second copy arrives before the
+//! answer to the first, the transaction is executed again.
 
 use super::failure::{Failure, read_with_retries};
 use super::per_request::{Call, PerRequest};
@@ -102,7 +102,7 @@ impl Database {
         }
     }
 
-    /// The index of a key, or the one where it belongs.
+    /// Searches for a key. Returns its index or, as the error, the index at which to insert it.
     fn index_of(&self, key: &Value) -> Result<usize, usize> {
         self.0
             .binary_search_by(|pair| pair.as_list().and_then(<[Value]>::first).cmp(&Some(key)))

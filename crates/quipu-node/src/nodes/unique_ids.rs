@@ -6,7 +6,7 @@ use crate::{Cx, Event, Node, Reply, Request, Value};
 ///
 /// The parts are the node's name, its boot number in base 36, and a counter in base 36. Two nodes differ in the first
 /// part, two starts of a node in the second, and two requests in the third. This needs no peer, clock or disk. Base 36
-/// has no `-`, so an identifier has only one reading.
+/// has no `-`, so different parts never produce the same identifier.
 #[derive(Debug, Default)]
 pub struct UniqueIds {
     generated: u64,

@@ -4,18 +4,19 @@
 //! caller's own last operation, and only where it contradicts no earlier answer. This has three effects:
 //! - A request that changes nothing (a read, a write of the current value, a refused or identical swap) runs directly
 //!   after the caller's last operation, on the oldest state that the caller may still see.
-//! - A change goes there too if no later operation uses its key, or if the next one is a plain write, so that nobody
-//!   sees the change. It then brings the caller no newer state, however fresh its value is. Otherwise it goes
-//!   directly after the last operation, by any caller, on its key.
-//! - **Liveness:** if a swap would succeed in the past but is refused now, the newest state refuses it, and the
-//!   caller's position moves there. The same happens if a swap's key does not exist yet in the past, and if an old
-//!   state refuses a swap twice in a row. A loop of refusal, read and swap therefore makes progress.
+//! - A change also runs directly after the caller's last operation if nobody can see it there: no later operation uses
+//!   its key, or the next such operation is a plain write. The caller then stays on its old state, even if the value is
+//!   fresh. Any other change runs directly after the last operation on its key, by any caller.
+//! - **Liveness:** if a swap would succeed in the past but fails on the newest state, it fails, and the caller moves to
+//!   the newest state. The caller also moves there if a swap's key does not exist yet in the past, or if an old state
+//!   rejects a swap twice in a row. A loop that reads and retries its swap therefore makes progress.
 //!
 //! **Locks.** A swap that takes a lock also goes into the past, into the first gap in which the lock was free, if the
-//! caller is known to release it ([`Intent::ReadsOnly`]). The release is inserted into the order at once, as a
-//! *debt*, and all operations of the caller in the meantime go in between. If one of them has no valid position there,
-//! the store does nothing and does not answer, which is allowed. If a debt is never paid because the caller crashed,
-//! the order has no explanation; code that declares an intent is responsible for it.
+//! caller is known to release it ([`Intent::ReadsOnly`]). The release is inserted into the order at once, as a *debt*,
+//! and the caller's operations go between the swap and the release until the caller really releases the lock. If such
+//! an operation has no valid position there, the store does nothing and does not answer, which is allowed. If the
+//! caller crashes and never releases the lock, the history is no longer sequentially consistent; code that declares an
+//! intent must prevent that.
 //!
 //! Memory grows with the number of operations, because nothing is removed.
 
@@ -215,8 +216,8 @@ impl Adversary {
         }
     }
 
-    /// Finds a gap for a lock: the first position, from the caller's on, at which the key held what the swap expects,
-    /// lost it later, and holds it again now.
+    /// Finds a gap for a lock: the first position at or after the caller's position at which the key held the value
+    /// that the swap expects. The key must have changed later, and must hold that value again now.
     fn gap(&self, key: &Value, state: &Caller, request: &KvRequest) -> Option<Position> {
         let KvRequest::CompareAndSwap { from, to, .. } = request else {
             return None;
@@ -239,7 +240,7 @@ impl Adversary {
             .map(|put| put.position)
     }
 
-    /// Takes the key in the past and immediately records that it is given back there.
+    /// Takes a lock in the past, and at once inserts its release into the order as a debt.
     fn borrow(
         &mut self,
         caller: Endpoint,
@@ -271,7 +272,8 @@ impl Adversary {
         })
     }
 
-    /// With an open debt, every operation of the caller comes before the payment, or is the payment.
+    /// Decides an operation of a caller with a debt. The operation is either the promised release, or is ordered before
+    /// it.
     fn decide_in_debt(
         &mut self,
         caller: Endpoint,

@@ -20,8 +20,8 @@ struct Link {
     next: Option<Position>,
 }
 
-/// The usual distance between labels. It is small compared with the whole range, so that consecutive insertions do
-/// not use it up, and large enough for many insertions at one position.
+/// The usual distance between labels. It is small compared with the range of labels, so that appending does not use up
+/// the range, and large enough for many insertions at one position.
 const STRIDE: u64 = 1 << 32;
 
 impl Order {

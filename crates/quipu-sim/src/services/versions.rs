@@ -4,9 +4,9 @@
 //! answer is used, and the caller moves to that state. Otherwise it runs again on the newest state. This creates a new
 //! state, even if nothing changes (a duplicate state), and the caller moves there.
 //!
-//! Maelstrom has a bug: it keeps its states in a ring and takes the picked number modulo the ring's size, but remembers
-//! the number itself. A caller that is 32 or more states behind may therefore see an old state and, later, an older
-//! one.
+//! Maelstrom has a bug: it keeps its states in a ring buffer and looks up the picked state number modulo the buffer's
+//! size, but remembers the unreduced number for the caller. A caller that is 32 or more states behind may therefore see
+//! an old state and, later, an even older state.
 //!
 //! States are not stored as maps. Each key has a list of its versions with the states that created them, pruned to what
 //! the last 32 states need. A request costs a logarithm of the number of keys and at most 32 steps back.

@@ -126,8 +126,8 @@ impl Machine {
         }
     }
 
-    /// The next time to look for expired RPCs, if it is earlier than already planned. `woken` is true if that
-    /// plan just came due.
+    /// Returns the next time to look for expired RPCs, unless an earlier wake-up is already scheduled. `woken` is true
+    /// if the scheduled wake-up has just fired.
     pub(super) fn next_wake(&mut self, woken: bool) -> Option<Time> {
         if woken {
             self.wake = None;
@@ -180,7 +180,8 @@ impl Machine {
         found.is_some()
     }
 
-    /// The intent of the node that sent this RPC. It is known if the node serves only reads and still waits.
+    /// The intent of the node that sent this RPC. It is known if the node is serving only reads and is still waiting
+    /// for the answer.
     pub(super) fn intent(
         &self,
         now: Time,

@@ -1,10 +1,10 @@
 //! The rank of a new run among its neighbours.
 //!
-//! Ranks are whole numbers, so a gap between two of them can be used up. Each new run leaves the larger part of
-//! its gap on the side where the next item is expected, because the last insertions there had a pattern: items in
-//! a row, or each between the last two, or in the middle of the list. The smaller part shrinks as more of these
-//! guesses are right, as in arithmetic coding. So n insertions at one index, by whomever, use about log n bits of
-//! the gap if they have a pattern, and one or two bits each if they have none.
+//! Ranks are integers, so the gap between two ranks can be used up. Each new run predicts from the recent insertions on
+//! which side the next item will go, and leaves the larger part of its gap there. It recognises items in a row, each
+//! item between the last two, and insertions in the middle of the list. The more predictions are right, the less it
+//! leaves on the other side, as in arithmetic coding. So n insertions at one index, by any replicas, use about log n
+//! bits of the gap if they follow a pattern, and one or two bits each otherwise.
 
 use super::{MAX_RANK, Segment, Side};
 
@@ -12,7 +12,7 @@ use super::{MAX_RANK, Segment, Side};
 /// ranks take fewer bytes.
 const OUTER: i64 = 1 << 8;
 
-/// The same for runs below an item. Others have inserted there, and will do so again.
+/// Like [`OUTER`], for runs below an item. It is larger, because further insertions there are likely.
 const INNER: i64 = 1 << 24;
 
 /// The largest [`Habit::trust`].
@@ -21,17 +21,17 @@ const MAX_TRUST: u64 = 15;
 /// The largest [`Habit::age`] that can be stored.
 const MAX_AGE: u64 = u64::MAX >> 12;
 
-/// The pattern of the insertions that led to a run. It is stored as the `number` of the run's first item, which
-/// needs none to be unique. Runs of older programs, and most of those at an end, have the default.
+/// The pattern of the insertions that led to a run. It is stored in the `number` field of the run's first item, which
+/// is unique without a number. Runs written by earlier releases, and most runs at an end of the list, have the default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Habit {
-    /// Larger than that of both neighbours, except at an end. Of two neighbours, the one with the larger age came
-    /// later.
+    /// A logical timestamp: larger than the ages of both neighbours, except at an end. Of two neighbours, the run with
+    /// the larger age was inserted later.
     age: u64,
-    /// The number of bits by which the smaller part of the gap is less than half of it.
+    /// The confidence in the prediction. The unexpected side gets half of the gap, divided by 2^`trust`.
     trust: u64,
-    /// The side of the newer neighbour on which this run was inserted, then that of this neighbour, and so on,
-    /// from the lowest bit: 1 for the right side.
+    /// The history of insertion sides, newest in the lowest bit; 1 means right. Bit 0 is the side of its newer
+    /// neighbour on which this run was inserted. The higher bits are that neighbour's history.
     sides: u8,
 }
 
@@ -69,7 +69,7 @@ fn beyond(rank: i64, depth: u32) -> Option<i64> {
     Some(rank + step.min(room - room / 2))
 }
 
-/// True if `one` was inserted after `other`, as far as the two tell. `other` must have the only item of its run.
+/// True if the stored ages show that `one` was inserted after `other`. `other` must be the only item of its run.
 pub(super) fn is_newer(one: &Segment, other: &Segment) -> bool {
     other.way.steps == 0 && Habit::of(one).age > Habit::of(other).age
 }
@@ -98,7 +98,7 @@ impl Habit {
         }
     }
 
-    /// The habit of a run at an end, beside one with this habit. It is no older.
+    /// The habit of a run at an end of the list, next to a run with the habit `self`. The age does not increase.
     fn at_the_end(self) -> Self {
         Self {
             age: self.age,
@@ -106,8 +106,8 @@ impl Habit {
         }
     }
 
-    /// The side of this run on which the next item is expected: the one that followed the longest repetition of
-    /// the last sides.
+    /// Predicts the side of this run on which the next item goes. It finds the longest earlier repetition of the recent
+    /// sides, and returns the side that followed it.
     fn next(self) -> Side {
         let repeated = |period: &u32| {
             let differ = self.sides ^ (self.sides >> period);

@@ -67,7 +67,7 @@ impl UndoStep {
         }
     }
 
-    /// Merges the step above this one on its stack into this one.
+    /// Merges `above`, the next newer step on the stack, into this step.
     pub(super) fn absorb(&mut self, above: Self) {
         for run in &above.deleted {
             self.keep(run.part());
@@ -379,8 +379,8 @@ fn spans(sequence: &Sequence, mut rest: IdRange) -> impl Iterator<Item = (Part<'
     })
 }
 
-/// Finds the entry that contains the first character of `range`, among entries with ascending ranges. Also
-/// returns for how many characters of `range` this answer holds.
+/// Finds the entry that contains the first character of `range`, among entries with ascending ranges. Also returns the
+/// number of leading characters of `range` for which the result is the same.
 fn lookup<T>(entries: &[T], ids: impl Fn(&T) -> IdRange, range: IdRange) -> (Option<&T>, u32) {
     let at = entries.partition_point(|entry| {
         (ids(entry).replica, ids(entry).end) <= (range.replica, range.start)

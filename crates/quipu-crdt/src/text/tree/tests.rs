@@ -50,14 +50,14 @@ impl Tree {
         let inner = &self.inner[node as usize];
         assert!((1..=INNER).contains(&inner.children.len()));
         let mut sum = Measure::default();
-        let owing = self.owing(node, height as usize - 1);
+        let pending_child = self.pending_child(node, height as usize - 1);
         for (slot, (child, size)) in inner.children.iter().zip(&inner.sizes).enumerate() {
-            let owed = if owing == Some(slot) {
-                self.path.owed
+            let pending = if pending_child == Some(slot) {
+                self.path.pending
             } else {
                 Measure::default()
             };
-            let size = size.plus(owed);
+            let size = size.plus(pending);
             assert_eq!(
                 self.assert_sound_below(*child, height - 1, node, leaves),
                 size

@@ -12,8 +12,8 @@ use miniz_oxide::inflate::core::{DecompressorOxide, decompress};
 use super::Malformed;
 use super::number::{Input, write as write_number};
 
-/// The factors by which a column of numbers, and one of text, may be longer than its packed encoding. A column
-/// that would compress better is written uncompressed, so that a reader can reject larger factors.
+/// The maximum compression ratios of a column of numbers and of a column of text. A column that would compress better
+/// is written uncompressed, so that a reader can reject decompression bombs.
 pub(super) const NUMBERS: usize = 4;
 pub(super) const TEXT: usize = 16;
 
@@ -42,11 +42,11 @@ pub(super) fn write_plain(column: &[u8], _max_ratio: usize, to: &mut Vec<u8>) {
     to.extend_from_slice(column);
 }
 
-/// Shorter columns are packed with a fixed code. In this code, only a repetition of three bytes or more is
-/// shorter than its bytes.
+/// DEFLATE uses its fixed Huffman code for columns shorter than this. Such a column shrinks only if it repeats a
+/// sequence of at least three bytes.
 const FIXED_CODE: usize = 48;
 
-/// False if packing cannot make the column shorter. This is cheap to see, while the packer clears several
+/// Returns false if compression cannot make the column shorter. The test is cheap, while the compressor clears several
 /// hundred kilobytes for each column. Most columns of a few edits are short.
 fn may_shrink(column: &[u8]) -> bool {
     let is_repeated =

@@ -16,12 +16,12 @@ use crate::text::span::{Measure, narrow};
 pub(super) const FULL: u8 = 1;
 const RUN: u8 = 2;
 const LEFT: u8 = 4;
-/// The left origin is the character before, of the same replica.
+/// The left origin is the same replica's character with the previous sequence number.
 const LEFT_OWN: u8 = 8;
 const RIGHT: u8 = 16;
 const DROPPED: u8 = 32;
 const DELETED: u8 = 64;
-/// The right origin is the character after the left one, of the same replica.
+/// The right origin is the character whose id follows the id of the left origin.
 const RIGHT_NEXT: u8 = 128;
 
 /// Writes a change with its flags and replicas.
@@ -220,7 +220,7 @@ fn read_run(
     })
 }
 
-/// The character after one, of the same replica.
+/// The id with the same replica and the next sequence number.
 fn next(id: Option<Id>) -> Option<Id> {
     id.and_then(|id| {
         Some(Id {
@@ -230,7 +230,7 @@ fn next(id: Option<Id>) -> Option<Id> {
     })
 }
 
-/// Checks that a run is possible by itself.
+/// Validates a run on its own, without looking at the document.
 #[inline]
 pub(super) fn check_run(run: Part<'_>) -> Result<Run, Malformed> {
     if run.chars == 0 || run.id.seq.checked_add(run.chars).is_none() {

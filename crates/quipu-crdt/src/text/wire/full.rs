@@ -1,12 +1,15 @@
 //! The full encoding: everything in the order of the document, in columns.
 //!
-//! The document is a sequence of *pieces*: parts of runs whose characters are adjacent. Most properties of a
-//! piece follow from the pieces before it. Writer and reader keep a stack of the pieces that may still
-//! matter. A new piece is inserted after one of them (its left origin, usually the top), or it continues one
-//! (when text that was typed into the middle of a run is complete). All pieces above that one are removed
-//! from the stack. A right origin is further ahead. It is that of the left origin, or the continuation of a
-//! piece on the stack, or the beginning of a piece that comes later. All other origins are stored by id. A
-//! document without concurrent insertions at one position has none of these.
+//! The document is a sequence of *pieces*: parts of runs whose characters are adjacent. Most properties of a piece
+//! follow from the pieces before it. Writer and reader keep a stack of the pieces that later pieces may still refer to.
+//!
+//! Each piece has a parent on the stack, and all pieces above the parent are popped. Either the piece starts a new run,
+//! and the parent (usually the top) holds its left origin. Or the piece continues the parent's run, after text that was
+//! typed into the middle of that run.
+//!
+//! A right origin lies further ahead. It is the right origin of the parent, or the continuation of a piece on the
+//! stack, or the beginning of a later piece. All other origins are stored by id. A document without concurrent
+//! insertions at one position has no such origins.
 
 mod by_id;
 mod reader;
@@ -25,8 +28,7 @@ use crate::text::span::Local;
 struct Columns {
     /// The kind of each piece: the constants in [`kind`].
     kinds: Vec<u8>,
-    /// The number of pieces above the one that it is put after or continues, if that does not fit into the
-    /// kind.
+    /// The number of pieces to pop from the stack, if that number does not fit into the kind.
     pops: Vec<u8>,
     lengths: Vec<u8>,
     /// For new pieces: the first number, as a distance from the end of the left origin's piece.
@@ -71,16 +73,15 @@ const COLUMNS: usize = 11;
 /// The kinds of pieces: two bits of flags, two for the right origin, and the number of pops in the upper
 /// half.
 mod kind {
-    /// The replica differs from that of the left origin's piece, and is stored.
+    /// The piece's replica differs from its parent's replica, and is stored.
     pub(super) const REPLICA: u8 = 1;
     /// The left origin is not on the stack, and is stored by id.
     pub(super) const LEFT_NAMED: u8 = 2;
-    /// Both flags together: the piece continues one on the stack that was interrupted. Nothing else is
-    /// stored.
+    /// Both flags together: the piece continues an interrupted run on the stack. Nothing else is stored.
     pub(super) const CONTINUES: u8 = 3;
     pub(super) const LOWER_HALF: u8 = 0x0f;
     pub(super) const RIGHT: u8 = 0x0c;
-    /// The right origin is that of the left origin's piece.
+    /// The right origin is the same as the parent's right origin.
     pub(super) const RIGHT_SAME: u8 = 0;
     /// The right origin is the continuation of a piece on the stack.
     pub(super) const RIGHT_BELOW: u8 = 0x04;

@@ -8,16 +8,16 @@
 //!   position.
 //! - The *saved* encoding has the same columns, not compressed, behind a digest. Only [`Text::save`] writes it.
 //!
-//! The *short* encoding is the delta encoding for bytes of its own. Only [`Text::encode_short`] writes it.
+//! The *short* encoding is the delta encoding without an envelope. Only [`Text::encode_short`] writes it.
 //!
 //! Apart from that, the content determines the choice, so each state has one encoding (except for deleted text, which
 //! may have been dropped).
 //!
-//! Decoding trusts little. Memory grows as data arrives. A compressed column may expand only by a limited
-//! factor ([`columns::NUMBERS`], [`columns::TEXT`]), which the encoder observes. Each id may be used only
-//! once, and every character must be between its origins. The full encoding is *not* checked for one thing: that
-//! characters inserted between the same two at the same time are in the order of the rule. If a sender orders
-//! them differently, the text differs from everybody else's until it is rebuilt from deltas.
+//! Decoding validates its input. Memory grows only as data arrives. A compressed column may expand only by a limited
+//! factor ([`columns::NUMBERS`], [`columns::TEXT`]), which the encoder observes. Each id may be used only once, and
+//! every character must be between its origins. One thing is *not* checked in the full encoding: that concurrent
+//! insertions between the same origins are in `FugueMax` order. If a sender orders them differently, the text differs
+//! from everybody else's until it is rebuilt from deltas.
 
 mod columns;
 mod delta;

@@ -194,12 +194,12 @@ impl Saved {
         self.size.in_unit(unit)
     }
 
-    /// The full data structure, for reading.
+    /// Returns the full data structure for reading, and decodes it on first use.
     pub(in super::super) fn sequence(&self) -> &Sequence {
         self.sequence.get_or_init(|| self.build().into())
     }
 
-    /// The full data structure, for changes.
+    /// Returns the full data structure by value, so that it can be changed.
     pub(in super::super) fn take(&self) -> Sequence {
         self.sequence.get().cloned().unwrap_or_else(|| self.build())
     }

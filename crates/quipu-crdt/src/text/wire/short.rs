@@ -24,8 +24,8 @@ impl Text {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
-    /// Only texts have this encoding. Programs that were made before it cannot read it. Texts with more than one run of
-    /// characters, such as whole documents, are written as `wire::encode` writes them.
+    /// Only texts have this encoding, and releases from before its introduction cannot read it. Texts with more than
+    /// one run of characters, such as whole documents, are written as `wire::encode` writes them.
     pub fn encode_short(&self) -> Vec<u8> {
         let Some(change) = self.as_delta() else {
             return encode(self);
@@ -41,7 +41,7 @@ impl Text {
         bytes
     }
 
-    /// Decodes the short encoding. Its first byte is even, and the number of each version of the encoding is odd.
+    /// Decodes the short encoding. Its first byte is even, while the normal encoding begins with an odd version number.
     pub(crate) fn decode_short(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut input = Input::new(bytes);
         let mut read = || -> Result<Self, Malformed> {

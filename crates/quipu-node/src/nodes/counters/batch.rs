@@ -1,7 +1,7 @@
-//! Requests to a counter that are carried out and answered together.
+//! Batches of counter requests, which are executed and answered together.
 //!
-//! Some counters do one thing at a time and collect new requests in a batch meanwhile. The adds of a batch become one
-//! change of the store, and its reads share one read.
+//! Some counters run one store operation at a time, and collect new requests in a batch meanwhile. All adds of a batch
+//! become one write to the store, and all its reads share one read.
 
 use crate::nodes::failure::Failure;
 use crate::nodes::settings::Settings;
@@ -37,7 +37,7 @@ impl Batch {
         }
     }
 
-    /// The time at which the first request must be given up.
+    /// The earliest time at which a request of the batch times out. `None` if the batch is empty.
     pub(super) fn give_up_at(&self, settings: &Settings) -> Option<Time> {
         let adds = self.adds.iter().map(|add| add.from.deadline);
         let reads = self.reads.iter().map(|from| from.deadline);
@@ -45,14 +45,16 @@ impl Batch {
         Some(settings.give_up_at(first))
     }
 
-    /// Returns `base` plus all deltas. An add that would overflow is dropped for good, because a retry must contain the
-    /// same adds or fewer. `unsettled` means that an earlier attempt with all adds of the batch may have succeeded.
-    pub(super) fn apply(&mut self, base: i64, unsettled: bool) -> i64 {
+    /// Returns `base` plus all deltas. An add that would overflow is dropped permanently, because a retry must never
+    /// contain an add that the previous attempt lacked.
+    ///
+    /// `indeterminate` is true if an earlier attempt with this batch may have succeeded.
+    pub(super) fn apply(&mut self, base: i64, indeterminate: bool) -> i64 {
         let mut sum = base;
         for add in self.adds.iter_mut().filter(|add| add.dropped.is_none()) {
             match sum.checked_add(add.delta) {
                 Some(next) => sum = next,
-                None if unsettled => {
+                None if indeterminate => {
                     let text = "an earlier attempt may have succeeded; now the sum would overflow";
                     add.dropped = Some(Failure::Unknown(text.into()));
                 }
@@ -85,7 +87,7 @@ impl Batch {
         }
     }
 
-    /// Removes and returns the requests that must be given up at `now`.
+    /// Removes and returns the requests that have timed out by `now`.
     pub(super) fn take_overdue(&mut self, settings: &Settings, now: Time) -> Self {
         let overdue = |from: &ReplyTo| settings.give_up_at(from.deadline) <= now;
         Self {

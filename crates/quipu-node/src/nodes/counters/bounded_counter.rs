@@ -11,9 +11,11 @@ use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, Request};
 /// A counter that every node can decrement on its own, even in a partition, and that never goes below zero: a
 /// [`BoundedCounter`] spread by [`crate::Gossip`].
 ///
-/// A decrement needs as many rights as it takes. A node with too few rights refuses with a definite error that names
-/// the nodes with more. It also asks one of them at random, which transfers half of its rights, or the amount asked for
-/// if that is more. So rights move to where they are used, and the client's next attempt is more likely to succeed.
+/// This is the escrow technique: each unit of the stock is a *right* that one node owns, and a decrement by n uses up n
+/// of the node's rights. A node with too few rights rejects the request with a definite error, which lists the nodes
+/// that have more. It also asks one of those nodes, chosen at random, for a transfer. That node transfers half of its
+/// rights, or the requested amount if that is more. So rights move to where they are used, and the client's next
+/// attempt is more likely to succeed.
 ///
 /// *Restart.* Acknowledged changes are durable. A restarted node inherits the rights of its earlier incarnations,
 /// because it has recovered all their changes; [`BoundedCounter::inherit`] explains why all are needed. Without a disk,
@@ -51,7 +53,7 @@ impl BoundedCounterNode {
         }
     }
 
-    /// Changes or reads the counter under a key. Its value is the sum of all rights to it.
+    /// Changes or reads the counter under a key. The counter's value is the sum of all nodes' rights for that key.
     fn count(&mut self, cx: &mut Cx<'_>, Count { key, delta }: Count) -> Reply {
         let me = slot(cx.me(), key);
         let amount = delta.unsigned_abs();
@@ -99,18 +101,18 @@ impl BoundedCounterNode {
             .change(cx, |stock, me| stock.decrement(me, amount))
     }
 
-    /// Inherits the rights of earlier incarnations, including those that were transferred to them since.
+    /// Inherits the rights of earlier incarnations, including rights that peers transferred to them after they ended.
     fn inherit(&mut self, cx: &mut Cx<'_>) {
-        for old in self.stock.earlier().to_vec() {
-            // This fails only if the numbers of this incarnation are exhausted. Then the rights stay where they are.
+        for old in self.stock.earlier_incarnations().to_vec() {
+            // This fails only if a total of this incarnation would overflow. The rights then stay where they are.
             let _ = self.stock.change(cx, |stock, me| stock.inherit(old, me));
         }
     }
 
-    /// Transfers half of this node's rights to a peer, or the amount asked for if that is more, but never more than it
-    /// has.
+    /// Transfers half of this node's rights to a peer, or `asked` if that is more. The transfer never exceeds the
+    /// rights that this node has.
     fn transfer_rights(&mut self, cx: &mut Cx<'_>, from: &NodeId, to: ReplicaId, asked: u64) {
-        // Accept only a request of another node for one of its own replicas.
+        // The sender must be another node of the cluster, and `to` must be one of the sender's replicas.
         if to.node.as_str() != from.as_str() || from == cx.me() || !cx.nodes().contains(from) {
             return;
         }
@@ -124,14 +126,14 @@ impl BoundedCounterNode {
         let amount = rights.min((rights / 2).max(asked.into()));
         let amount = u64::try_from(amount).unwrap_or(u64::MAX);
 
-        // The amount is available, so this fails only if the numbers of this incarnation are exhausted.
+        // The amount is available, so this fails only if a total of this incarnation would overflow.
         let _ = self
             .stock
             .change(cx, |stock, _| stock.transfer(mine, to, amount));
     }
 }
 
-/// Returns the error for a refused change of a replica, and asks another node for rights if one has them.
+/// Returns the error reply for a rejected change. If `replica` lacks rights, also asks a node that has some.
 fn refuse(cx: &mut Cx<'_>, replica: ReplicaId, error: &RightsError) -> Reply {
     let kind = match error {
         RightsError::Insufficient(shortage) => {
@@ -179,12 +181,12 @@ impl Node for BoundedCounterNode {
             }
             other => self.stock.step(cx, other),
         }
-        self.stock.settle(cx);
+        self.stock.end_step(cx);
     }
 }
 
-/// The node without [`Safeguard::Escrow`](crate::nodes::Safeguard::Escrow): it checks the sum before it sells. Two
-/// nodes that both see the last item both sell it.
+/// The bounded counter without [`Safeguard::Escrow`](crate::nodes::Safeguard::Escrow). It only checks its local value
+/// before it sells, so two nodes that both see the last item both sell it.
 #[derive(Debug)]
 pub(in crate::nodes) struct Unguarded {
     counter: Replica<PnCounter>,
@@ -229,6 +231,6 @@ impl Node for Unguarded {
             }
             other => self.counter.step(cx, other),
         }
-        self.counter.settle(cx);
+        self.counter.end_step(cx);
     }
 }

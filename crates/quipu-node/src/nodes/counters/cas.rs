@@ -1,17 +1,18 @@
-//! `cas`: a counter in one key. An add reads the sum and swaps it for the increased one, and retries until the swap
-//! succeeds.
+//! `cas`: a counter in one key. An add reads the sum, writes the new sum by compare-and-swap (a *swap*), and retries
+//! until the swap succeeds.
 //!
-//! No update is lost. A stale read before the swap is harmless, because the swap is then refused. But plain reads may
-//! return old states of the store, and an idle node is never moved to a newer one. About two thirds of default tests end
-//! with a stale final read. [`Fence`](super::Fence) has the usual attempts to avoid that.
+//! No update is lost. A stale read before the swap is harmless, because the swap then fails. But a client's read may
+//! return a stale value, and the store need never show a newer one to a node that only reads. About two thirds of
+//! Maelstrom's default tests end with a stale final read. [`Fence`](super::Fence) lists the usual attempts to avoid
+//! that.
 //!
 //! If the answer to a swap is lost, the outcome is unknown, and the client receives an indefinite error. With
-//! [`Settings::blind_retry`], the node retries instead, and counts an add twice if the first swap succeeded. One lost
-//! message in a thousand then spoils nearly half of the tests.
+//! [`Settings::blind_retry`], the node retries instead, and counts an add twice if the first swap succeeded. Losing one
+//! message in a thousand then makes nearly half of the tests fail.
 //!
-//! If the network delivers a swap twice, even the careful loop counts twice. When the rejection of the second copy
-//! arrives before the answer to the first, it looks like any other rejection, and a plain sum contains nothing to tell
-//! them apart.
+//! If the network delivers a swap twice, an add can count twice even without blind retry. The first copy succeeds and
+//! the second is rejected. If the rejection arrives first, the node retries, because a plain sum does not show whose
+//! add it contains.
 
 use super::lossy::read_fenced;
 use crate::nodes::failure::{Failure, read_int_with_retries};
@@ -47,17 +48,17 @@ pub fn cas(settings: &Settings) -> impl Node + use<> {
     })
 }
 
-/// Reads the sum and swaps it for the increased one, until a swap succeeds or the attempts run out.
+/// Reads the sum and swaps it for the sum plus `delta`, until a swap succeeds or the attempts run out.
 async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32, blind_retry: bool) -> Result<(), Failure> {
-    // With blind retry: true after the answer to a swap was lost, so the add may have been made.
-    let mut unsettled = false;
+    // With blind retry: true once the answer to a swap was lost, so the add may already have taken effect.
+    let mut indeterminate = false;
     let mut last_error = KvError::PreconditionFailed;
 
     for _ in 0..attempts {
         let sum = read_int_with_retries(kv, KEY, attempts).await;
-        let sum = sum.map_err(|error| Failure::after(error, unsettled))?;
+        let sum = sum.map_err(|error| Failure::after(error, indeterminate))?;
         let Some(increased) = sum.checked_add(delta) else {
-            return Err(if unsettled {
+            return Err(if indeterminate {
                 Failure::Unknown("overflow".into())
             } else {
                 Failure::Overflow
@@ -74,15 +75,15 @@ async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32, blind_retry: bool) -> Res
                 last_error = error;
             }
             Err(error @ (KvError::Unknown(_) | KvError::Malformed(_))) if blind_retry => {
-                unsettled = true;
+                indeterminate = true;
                 last_error = error;
             }
             Err(error) => {
-                let unsettled = unsettled || !error.is_definite();
-                return Err(Failure::after(error, unsettled));
+                let indeterminate = indeterminate || !error.is_definite();
+                return Err(Failure::after(error, indeterminate));
             }
         }
     }
 
-    Err(Failure::after(last_error, unsettled))
+    Err(Failure::after(last_error, indeterminate))
 }

@@ -10,19 +10,19 @@ use crate::{Cx, NodeId, Reply, Request, Value};
 /// The answer is [`Reply::Counter`] with the counter's value as the node knows it afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Count {
-    /// The counter, below 2^32.
+    /// The key of the counter. It must be below 2^32.
     pub key: u64,
-    /// The number to add; 0 only reads. A negative one is refused if the counter would fall below zero.
+    /// The number to add; 0 only reads. A negative delta is rejected if the counter would fall below zero.
     pub delta: i64,
 }
 
 const KIND: &str = "count";
 
-/// The key of the only counter of the workloads without keys. It may fall below zero.
+/// The key used for `add` and `read` requests, which have no key. This counter may fall below zero.
 pub(super) const UNKEYED: u64 = u64::MAX;
 
 impl Count {
-    /// The request of a client.
+    /// Encodes the operation as a client request.
     pub fn to_request(self) -> Request {
         let fields = Value::map([
             ("key", Value::from(self.key)),
@@ -34,7 +34,8 @@ impl Count {
         }
     }
 
-    /// The operation in a request. `None` if the request has another type, and an error if its fields are malformed.
+    /// Decodes a `count` request. Returns `None` for other request types, and an error reply if the fields are
+    /// malformed.
     pub fn of_request(request: &Request) -> Option<Result<Self, Reply>> {
         let Request::Custom { kind, fields } = request else {
             return None;
@@ -57,7 +58,7 @@ impl Count {
         }))
     }
 
-    /// The operation in any request to a counter, with or without a key.
+    /// Decodes an `add`, `read` or `count` request. Returns an error reply for any other request.
     pub(super) fn of_any(request: &Request) -> Result<Self, Reply> {
         match request {
             Request::Add(delta) => Ok(Self {
@@ -74,7 +75,7 @@ impl Count {
         }
     }
 
-    /// The counter's new value, if the operation is allowed.
+    /// Returns `value + delta`, or `None` if that overflows or takes a keyed counter below zero.
     pub(super) fn applied_to(self, value: i64) -> Option<i64> {
         let next = value.checked_add(self.delta)?;
         let is_allowed = next >= 0 || self.delta >= 0 || self.key == UNKEYED;
@@ -87,21 +88,21 @@ impl Count {
 pub(super) enum Outcome {
     /// Done, with the counter's value as the node knows it.
     Done(i64),
-    /// Refused, because the counter would leave its range.
-    Empty,
-    /// Not done, and it never will be.
+    /// Rejected, because the counter would overflow or fall below zero.
+    OutOfRange,
+    /// The operation did not happen and never will.
     Failed,
-    /// It may have happened, or may still happen.
+    /// The operation may have happened, or may still happen.
     Unknown,
 }
 
 impl Outcome {
-    /// The reply to a request. An `add` without a key is answered without a value.
-    pub(super) fn to_reply(self, request_adds: bool) -> Reply {
+    /// Converts the outcome to a reply. The reply to an `add` without a key carries no value.
+    pub(super) fn to_reply(self, is_unkeyed_add: bool) -> Reply {
         match self {
-            Self::Done(_) if request_adds => Reply::AddOk,
+            Self::Done(_) if is_unkeyed_add => Reply::AddOk,
             Self::Done(value) => Reply::Counter(value.into()),
-            Self::Empty => Reply::error(
+            Self::OutOfRange => Reply::error(
                 ErrorKind::PreconditionFailed,
                 "the counter would leave its range",
             ),
@@ -114,10 +115,10 @@ impl Outcome {
     }
 }
 
-/// The replica of a node that changes the counter under a key.
+/// The replica id under which `node` changes the counter with this key.
 ///
-/// All counters of a node are one state, in which the key takes the place of the incarnation. A restarted node must
-/// therefore continue its slots, so changes are durable before anybody sees them.
+/// All keyed counters share one CRDT, and the key is stored in the id's incarnation field. A restarted node therefore
+/// reuses its ids, so each change must be durable before a client or a peer sees it.
 pub(super) fn slot(node: &NodeId, key: u64) -> ReplicaId {
     ReplicaId::new(NodeName::new(node.as_str()), key)
 }

@@ -1,9 +1,9 @@
 //! Attempts to prevent stale reads. Most of them do not work.
 //!
-//! On Maelstrom's seq-kv, an operation that changes nothing may run on any state since the caller's last one. Only an
-//! operation that changes the store is forced to run on the newest state. So a fence works there exactly if it changes
-//! something each time. On sequentially consistent stores in general, no fence works: a write to a key that no other
-//! node reads may be ordered in the past, and so may the read after it.
+//! On Maelstrom's seq-kv, an operation that changes nothing may run on any state from the one that the caller last saw
+//! to the newest. Only an operation that changes the store must run on the newest state. So a fence works there if and
+//! only if it changes something each time. On sequentially consistent stores in general, no fence works: a write to a
+//! key that no other node reads may be ordered in the past, and so may the read after it.
 
 use std::fmt;
 use std::str::FromStr;
@@ -52,7 +52,7 @@ impl Fence {
         }
     }
 
-    /// Does what the fence requires before the reads.
+    /// Sends the write that this fence requires before a read, if any.
     pub(super) async fn raise<K: Kv, C: Clock>(
         self,
         kv: &K,

@@ -1,7 +1,8 @@
 //! `full-state`: counters whose nodes send everything they know to random peers, at random times.
 //!
-//! This is the simplest gossip. `gossip` sends only what a peer lacks. The times are memoryless, so that the mean time
-//! until all nodes have a change can be computed.
+//! This is the simplest form of gossip; the node `gossip` improves on it by sending only what a peer lacks. The
+//! intervals between rounds are exponentially distributed, so that the mean time until all nodes have a change can be
+//! computed.
 
 use std::time::Duration;
 
@@ -43,10 +44,10 @@ impl FullState {
 
         let me = slot(cx.me(), count.key);
         let Some(after) = count.applied_to(before) else {
-            return Outcome::Empty;
+            return Outcome::OutOfRange;
         };
         if self.state.add(me, count.delta).is_err() {
-            return Outcome::Empty;
+            return Outcome::OutOfRange;
         }
 
         cx.persist(encode(me, self.state.of(me)));

@@ -20,13 +20,14 @@ pub struct GossipCounterSettings {
 
 /// A counter that every node answers from its own state, even in a partition. Changes spread by [`crate::Gossip`].
 ///
-/// A read contains every add that this node has acknowledged, and those of other nodes that have arrived. Each start of
-/// a node is a separate replica, identified by the node's name and boot number. So a node that restarts with less than
-/// it had never reuses a count that others have seen. A durable node also recovers the slots of its earlier
-/// incarnations, but never changes them. An add that does not fit into 64 bits is refused with a definite error.
+/// A read includes every add that this node has acknowledged, and the adds that it has received from other nodes. Each
+/// start of a node is a separate replica, identified by the node's name and boot number. So a node that loses state in
+/// a restart never counts again from zero in a slot that peers have seen. A durable node also recovers the slots of its
+/// earlier incarnations, but never changes them. An add that does not fit into 64 bits is rejected with a definite
+/// error.
 ///
-/// It also serves many counters by key ([`super::Count`]), whose changes are always durable. A negative change is checked
-/// first, so two nodes that both see the last item both take it.
+/// The node also serves many counters by key ([`super::Count`]), whose changes are always durable. A decrement is
+/// checked only against the local value, so two nodes that both see the last item both take it.
 #[derive(Debug)]
 pub struct GossipCounter {
     settings: GossipCounterSettings,
@@ -79,20 +80,20 @@ impl GossipCounter {
         }
 
         let Some(after) = count.applied_to(before) else {
-            return Outcome::Empty;
+            return Outcome::OutOfRange;
         };
         let me = slot(cx.me(), count.key);
         let updated = self.gossip.update(|counter| counter.add(me, count.delta));
         if updated.is_err() {
-            return Outcome::Empty;
+            return Outcome::OutOfRange;
         }
 
         cx.persist(encode(me, self.gossip.state().of(me)));
         Outcome::Done(after)
     }
 
-    /// Changes the state. A durable node persists the new slot before the reply and before any push, because those are
-    /// later effects.
+    /// Adds to the counter. A durable node persists the new slot first. The runtime holds back all later effects, such
+    /// as the reply and any push, until the record is durable.
     fn add(&mut self, cx: &mut Cx<'_>, change: i64) -> Reply {
         let replica = self.replica;
         if let Err(overflow) = self.gossip.update(|counter| counter.add(replica, change)) {
@@ -122,8 +123,8 @@ impl Node for GossipCounter {
     }
 }
 
-/// Encodes a slot of this node: incarnation, added, taken; 8 bytes each, little-endian. Later records of an incarnation
-/// include earlier ones.
+/// Encodes a slot of this node: the incarnation, the sum of increments and the sum of decrements, as 8 little-endian
+/// bytes each. The sums are running totals, so the latest record of an incarnation supersedes the earlier records.
 pub(super) fn encode(replica: ReplicaId, (added, taken): (u64, u64)) -> Record {
     Record(
         [replica.incarnation, added, taken]

@@ -1,12 +1,13 @@
 //! `keys`: a counter with one key per node, which only that node writes. A read sums all keys.
 //!
-//! Nodes never write the same key, so they lose no updates of each other. A node makes one write at a time and combines
-//! the adds that wait. Plain reads may be stale: about one third of default tests end with a stale read, half as many as
-//! with `cas`, because every write moves the node to the newest state. [`Fence`](super::Fence) applies here too.
+//! Two nodes never write the same key, so they cannot overwrite each other's updates. A node has one write in flight at
+//! a time, and batches the adds that arrive meanwhile. Plain reads may be stale: about one third of default tests end
+//! with a stale read. That is half as many as with `cas`, because every write moves the node to the store's newest
+//! state. [`Fence`](super::Fence) applies here too.
 //!
-//! If the answer to a write is lost, its adds get an indefinite error. The counter is still not exact then: the write
-//! is unconditional, so a late or duplicated older total can overwrite a newer one and undo acknowledged adds. This is
-//! left in on purpose. `slots` avoids it by swapping instead of writing.
+//! If the answer to a write is lost, its adds get an indefinite error. Even so, the counter can be wrong: writes are
+//! unconditional, so a late or duplicated write can overwrite a newer total and undo acknowledged adds. This bug is
+//! left in on purpose. `slots` avoids it with compare-and-swap.
 
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ enum Ended {
 }
 
 impl Keys {
-    /// A node that has not started.
+    /// Creates a node that has not started.
     pub fn new(settings: &Settings) -> Self {
         let settings = settings.clone();
         Self {
@@ -81,7 +82,8 @@ impl Keys {
         })
     }
 
-    /// Answers the requests of a coroutine that has ended. The next one may end at once too, hence the loop.
+    /// Answers the requests of a coroutine that has ended, and starts the next write. That write may end without
+    /// waiting, hence the loop.
     fn finish(&mut self, cx: &mut Cx<'_>, ended: Option<Ended>) {
         let mut next = ended;
         while let Some(ended) = next.take() {

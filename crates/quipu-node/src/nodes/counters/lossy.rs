@@ -1,8 +1,8 @@
 //! `lossy`: one key; an add reads the sum and writes it back increased.
 //!
-//! This is the naive counter. Two adds that read the same sum keep only one of their deltas: every run of Maelstrom's
-//! default test loses hundreds. The loss is left unrepaired on purpose. Fenced reads also show the wrong sum, but all
-//! nodes show the same one.
+//! This is the naive counter, and shows the lost update. If two adds read the same sum, the second write overwrites the
+//! first: every run of Maelstrom's default test loses hundreds of adds. The bug is left in on purpose. A read fence
+//! does not fix it: all nodes then read the same wrong sum.
 
 use crate::nodes::failure::{Failure, int_of, read_int_with_retries};
 use crate::nodes::per_request::{Call, PerRequest};
@@ -11,7 +11,7 @@ use crate::{Clock, Identity, Kv, Node, Reply, Request, Service};
 
 const KEY: &str = "counter";
 
-/// The lossy counter.
+/// Creates the lossy counter.
 pub fn lossy(settings: &Settings) -> impl Node + use<> {
     let settings = settings.clone();
     PerRequest::new(move |call: Call, request| {

@@ -13,17 +13,17 @@
 //! | `locked` | one key behind a lock with a lease | needs fencing tokens, because a paused holder outlives its lease |
 //! | `slots` | one key per node, changed by CAS | correct on Maelstrom's store, but not on every sequentially consistent one |
 //! | `versioned` | one key; every add and every read is a CAS | linearizable on every sequentially consistent store |
-//! | `chain` | the same, but one node batches the requests of all | linearizable too, and fast; `proofs/` has the proof |
+//! | `chain` | like `versioned`, but one node batches the requests of all nodes | linearizable too, and fast; `proofs/` has the proof |
 //!
 //! # Counters without a store
 //!
 //! | node | method | result |
 //! |---|---|---|
 //! | `full-state` | a PN-Counter; nodes send their whole state to random peers | available in a partition; converges afterwards |
-//! | `gossip` | the same, but nodes send only what a peer lacks | the same, with less traffic |
+//! | `gossip` | a PN-Counter; nodes send only what a peer lacks | like `full-state`, with less traffic |
 //! | `bounded-counter` | gossip with escrow | never goes below zero |
 //! | `leader` | all nodes forward to the first one | unavailable to nodes that cannot reach the leader |
-//! | `quorum` | a leader that waits for a majority | linearizable; acknowledged adds are durable on a majority |
+//! | `quorum` | a leader that waits for a majority | linearizable while the leader keeps its disk; acknowledged adds are durable on a majority |
 //!
 //! # Shared parts
 //! `fence.rs` has the usual attempts to avoid stale reads, `batch.rs` combines waiting requests, and `counts.rs`

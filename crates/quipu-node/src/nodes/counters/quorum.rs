@@ -1,16 +1,20 @@
-//! `quorum`: counters at a leader, which acknowledges a change once a majority of the nodes has it durably.
+//! `quorum`: a leader stores the counters, and acknowledges a change once it is durable on a majority of the nodes.
 //!
-//! This is the steady state of Multi-Paxos and Raft. The leader is always the first node and answers reads from its own
-//! state. This is linearizable, because there is no other leader.
+//! Writes follow the steady state of Multi-Paxos and Raft. The leader is always the first node. It applies each change
+//! at once and answers reads from its own state, so a read may include changes that no majority has yet.
 //!
-//! **Left out:** elections, so that a leader in the minority stops all service; and updating followers that were cut
-//! off, because nothing is read from followers.
+//! Such reads are linearizable only because the leader never changes and keeps its disk. The runtime holds back every
+//! answer until the leader's earlier records are durable, and a restarted leader recovers them all. With elections, a
+//! read would have to wait until a majority has the changes that it includes.
+//!
+//! **Left out:** elections, so no change is acknowledged while the leader is in a minority; and catch-up of followers
+//! that were cut off, because nothing is read from followers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::counts::{Count, Outcome};
-use super::leader::{Deduplicator, LeaderMessage as Message, decode, encode, first_number};
+use super::leader::{Deduplicator, LeaderMessage as Message, decode, encode, record_start};
 use crate::nodes::settings::Settings;
 use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 
@@ -28,7 +32,7 @@ pub struct Quorum {
     written: u64,
     /// At the leader: the position of each change that is not durable here yet, by the number of its record.
     unsynced: BTreeMap<u64, u64>,
-    /// At any node: the operations of its own clients. True for an `add` without a key.
+    /// The pending operations of this node's clients, by number. The flag is true for an `add` without a key.
     ops: BTreeMap<u64, (ReplyTo, Count, bool)>,
     /// The number of the most recent operation.
     last_op: u64,
@@ -59,16 +63,16 @@ impl Quorum {
         }
     }
 
-    /// Recovers the changes that the leader has written, also those that it has not acknowledged.
+    /// Recovers all changes on this node's disk, including changes that were never acknowledged.
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
         for (key, delta) in recovered.iter().filter_map(decode) {
             let value = self.values.entry(key).or_default();
             *value = value.saturating_add(delta);
         }
 
-        self.last_op = first_number(cx, recovered);
+        self.last_op = record_start(cx, recovered);
         self.position = self.last_op;
-        // `first_number` has written one record.
+        // `record_start` has written one record.
         self.written = 1;
     }
 
@@ -111,7 +115,7 @@ impl Quorum {
                 self.send(cx, from, Message::Value { op, value });
             }
             Message::Apply { op, key, delta } if is_leader && self.applied.is_new(from, op) => {
-                self.order(cx, from, op, Count { key, delta });
+                self.replicate(cx, from, op, Count { key, delta });
             }
             Message::Keep { op, key, delta } if !is_leader => {
                 cx.persist(encode(key, delta));
@@ -121,13 +125,14 @@ impl Quorum {
             Message::Value { op, value } | Message::Done { op, value } => {
                 self.end(cx, op, Outcome::Done(value));
             }
-            Message::Empty { op } => self.end(cx, op, Outcome::Empty),
+            Message::Empty { op } => self.end(cx, op, Outcome::OutOfRange),
             _ => {}
         }
     }
 
-    /// Gives a change its position and sends it to all followers, without waiting for the local disk.
-    fn order(&mut self, cx: &mut Cx<'_>, origin: &NodeId, op: u64, count: Count) {
+    /// Applies a change at the leader, assigns its log position, and sends it to all followers without waiting for the
+    /// local disk.
+    fn replicate(&mut self, cx: &mut Cx<'_>, origin: &NodeId, op: u64, count: Count) {
         let Count { key, delta } = count;
         let before = self.values.get(&key).copied().unwrap_or(0);
         let Some(value) = count.applied_to(before) else {
@@ -182,7 +187,7 @@ impl Quorum {
         }
     }
 
-    /// Counts the leader among the nodes that have its durable changes.
+    /// Counts the leader towards the majority of each change that has become durable on its own disk.
     fn on_durable(&mut self, cx: &mut Cx<'_>, records: u64) {
         while let Some(first) = self.unsynced.first_entry()
             && *first.key() <= records

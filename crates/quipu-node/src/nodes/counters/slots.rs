@@ -6,9 +6,9 @@
 //! same reasons.
 //!
 //! A read counts as a request of the slot too, so its swap changes the store. Maelstrom's store applies a change to its
-//! newest state and moves the caller there. What the node reads afterwards therefore contains every add that was
-//! acknowledged before the swap was sent. Sequential consistency does not guarantee that. On a store with no stronger
-//! guarantee, only `chain` is correct.
+//! newest state and moves the caller there. The node's later reads therefore include every add that was acknowledged
+//! before the swap was sent. Sequential consistency alone does not guarantee that. `versioned` and `chain` do not
+//! depend on it.
 //!
 //! The node keeps the newest value seen of each slot and ignores older ones, so its reads never go backwards.
 //! Maelstrom's store itself does go backwards, for callers that are 32 or more changes behind.
@@ -38,14 +38,14 @@ pub struct Slots {
     alarm: Alarm,
 }
 
-/// The result of reading the slots of all other nodes, for some reads.
+/// The result of reading the slots of all other nodes, and the client reads that wait for it.
 struct Scan {
     readers: Vec<ReplyTo>,
     result: Result<Vec<Option<Link>>, Failure>,
 }
 
 impl Slots {
-    /// A node that has not started.
+    /// Creates a node that has not started.
     pub fn new(settings: &Settings) -> Self {
         Self {
             settings: settings.clone(),
@@ -72,7 +72,7 @@ impl Slots {
     /// Answers or times out waiting requests, swaps if necessary, and sets the timer. Runs at the end of every step.
     fn advance(&mut self, cx: &mut Cx<'_>) {
         if let Some(link) = self.writer.seen() {
-            let readers = self.clients.settle(cx, link);
+            let readers = self.clients.confirm(cx, link);
             self.start_scan(cx, readers);
         }
 
@@ -84,7 +84,7 @@ impl Slots {
         if let Some(proposal) = self.clients.proposal().copied() {
             let me = cx.me().to_text();
             match self.writer.advance(cx, [(&me, &proposal)].into_iter()) {
-                Progress::Sent => self.clients.sent(),
+                Progress::Sent => self.clients.mark_sent(),
                 Progress::Until(at) => due = Some(due.map_or(at, |due| due.min(at))),
                 Progress::Waiting => {}
             }
@@ -128,7 +128,7 @@ impl Slots {
         }
     }
 
-    /// Records the slots that were read, and returns the sum of the newest values.
+    /// Updates `floors` with the slots that were read, and returns the sum of the newest values.
     fn sum(&mut self, cx: &Cx<'_>, mut seen: Vec<Option<Link>>) -> i128 {
         // The scan skips this node's slot, which the writer knows.
         let me = cx.nodes().iter().position(|node| node == cx.me());

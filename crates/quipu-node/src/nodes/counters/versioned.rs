@@ -77,7 +77,8 @@ pub fn versioned(settings: &Settings) -> impl Node + use<> {
             Entry::default()
         };
 
-        // Requests run concurrently. Each entry includes the earlier ones, so a later request may overtake this one.
+        // Requests run concurrently. Each entry includes all earlier requests of the session, so requests may finish in
+        // any order.
         entry.version += 1;
         if let Request::Add(delta) = request {
             entry.total += i128::from(delta);
@@ -121,7 +122,7 @@ async fn publish(
         let mut entries =
             decode(&old).ok_or_else(|| KvError::Malformed(format!("{KEY} is {old}").into()))?;
 
-        // An earlier attempt may have succeeded unnoticed, or a later request may have overtaken this one.
+        // An earlier attempt may have succeeded unnoticed, or a later request may have stored a newer entry.
         if let Some(stored) = entries.get(session)
             && stored.version >= entry.version
         {

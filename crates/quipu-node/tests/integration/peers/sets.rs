@@ -1,4 +1,4 @@
-//! Tests of the set, of the unique identifiers, and of all these nodes with arbitrary messages.
+//! Tests of the G-Set and unique-id nodes, and of invalid peer messages.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -128,7 +128,7 @@ fn nonsense(rng: &mut Rng, world: &World, states: &[GossipState]) -> PeerMessage
     let base = number();
     let upto = number();
     let receipt = Receipt {
-        of: number(),
+        of: number(), // A boot number.
         base: number(),
         upto: number(),
     };

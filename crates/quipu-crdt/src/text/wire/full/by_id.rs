@@ -19,7 +19,7 @@ struct Entry {
 
 pub(super) struct ById {
     entries: Vec<Entry>,
-    /// For each piece, the one whose ids continue its own; 0 if there is none.
+    /// For each piece, the number of the piece that continues its ids; 0 if there is none.
     next: Vec<u32>,
 }
 
@@ -108,7 +108,7 @@ impl ById {
             let mut leaf = leaves[*number as usize];
 
             while start < end {
-                // A piece that continues in the next leaf has the last span of this one.
+                // A piece that continues in the next leaf contains the last span of this leaf.
                 let last = tree.leaf(leaf).spans.last();
                 let last = last.filter(|last| {
                     last.id.replica == id.replica && (start..end).contains(&last.id.seq)

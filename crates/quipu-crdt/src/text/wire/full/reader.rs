@@ -68,7 +68,7 @@ pub(super) struct Pieces {
     pub(super) all: Vec<Piece>,
     /// The holder of each right origin.
     pub(super) rights: Vec<Holder>,
-    /// The pieces whose left origin is stored by id. The others have one that was read before.
+    /// The pieces whose left origin is stored by id. The left origin of any other piece is in an earlier piece.
     pub(super) left_named: Vec<u32>,
 }
 
@@ -79,7 +79,7 @@ pub(super) enum Holder {
     None,
     /// The piece with this number, which begins with the character.
     Ahead(u32),
-    /// The piece whose ids continue those of the piece with this number.
+    /// The piece that continues the ids of the piece with this number.
     Next(u32),
     /// Any piece.
     Any,
@@ -143,7 +143,7 @@ struct Reader<'a> {
     rights: Input<'a>,
     named: Input<'a>,
     replicas: usize,
-    /// The numbers of the pieces that may still matter.
+    /// The numbers of the pieces that later pieces may still refer to.
     stack: Vec<u32>,
     pieces: Pieces,
 }
@@ -365,8 +365,8 @@ impl Contents<'_> {
 /// The maximum number of characters in a span, so that its sizes fit.
 const MAX_CHARS: u32 = 1 << 26;
 
-/// Counts of characters that have a property, then do not have it, then have it again. Without any counts,
-/// all have it.
+/// Reads run-length encoded booleans: counts of characters for which the value is true, false, true, and so on. An
+/// empty column means that it is true for all.
 struct Alternating<'a> {
     input: Input<'a>,
     is: bool,

@@ -248,8 +248,8 @@ fn write_contents(sequence: &Sequence, to: &mut Columns) {
     kept.finish(&mut to.kept);
 }
 
-/// Counts of characters that have a property, then do not have it, then have it again, ... Writes nothing if
-/// all have it.
+/// Writes run-length encoded booleans: counts of characters for which the value is true, false, true, and so on. Writes
+/// nothing if it is true for all.
 #[derive(Default)]
 struct Alternating {
     is_not: bool,

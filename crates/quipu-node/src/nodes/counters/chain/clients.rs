@@ -1,4 +1,4 @@
-//! The requests of a node's clients: numbered, and answered once they are in the chain.
+//! Client requests at one node. Each request gets a sequence number, and is answered once the chain contains it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use super::link::{Link, Proposal, Tally};
 use crate::nodes::failure::Failure;
 use crate::{Cx, REPLY_WITHIN, Reply, ReplyTo, Request, Time};
 
-/// The time before its deadline at which a request is answered with an error if it has no result.
+/// A request that has no result this long before its deadline is answered with an error.
 pub(in crate::nodes::counters) const MARGIN: Duration = Duration::from_millis(100);
 
 /// The waiting requests, and the tally of all requests of this incarnation.
@@ -16,12 +16,12 @@ pub(in crate::nodes::counters) const MARGIN: Duration = Duration::from_millis(10
 pub(in crate::nodes::counters) struct Clients {
     me: Arc<str>,
     proposal: Proposal,
-    /// The number of the last operation that has left the node. All operations up to it may be in the chain or get
-    /// there later.
+    /// The number of the last operation that was sent to a helper or to the store. All operations up to that number may
+    /// be in the chain, or may get there later.
     sent: u64,
     /// The number of the last operation that is known to be in the chain.
-    settled: u64,
-    /// True after the store could not be used, until the next request.
+    confirmed: u64,
+    /// True from the time at which the store is found unavailable until the next request.
     is_store_unavailable: bool,
     waiting: VecDeque<Waiting>,
 }
@@ -50,14 +50,14 @@ impl Clients {
             me,
             proposal,
             sent: 0,
-            settled: 0,
+            confirmed: 0,
             is_store_unavailable: false,
             waiting: VecDeque::new(),
         }
     }
 
-    /// Adds a request, or answers it at once if counters do not serve it. If `is_counted` is false, a read gets no
-    /// number of its own but that of the operation before it.
+    /// Adds a request, or answers it at once if counters do not serve it. If `is_counted` is false, a read shares the
+    /// number of the previous operation, so the read needs no swap and may be stale.
     pub(in crate::nodes::counters) fn push(
         &mut self,
         cx: &mut Cx<'_>,
@@ -82,13 +82,13 @@ impl Clients {
         });
     }
 
-    /// The tally to put into the chain, if there is anything to do.
+    /// The tally to put into the chain, or `None` if no operation is outstanding.
     ///
-    /// This includes adds whose clients were given up on, if the adds have left the node. Otherwise they would take
-    /// effect at the next request, which may come much later.
+    /// An add that has timed out stays outstanding if it was already sent. Otherwise it would take effect together with
+    /// the next request, which may come much later.
     pub(in crate::nodes::counters) fn proposal(&self) -> Option<&Proposal> {
-        let has_unsettled = self.settled < self.sent && !self.is_store_unavailable;
-        if has_unsettled || !self.waiting.is_empty() {
+        let has_unconfirmed = self.confirmed < self.sent && !self.is_store_unavailable;
+        if has_unconfirmed || !self.waiting.is_empty() {
             Some(&self.proposal)
         } else {
             None
@@ -96,7 +96,7 @@ impl Clients {
     }
 
     /// Records that the tally has left the node and can no longer be withdrawn.
-    pub(in crate::nodes::counters) const fn sent(&mut self) {
+    pub(in crate::nodes::counters) const fn mark_sent(&mut self) {
         self.sent = self.proposal.tally.count;
     }
 
@@ -114,8 +114,8 @@ impl Clients {
             .map(|first| first.from.deadline - MARGIN)
     }
 
-    /// Answers the adds that are in the chain, and returns the reads that are.
-    pub(in crate::nodes::counters) fn settle(
+    /// Acknowledges the adds that `link` contains. Returns the reads that it contains, which the caller must answer.
+    pub(in crate::nodes::counters) fn confirm(
         &mut self,
         cx: &mut Cx<'_>,
         link: &Link,
@@ -128,7 +128,7 @@ impl Clients {
                 0
             }
         };
-        self.settled = count;
+        self.confirmed = count;
 
         let mut reads = Vec::new();
         while let Some(request) = self.waiting.pop_front_if(|first| first.number <= count) {
@@ -140,14 +140,14 @@ impl Clients {
         reads
     }
 
-    /// Gives up on all requests because the store cannot be used. `reason` is a human-readable message.
+    /// Fails all waiting requests because the store is unavailable. `reason` is a human-readable message.
     pub(in crate::nodes::counters) fn give_up_all(&mut self, cx: &mut Cx<'_>, reason: &Arc<str>) {
         // Every deadline is at most `REPLY_WITHIN` away, so this covers all requests.
         self.give_up(cx, cx.now() + 2 * REPLY_WITHIN, reason);
         self.is_store_unavailable = true;
     }
 
-    /// Answers the requests that cannot wait beyond `until` with an error. `reason` is a human-readable message.
+    /// Fails the requests that time out at or before `until`. `reason` is a human-readable message.
     pub(in crate::nodes::counters) fn give_up(
         &mut self,
         cx: &mut Cx<'_>,
@@ -171,8 +171,8 @@ impl Clients {
         }
     }
 
-    /// Numbers all waiting requests again, as if they had not been sent. This is the behaviour without
-    /// [`Safeguard::Settling`](crate::nodes::Safeguard::Settling).
+    /// Counts all waiting requests again under new numbers, as a blind retry does. An add whose first attempt succeeded
+    /// then counts twice. This is the bug that [`Safeguard::Settling`](crate::nodes::Safeguard::Settling) prevents.
     pub(in crate::nodes::counters) fn count_again(&mut self) {
         for Waiting { number, delta, .. } in &mut self.waiting {
             self.proposal.tally.count += 1;

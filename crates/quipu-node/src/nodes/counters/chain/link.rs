@@ -1,11 +1,11 @@
-//! One value of a chain: the counter's sum, and each node's last tally.
+//! A link: one version of the stored value, with the counter's sum and each node's latest tally.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::{KvError, Value};
 
-/// The operations of one incarnation of a node, from its first one up to a certain number.
+/// The running totals of all operations that one incarnation of a node has received so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::nodes::counters) struct Tally {
     /// The boot number of the incarnation.
@@ -20,11 +20,12 @@ pub(in crate::nodes::counters) struct Tally {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::nodes::counters) struct Proposal {
     pub(in crate::nodes::counters) tally: Tally,
-    /// The earlier incarnation whose tally it replaces, if the node has seen one in the chain.
+    /// The boot number of the earlier incarnation whose tally this proposal replaces, if the node has seen such a tally
+    /// in the chain.
     pub(in crate::nodes::counters) replaces: Option<u64>,
 }
 
-/// One value of a chain, with its parsed content.
+/// One version of the value under the chain's key, both encoded and parsed.
 #[derive(Clone, Debug)]
 pub(in crate::nodes::counters) struct Link {
     value: Value,
@@ -33,15 +34,15 @@ pub(in crate::nodes::counters) struct Link {
     last: BTreeMap<Arc<str>, Tally>,
 }
 
-/// The limit of an incarnation's count. It leaves room for further operations without overflow.
+/// The exclusive upper bound of a tally's count. It is far below `u64::MAX`, so further operations cannot overflow.
 const COUNT_LIMIT: u64 = 1 << 48;
 
 impl Proposal {
     /// Returns true if the proposal may replace `stored`, the node's tally in the chain.
     ///
-    /// A tally may only be replaced by a longer one of the same incarnation, or by one of an incarnation that has seen
-    /// it.
-    fn follows(&self, stored: Option<&Tally>) -> bool {
+    /// Within an incarnation, the new tally must count more operations. A new incarnation must name the boot number of
+    /// the stored tally in `replaces`, which proves that it is the later incarnation.
+    fn can_replace(&self, stored: Option<&Tally>) -> bool {
         match stored {
             Some(stored) if stored.boot == self.tally.boot => stored.count < self.tally.count,
             stored => stored.map(|stored| stored.boot) == self.replaces,
@@ -76,8 +77,8 @@ impl Link {
         })
     }
 
-    /// Creates the link after `base`, or the first link, with all proposals that may follow. Returns `None` if there
-    /// are none.
+    /// Creates the successor of `base`, or the first link, by applying every proposal that may replace its node's
+    /// tally. Returns `None` if no proposal applies.
     pub(in crate::nodes::counters) fn after<'w>(
         base: Option<&Self>,
         proposals: impl IntoIterator<Item = (&'w Arc<str>, &'w Proposal)>,
@@ -89,7 +90,7 @@ impl Link {
         let mut is_new = false;
         for (node, proposal) in proposals {
             let stored = last.get(node);
-            if !proposal.follows(stored) {
+            if !proposal.can_replace(stored) {
                 continue;
             }
 
@@ -136,9 +137,9 @@ impl Link {
         self.last.get(node)
     }
 
-    /// Returns true if the proposal needs no more work: this link contains it, or it may not follow the link.
+    /// Returns true if the proposal needs no more work, because this link contains it or makes it obsolete.
     pub(in crate::nodes::counters) fn resolves(&self, node: &str, proposal: &Proposal) -> bool {
-        !proposal.follows(self.last.get(node))
+        !proposal.can_replace(self.last.get(node))
     }
 }
 
@@ -147,11 +148,11 @@ fn parse_tallies(link: &Value) -> Option<BTreeMap<Arc<str>, Tally>> {
         return None;
     };
 
-    let mut parse_tallies = BTreeMap::new();
+    let mut tallies = BTreeMap::new();
     for (node, tally) in last.iter() {
-        parse_tallies.insert(Arc::clone(node), Tally::parse(tally)?);
+        tallies.insert(Arc::clone(node), Tally::parse(tally)?);
     }
-    Some(parse_tallies)
+    Some(tallies)
 }
 
 fn encode_link(count: u64, sum: i128, last: &BTreeMap<Arc<str>, Tally>) -> Value {
@@ -174,7 +175,7 @@ fn encode_tally(tally: &Tally) -> Value {
     ])
 }
 
-/// Encodes a sum. One that exceeds 64 bits becomes text, because JSON would turn it into a floating-point number.
+/// Encodes a sum. A sum beyond 64 bits becomes text, because JSON would turn it into a floating-point number.
 fn encode_sum(sum: i128) -> Value {
     match i64::try_from(sum) {
         Ok(small) => Value::from(small),

@@ -7,7 +7,8 @@
 //! # Data
 //! A node numbers its clients' requests, including reads. Its *tally* consists of its boot number, the number of its
 //! last request, and the sum of its adds. The key holds a *link*: the sum of the counter, and the last tally of each
-//! node. A new link replaces some tallies by newer ones. A compare-and-swap replaces the link that it was made from.
+//! node. A node derives a new link from the current link by updating some tallies, and stores it by compare-and-swap (a
+//! *swap*). The *chain* is the sequence of links that the key has held.
 //!
 //! A request is *in* a link if the tally of its node counts it. A node answers a request once it knows a link that has
 //! been in the store and contains the request. A read returns the sum of that link.
@@ -18,12 +19,13 @@
 //! swap carries all waiting requests. A node that receives no link in time reads the chain and swaps for itself.
 //!
 //! # Correctness
-//! - **Tallies only go forward.** A tally is replaced by one of the same incarnation that counts more requests, or by
-//!   one of another incarnation that names it. An incarnation names a tally only after it has read it from the chain,
-//!   so it is the later of the two. Hence no link ever returns, and a late copy of a swap fails.
-//! - **Exactly once.** The sum of a new link differs from the old one by the adds that are new in it. Two tallies of
-//!   one incarnation with the same number have the same sum. So each request counts once, in the first link that
-//!   contains it, no matter which node put it there or how often a swap is sent or delivered.
+//! - **Tallies only go forward.** A tally is replaced either by a tally of the same incarnation that counts more
+//!   requests, or by a tally of another incarnation that names the old tally's boot number. An incarnation learns that
+//!   number only by reading the chain, so it is the later incarnation. Hence the key never holds the same link twice,
+//!   and a late copy of a swap fails.
+//! - **Exactly once.** The sum of a new link exceeds the sum of its predecessor by exactly the adds that are new in it.
+//!   Two tallies of one incarnation with the same count have the same sum. So each request counts once, in the first
+//!   link that contains it, no matter which node put it there or how often a swap is sent or delivered.
 //! - **Real time.** Let request A be answered before request B is made. The link that answered A existed before B had
 //!   its number, so neither this link nor any earlier one contains B. B is answered from a link that contains it, which
 //!   is a later one. Order the requests by these links, adds before reads. Each request then takes effect between its
@@ -41,9 +43,9 @@
 //! states forever. On Maelstrom's store, writing a new value moves the caller to the newest state, so a node writes
 //! before it reads.
 //!
-//! Timeouts adapt to the store's round-trip time (`timeout.rs`). A request that is helped needs two round trips within
-//! the 4.5 s that a client waits. The writer therefore sends the next swap before the last one is answered
-//! (`writer.rs`).
+//! Timeouts adapt to the store's round-trip time (`timeout.rs`). A request that goes through a helper needs two round
+//! trips within the 4.5 s that a client waits. The writer therefore pipelines its swaps: it sends the next swap before
+//! the previous swap is answered (`writer.rs`).
 //!
 //! Left out: leases that would let reads avoid the swap. They need clocks.
 
@@ -66,8 +68,8 @@ use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, Time, Timer};
 /// The key of the chain.
 const KEY: &str = "chain";
 
-/// The time that a node waits for help, in addition to five round trips to the store. Two are needed; the rest
-/// allows for queues and varying latency.
+/// A node waits for its helper for this long plus five round trips to the store. Helping needs two round trips; the
+/// rest allows for queues and varying latency.
 const GRACE: Duration = Duration::from_millis(100);
 
 /// The chain counter. See the [module documentation](self).
@@ -78,12 +80,12 @@ pub struct Chain {
     writer: Writer,
     peers: Peers,
     alarm: Alarm,
-    /// True from the time at which this node stops waiting for help until it relies on another node again.
+    /// True while this node swaps for itself because its helpers did not answer in time.
     has_taken_over: bool,
 }
 
 impl Chain {
-    /// A node that has not started.
+    /// Creates a node that has not started.
     pub fn new(settings: &Settings) -> Self {
         Self {
             settings: settings.clone(),
@@ -137,9 +139,10 @@ impl Chain {
 
                 let replaced = self.clients.proposal().map(|proposal| proposal.replaces);
                 self.writer.learn(link);
-                self.settle(cx);
+                self.answer_confirmed(cx);
 
-                // A proposal that does not name this node's earlier incarnation cannot follow its tally.
+                // The link may reveal a tally of this node's earlier incarnation. The proposal must name that tally to
+                // be accepted, so send the updated proposal.
                 if let Some(proposal) = self.clients.proposal()
                     && Some(proposal.replaces) != replaced
                 {
@@ -159,16 +162,17 @@ impl Chain {
         if let Some(proposal) = self.clients.proposal()
             && self.peers.ask(cx, proposal, help_timeout)
         {
-            self.clients.sent();
+            self.clients.mark_sent();
         }
     }
 
-    /// Answers all requests that are in the chain, of clients and of other nodes.
-    fn settle(&mut self, cx: &mut Cx<'_>) {
+    /// Answers the client requests that the latest known link contains, and sends the link to the peers that wait for
+    /// it.
+    fn answer_confirmed(&mut self, cx: &mut Cx<'_>) {
         let Some(link) = self.writer.seen() else {
             return;
         };
-        for from in self.clients.settle(cx, link) {
+        for from in self.clients.confirm(cx, link) {
             cx.reply(from, Reply::Counter(link.sum()));
         }
         self.peers.send_link(cx, link);
@@ -176,11 +180,11 @@ impl Chain {
 
     /// Answers or times out waiting requests, swaps if necessary, and sets the timer. Runs at the end of every step.
     fn advance(&mut self, cx: &mut Cx<'_>) {
-        self.settle(cx);
+        self.answer_confirmed(cx);
         self.clients
             .give_up(cx, cx.now(), &"no answer from the store in time".into());
 
-        // A node that others ask for help swaps at once. Otherwise it waits for its own helper first.
+        // A node that has proposals from peers swaps at once. Any other node waits for its helper first.
         let helped_until = if self.peers.proposals().is_empty() {
             self.helped_until(cx.now())
         } else {
@@ -196,7 +200,8 @@ impl Chain {
         }
     }
 
-    /// Puts all proposals into the chain. Returns the time of the next call if no event will cause it.
+    /// Works on putting all proposals into the chain. Returns the time at which to call again, or `None` if no timer is
+    /// needed.
     fn write(&mut self, cx: &mut Cx<'_>) -> Option<Time> {
         let own = self.clients.proposal().copied();
         if own.is_none() && self.peers.proposals().is_empty() {
@@ -212,7 +217,7 @@ impl Chain {
 
         match self.writer.advance(cx, proposals) {
             Progress::Sent => {
-                self.clients.sent();
+                self.clients.mark_sent();
                 None
             }
             Progress::Until(at) => Some(at),
@@ -220,7 +225,7 @@ impl Chain {
         }
     }
 
-    /// The time until which the node relies on another one. `None` if it swaps for itself or has nothing to do.
+    /// The time until which this node waits for a helper. `None` if it swaps for itself or has nothing to do.
     fn helped_until(&mut self, now: Time) -> Option<Time> {
         let help_timeout = self.help_timeout();
         let until = self.clients.waiting_since()? + help_timeout;
@@ -231,8 +236,8 @@ impl Chain {
         }
 
         if self.peers.may_have_helpers() && !self.has_taken_over {
-            // Perhaps the link was made, but lost on its way here. Reading the chain shows that, and also measures
-            // the round-trip time.
+            // The helper's swap may have succeeded, and only its message was lost. Reading the chain shows whether that
+            // happened, and also measures the round-trip time.
             self.has_taken_over = true;
             self.writer.mark_stale();
         }

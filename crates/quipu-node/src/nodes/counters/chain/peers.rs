@@ -1,4 +1,4 @@
-//! Helping: the nodes that this node asks, and the proposals of the nodes that ask it.
+//! Helping: a node sends its tally to a *helper*, which puts the tallies of many nodes into the chain with one swap.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,15 +10,15 @@ use crate::{Cx, NodeId, PeerMessage, Time};
 /// The state of the exchange with other nodes. By default there are no other nodes, and the node works alone.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
-    /// The nodes before this one, in the order of all nodes.
+    /// The nodes that precede this node in `Cx::nodes`, in that order.
     helpers: Vec<Helper>,
     /// The tallies that other nodes ask this node to put into the chain.
     proposals: BTreeMap<Arc<str>, Proposal>,
-    /// The tally of each of these nodes in the last link that was sent to it.
+    /// For each proposing node, its tally in the last link that was sent to it.
     last_sent: BTreeMap<Arc<str>, Option<Tally>>,
 }
 
-/// A node that this one may ask to put its tally into the chain.
+/// A peer that this node may ask to put its tally into the chain.
 #[derive(Debug)]
 struct Helper {
     id: NodeId,
@@ -52,7 +52,7 @@ impl Peers {
         &self.proposals
     }
 
-    /// Returns true if there are nodes before this one.
+    /// Returns true if this node has any helpers, responsive or not.
     pub(super) const fn may_have_helpers(&self) -> bool {
         !self.helpers.is_empty()
     }
@@ -64,7 +64,7 @@ impl Peers {
             .any(|helper| helper.is_responsive(now, help_timeout))
     }
 
-    /// Sends the proposal to the first helper that is expected to answer, and to those before it, which may have
+    /// Sends the proposal to the first responsive helper, and to the unresponsive helpers before it, which may have
     /// recovered. Returns false if there are no helpers.
     pub(super) fn ask(
         &mut self,
@@ -96,7 +96,8 @@ impl Peers {
         !self.helpers.is_empty()
     }
 
-    /// Records a message from a node. If this node `is_still_waiting` for another answer, the timeout starts again.
+    /// Records that a helper has answered. If `is_still_waiting` is true, more requests are outstanding, and the
+    /// helper's timeout restarts.
     pub(super) fn on_message_from(&mut self, now: Time, from: &NodeId, is_still_waiting: bool) {
         if let Some(helper) = self.helpers.iter_mut().find(|helper| helper.id == *from) {
             helper.awaited_since = is_still_waiting.then_some(now);
@@ -108,13 +109,15 @@ impl Peers {
         self.proposals.insert(from.to_text(), proposal);
     }
 
-    /// Sends a link to the nodes that have new requests in it, and to those whose proposals it resolves.
+    /// Sends `link` to each proposing node whose tally has advanced or whose proposal is resolved. Drops the resolved
+    /// proposals.
     pub(super) fn send_link(&mut self, cx: &mut Cx<'_>, link: &Link) {
         self.proposals.retain(|node, proposal| {
             let tally = link.tally(node).copied();
             let is_resolved = link.resolves(node, proposal);
 
-            // A busy node has proposed more since. The requests in the link need not wait for the later ones.
+            // A busy node may already have sent a newer proposal. Send the link anyway, so that the node can answer the
+            // requests that it contains.
             let has_progress = tally.is_some() && self.last_sent.get(node) != Some(&tally);
             if is_resolved || has_progress {
                 self.last_sent.insert(Arc::clone(node), tally);

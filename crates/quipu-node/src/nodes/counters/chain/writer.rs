@@ -8,11 +8,11 @@ use super::timeout::AdaptiveTimeout;
 use crate::nodes::settings::Settings;
 use crate::{Answer, Cx, KvError, KvRequest, RpcId, Service, Time, Value};
 
-/// The shortest time between two swaps. A store that is close has answered the first one by then.
+/// The shortest time between two pipelined swaps. A store with low latency has answered the first swap by then.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 
-/// The maximum number of swaps in flight, each made from the link before it. They are spread evenly over the time that
-/// an answer takes, so a request waits at most an eighth of that time for the next swap.
+/// The pipeline depth: the maximum number of unconfirmed links, each derived from the previous link. Their swaps are
+/// spread evenly over one round trip, so a request waits at most an eighth of a round trip for the next swap.
 const MAX_LINKS_IN_FLIGHT: u32 = 8;
 
 /// The writer of one chain.
@@ -31,7 +31,7 @@ pub(in crate::nodes::counters) struct Writer {
     read: Option<(RpcId, Time)>,
     /// The swaps in flight, in the order of sending.
     swaps: Vec<Swap>,
-    /// The time since which there are proposals that no link has carried so far.
+    /// The time since which proposals have been waiting for the next swap.
     pending_since: Option<Time>,
     /// The number of consecutive RPCs without progress.
     failures: u32,
@@ -53,9 +53,9 @@ pub(in crate::nodes::counters) enum Outcome {
     Unrelated,
     /// There is no result yet.
     Pending,
-    /// The writer has read the chain, or its swap has succeeded. [`Writer::seen`] returns its last link.
+    /// The writer has read the chain, or its swap has succeeded. [`Writer::seen`] returns the latest link.
     Seen,
-    /// A swap has no answer.
+    /// A swap has timed out, so its outcome is unknown.
     Lost,
     /// The store cannot be used. The text is a human-readable message.
     Unavailable(Arc<str>),
@@ -122,13 +122,13 @@ impl Writer {
         self.is_stale = true;
     }
 
-    /// Works towards a link that contains all proposals.
+    /// Takes the next step towards a link that contains all proposals: reads the chain, sends a swap, or waits.
     pub(in crate::nodes::counters) fn advance<'w>(
         &mut self,
         cx: &mut Cx<'_>,
         proposals: impl Iterator<Item = (&'w Arc<str>, &'w Proposal)> + Clone,
     ) -> Progress {
-        // Finish any read first. A stale writer reads once its swaps have ended.
+        // Wait for a read in flight. If `seen` is stale, wait for the swaps in flight to end before reading.
         if self.read.is_some() || (self.is_stale && !self.swaps.is_empty()) {
             return Progress::Waiting;
         }
@@ -157,8 +157,8 @@ impl Writer {
             return Progress::Until(send_at);
         }
 
-        // Swaps in flight may be lost or overtaken, so send one from each value that the key may hold.
-        // At most one of them can succeed.
+        // Swaps in flight may be lost or reordered, so send one swap from each value that the key may hold. At most one
+        // of these swaps can succeed.
         for from in bases {
             self.swap(cx, from.as_ref(), next.clone());
         }
@@ -166,7 +166,7 @@ impl Writer {
         Progress::Sent
     }
 
-    /// The time that proposals wait for others to join them. It is zero unless a swap is in flight.
+    /// The batching delay before the next swap. It is zero unless a swap is in flight.
     fn pause(&self) -> Duration {
         if self.swaps.is_empty() {
             Duration::ZERO
@@ -182,8 +182,8 @@ impl Writer {
         rpc: RpcId,
         result: &Result<Answer, KvError>,
     ) -> Outcome {
-        if let Some((_, asked)) = self.read.take_if(|(read, _)| *read == rpc) {
-            self.record_round_trip(cx, asked, result);
+        if let Some((_, sent_at)) = self.read.take_if(|(read, _)| *read == rpc) {
+            self.record_round_trip(cx, sent_at, result);
             return self.on_read(result.clone());
         }
 
@@ -195,11 +195,11 @@ impl Writer {
         self.on_swap(&to, result.clone())
     }
 
-    /// Updates the adaptive timeout with the result of an RPC that was sent at `asked`.
-    fn record_round_trip(&mut self, cx: &Cx<'_>, asked: Time, result: &Result<Answer, KvError>) {
+    /// Updates the adaptive timeout with the result of an RPC that was sent at `sent_at`.
+    fn record_round_trip(&mut self, cx: &Cx<'_>, sent_at: Time, result: &Result<Answer, KvError>) {
         match result {
             Err(KvError::Unknown(_)) => self.timeout.record_timeout(),
-            _ => self.timeout.record_answer(cx.now().since(asked)),
+            _ => self.timeout.record_answer(cx.now().since(sent_at)),
         }
     }
 
@@ -235,7 +235,7 @@ impl Writer {
             return Outcome::Seen;
         };
 
-        // Several swaps may lead to the same link. It has failed only when the last of them has.
+        // Several swaps may lead to the same link. The link has failed only when all of those swaps have failed.
         let has_other_swap = self.swaps.iter().any(|swap| swap.to.count() == to.count());
         if !has_other_swap {
             if error.is_definite() {
@@ -285,7 +285,7 @@ impl Writer {
         self.read = Some((rpc, cx.now()));
     }
 
-    /// The values that the key can have if no other node has changed it: the last link seen, and those in flight.
+    /// The values that the key can hold if no other node has changed it: the last link seen, and the links in flight.
     fn bases(&self) -> Vec<Option<Link>> {
         let mut bases = vec![self.seen.clone()];
         let mut newest_count = self.seen.as_ref().map(Link::count);

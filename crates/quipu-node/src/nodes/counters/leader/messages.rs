@@ -1,13 +1,13 @@
 //! Messages between a leader and the other nodes, as short lists of numbers.
 //!
-//! Every message may be lost. An RPC without an answer is given up after the time of its operation and never
-//! repeated, so nothing is done twice.
+//! Every message may be lost. An unanswered request times out with its operation and is never resent, so nothing is
+//! applied twice.
 
 use std::fmt;
 
 use crate::{PeerMessage, Value};
 
-/// A message with the number that the asking node gave its operation.
+/// A message of the leader protocols. `op` is the number that the requesting node gave its operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LeaderMessage {
@@ -38,7 +38,7 @@ pub enum LeaderMessage {
         /// The new value.
         value: i64,
     },
-    /// To the leader: add this, unless the counter would leave its range. Answer: `Done` or `Empty`.
+    /// To the leader: add `delta`, unless the counter would overflow or fall below zero. Answer: `Done` or `Empty`.
     Apply {
         /// The operation.
         op: u64,
@@ -87,12 +87,12 @@ pub enum LeaderMessage {
         /// The value.
         value: i64,
     },
-    /// From the leader: another value was stored, or the token is old. Nothing was done.
+    /// From the leader: the expected value did not match, or the token has expired. Nothing was changed.
     Refused {
         /// The operation.
         op: u64,
     },
-    /// From the leader: the counter would leave its range. Nothing was done.
+    /// From the leader: the counter would overflow or fall below zero. Nothing was changed.
     Empty {
         /// The operation.
         op: u64,
@@ -101,14 +101,14 @@ pub enum LeaderMessage {
     Granted {
         /// The operation.
         op: u64,
-        /// The token, which no other grant has.
+        /// The fencing token, which is unique to this grant.
         token: u64,
         /// The value.
         value: i64,
     },
     /// From the leader to a follower: store this change. Answer: `Kept`.
     Keep {
-        /// The position of the change.
+        /// The change's position in the leader's log.
         op: u64,
         /// The counter.
         key: u64,
@@ -117,17 +117,17 @@ pub enum LeaderMessage {
     },
     /// From a follower: the change is durable here.
     Kept {
-        /// The position of the change.
+        /// The change's position in the leader's log.
         op: u64,
     },
 }
 
-/// The tag of the first kind of message. The lists of other nodes rarely begin with such a number, so traces can
-/// recognise these messages. Every tag fits into one byte.
-const FIRST: i64 = 50;
+/// The first tag; each kind of message adds its index to it. Custom messages of other nodes rarely begin with a number
+/// in this range, so traces can recognise leader messages. Every tag fits into one byte.
+const FIRST_TAG: i64 = 50;
 
 impl LeaderMessage {
-    /// The message as nodes send it.
+    /// Encodes the message as a list: the tag, `op`, and the other fields.
     pub fn to_message(self) -> PeerMessage {
         let (kind, op, rest): (i64, u64, &[Value]) = match self {
             Self::Read { op, key } => (0, op, &[key.into()]),
@@ -151,7 +151,7 @@ impl LeaderMessage {
             Self::Kept { op } => (13, op, &[]),
         };
 
-        let content = [Value::from(FIRST + kind), Value::from(op)]
+        let content = [Value::from(FIRST_TAG + kind), Value::from(op)]
             .iter()
             .chain(rest)
             .cloned()
@@ -175,7 +175,7 @@ impl LeaderMessage {
         let signed = |at: usize| number(at).and_then(|number| i64::try_from(number).ok());
         let op = unsigned(1)?;
 
-        Some(match signed(0)?.checked_sub(FIRST)? {
+        Some(match signed(0)?.checked_sub(FIRST_TAG)? {
             0 => Self::Read {
                 op,
                 key: unsigned(2)?,

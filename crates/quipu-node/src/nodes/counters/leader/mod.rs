@@ -1,7 +1,7 @@
-//! `leader` and its variants: counters at one node, which the others ask.
+//! `leader` and its variants: one node stores the counters, and the other nodes forward requests to it.
 //!
-//! The first node of the cluster is the leader. The variants differ in the protocol between an add and the leader.
-//! The leader uses the same protocol with itself, without the network.
+//! The first node of the cluster is the leader. The variants differ in the protocol by which a node performs an add at
+//! the leader. The leader serves its own clients with the same protocol, without the network.
 
 mod messages;
 mod store;
@@ -18,7 +18,7 @@ use super::counts::{Count, Outcome};
 use crate::nodes::settings::Settings;
 use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 
-/// The protocol between an add and the leader.
+/// The protocol by which a node performs an add at the leader.
 #[doc(alias = "Protocol")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -37,7 +37,7 @@ pub enum Conversation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LeaderSettings {
-    /// The conversation of an add. Default: [`Conversation::Add`].
+    /// The protocol of an add. Default: [`Conversation::Add`].
     pub conversation: Conversation,
     /// The time between reading a value and writing the new one. Default: 1 ms.
     pub compute: Duration,
@@ -45,12 +45,12 @@ pub struct LeaderSettings {
     pub lease: Duration,
     /// True if the leader refuses the write of a holder whose lease has ended. Default: true.
     pub fencing: bool,
-    /// The span from which the pause after the first rejection is drawn. It doubles with each further one. Default: 10
-    /// ms.
+    /// The upper bound of the random back-off after the first rejection. It doubles with each further rejection.
+    /// Default: 10 ms.
     pub backoff: Duration,
-    /// The longest such span. Default: 160 ms.
+    /// The limit up to which `backoff` doubles. Default: 160 ms.
     pub backoff_at_most: Duration,
-    /// The time after which an operation is given up. Default: 4 s.
+    /// The timeout of an operation. Default: 4 s.
     pub answer_within: Duration,
 }
 
@@ -79,9 +79,9 @@ impl LeaderSettings {
 ///
 /// A node that cannot reach the leader serves nobody. If the answer to a change is lost, its outcome is unknown.
 ///
-/// *Restart.* The leader's values are durable. Every start is a record too, and the numbers of operations and tokens go
-/// on after it, so that an answer to an earlier incarnation of a node has no effect. Without a disk, a killed leader
-/// loses everything.
+/// *Restart.* The leader's values are durable. Each node also records every start, and numbers its operations and
+/// tokens above those of its earlier incarnations. A late answer to an earlier incarnation therefore has no effect.
+/// Without a disk, a killed leader loses everything.
 #[derive(Debug)]
 pub struct Leader {
     settings: LeaderSettings,
@@ -105,16 +105,16 @@ struct Op {
     stage: Stage,
 }
 
-/// The event that an operation waits for.
+/// The state of a pending operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The value, or the lock.
+    /// Waiting for the value or for the lock.
     Asked,
-    /// Its own computation on this value, under this token if locked.
+    /// Computing the new value from `value`. `token` is the lock's fencing token, or 0 without a lock.
     Computing { value: i64, token: u64 },
-    /// The end of a back-off.
+    /// Waiting for the end of a back-off.
     BackingOff,
-    /// The answer to a request that may change something.
+    /// Waiting for the answer to a request that may change the counter.
     Sent,
 }
 
@@ -132,7 +132,7 @@ impl Leader {
     }
 
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
-        self.last_op = first_number(cx, recovered);
+        self.last_op = record_start(cx, recovered);
         self.store.start(recovered, self.last_op);
     }
 
@@ -159,7 +159,7 @@ impl Leader {
         self.begin(cx, self.last_op);
     }
 
-    /// Sends the first message of an operation, or the first message again after a rejection.
+    /// Starts an operation, or restarts it after a rejection, by sending its first message.
     fn begin(&mut self, cx: &mut Cx<'_>, op: u64) {
         let Some(operation) = self.ops.get_mut(&op) else {
             return;
@@ -184,7 +184,7 @@ impl Leader {
         self.send(cx, &leader, message);
     }
 
-    /// Sends a message. One to this node itself is queued until the end of the step.
+    /// Sends a message. A message to this node itself is queued until the end of the step.
     fn send(&mut self, cx: &mut Cx<'_>, to: &NodeId, message: LeaderMessage) {
         if to == cx.me() {
             self.loopback.push_back(message);
@@ -193,14 +193,14 @@ impl Leader {
         }
     }
 
-    /// Processes a message to the leader if this is the leader, or an answer from it.
+    /// Handles an answer from the leader or, if this node is the leader, a request to it.
     fn on_message(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: LeaderMessage) {
         match message {
             LeaderMessage::Value { op, value } => self.on_value(cx, op, value, 0),
-            // If the operation was given up, the leader learns this from a message that crossed this one.
+            // If the operation has timed out, its `Leave` is already on the way and will release the lock.
             LeaderMessage::Granted { op, token, value } => self.on_value(cx, op, value, token),
             LeaderMessage::Done { op, value } => self.end(cx, op, Outcome::Done(value)),
-            LeaderMessage::Empty { op } => self.end(cx, op, Outcome::Empty),
+            LeaderMessage::Empty { op } => self.end(cx, op, Outcome::OutOfRange),
             LeaderMessage::Refused { op } => self.on_rejection(cx, op),
             to_leader if cx.nodes()[0] == *cx.me() => {
                 for (to, answer) in self.store.on_message(cx, from, to_leader) {
@@ -244,7 +244,7 @@ impl Leader {
             if self.settings.conversation == Conversation::Lock {
                 self.send_to_leader(cx, LeaderMessage::Leave { op, key });
             }
-            return self.end(cx, op, Outcome::Empty);
+            return self.end(cx, op, Outcome::OutOfRange);
         };
 
         operation.stage = Stage::Sent;
@@ -277,14 +277,14 @@ impl Leader {
             .saturating_mul(1 << operation.rejections.min(16));
         operation.rejections += 1;
 
-        // Drawn evenly between zero and the whole span: full jitter.
+        // Full jitter: uniform between zero and the whole span. `uniform` takes the mean.
         let pause = cx
             .rng()
             .uniform(span.min(self.settings.backoff_at_most) / 2);
         cx.set_timer(pause, Timer::Retry(op));
     }
 
-    /// Answers the client. Later messages for this operation find no operation.
+    /// Answers the client and removes the operation, so that later messages for it are ignored.
     fn end(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
         if let Some(Op {
             from,
@@ -296,7 +296,7 @@ impl Leader {
         }
     }
 
-    /// Gives up an operation. A change without an answer may still be carried out.
+    /// Times out an operation. If its change was already sent, the outcome is unknown.
     fn give_up(&mut self, cx: &mut Cx<'_>, op: u64) {
         let Some(operation) = self.ops.get(&op) else {
             return;
@@ -347,9 +347,9 @@ impl Node for Leader {
     }
 }
 
-/// Records this start as an empty record, and returns the number after which the node numbers its operations. The
-/// upper 32 bits count the earlier starts, so each incarnation has its own range.
-pub(super) fn first_number(cx: &mut Cx<'_>, recovered: &[Record]) -> u64 {
+/// Persists an empty record to mark this start, and returns the base of this incarnation's operation numbers. The upper
+/// 32 bits count the earlier starts, so each incarnation has its own range.
+pub(super) fn record_start(cx: &mut Cx<'_>, recovered: &[Record]) -> u64 {
     cx.persist(Record(Vec::new()));
 
     let earlier_starts = recovered

@@ -204,7 +204,7 @@ pub(in crate::nodes::counters) fn decode(record: &Record) -> Option<(u64, i64)> 
     ))
 }
 
-/// Detects duplicate messages by the numbers of each node's most recent operations.
+/// Detects duplicate messages by remembering each node's most recent operation numbers.
 #[derive(Debug, Default)]
 pub(in crate::nodes::counters) struct Deduplicator(BTreeMap<NodeId, VecDeque<u64>>);
 

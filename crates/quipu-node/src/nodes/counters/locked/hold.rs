@@ -46,7 +46,7 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
     pub(super) async fn run(self, record: Record) -> Result<Record, Failure> {
         let free = Value::from(FREE);
         let mut from = free.clone();
-        // The last record of another node, and the time since which it has not changed.
+        // The lock record of another node that was last read, and the time at which it was first seen.
         let mut watched: Option<(Value, Time)> = None;
         let mut mean = MIN_PAUSE;
 
@@ -85,7 +85,8 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
         Err(Failure::NotDone("all attempts failed".into()))
     }
 
-    /// Returns true if the stored record is a leftover of this node, or has not changed for the duration of a lease.
+    /// Returns true if the lock may be broken: its record is left over from this node, or has not changed for the
+    /// duration of a lease.
     fn may_break(
         &self,
         record: &Record,
@@ -105,7 +106,8 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
         }
     }
 
-    /// Pauses for a random time around `mean`, and doubles `mean`. Fails at the deadline if the pause would pass it.
+    /// Pauses for a random time with the mean `mean`, and doubles `mean`. If the pause would pass the deadline, waits
+    /// until the deadline and fails.
     async fn back_off(&self, mean: &mut Duration) -> Result<(), Failure> {
         let bound = u64::try_from(mean.as_nanos().saturating_mul(2)).unwrap_or(u64::MAX);
         let span = Duration::from_nanos(1 + self.clock.random_below(bound));
@@ -124,8 +126,8 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
     }
 }
 
-/// Releases the lock, with at most two attempts. If both answers are lost, the node's next acquisition or the lease
-/// cleans up.
+/// Releases the lock, with at most two attempts. If both fail, the lock stays held until this node acquires it again or
+/// its lease expires.
 pub(super) async fn release<K: Kv>(kv: &K, record: Record) {
     for _ in 0..2 {
         let released = kv

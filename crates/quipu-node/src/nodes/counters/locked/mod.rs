@@ -7,11 +7,11 @@
 //! once: a node does one thing at a time, so the record is left over from a lost answer or an earlier incarnation.
 //! Waiting uses back-off with jitter. A node collects requests while it waits, and carries them all out under one lock.
 //!
-//! A lease cannot stop a holder that was paused, or whose message was slow, from continuing after the lock was broken.
+//! A lease cannot stop a holder that was paused, or whose message was slow, from writing after the lock was broken.
 //! **Fencing** can. The holder draws a token from the timestamp oracle, and the data record is `{value, token}`. A
-//! write is a swap from the record that was read, and is refused if that record has a newer token. With
-//! [`Settings::fencing`] off, the data is a plain integer. The holder then overwrites it without looking at the clock,
-//! which would only make the problem rarer. So a paused holder overwrites the changes of others.
+//! write is a swap from the record that was read, and is rejected if that record has a newer token. With
+//! [`Settings::fencing`] off, the data is a plain integer, and a paused holder overwrites the changes of other nodes.
+//! The holder does not check its lease before it writes, because a check would only make the bug rarer.
 //!
 //! On Maelstrom's store, the swap that acquires the lock also moves the holder to the newest state, so its plain read
 //! is fresh. Sequential consistency alone does not guarantee this: the read may be stale, and an unfenced sum may be
@@ -35,10 +35,11 @@ use crate::{Coroutines, Cx, Event, KvClient, Line, Node, Service, Time};
 /// The minimum time to wait for answers to messages that must be sent even after the deadline.
 const GRACE: Duration = Duration::from_millis(100);
 
-/// The longest rest after releasing the lock.
+/// The longest pause between releasing the lock and trying to acquire it again.
 const MAX_REST: Duration = Duration::from_millis(500);
 
-/// The upper limit of the time that a request must have left to wait for another attempt at the lock.
+/// After a timeout, a request waits for the next attempt at the lock only if it has enough time left. This constant
+/// caps how much time is required.
 const MAX_ALLOWANCE: Duration = Duration::from_secs(2);
 
 /// The counter with a lock. See the [module documentation](self).
@@ -57,7 +58,7 @@ pub struct Locked {
     coroutines: Coroutines<Ended>,
 }
 
-/// The result of a coroutine. Each one starts the next in this cycle.
+/// The result of a coroutine. The coroutines form a cycle: acquire, work, release, rest.
 enum Ended {
     Acquired(Result<Record, Failure>),
     Worked {
@@ -70,7 +71,7 @@ enum Ended {
 }
 
 impl Locked {
-    /// A node that has not started.
+    /// Creates a node that has not started.
     pub fn new(settings: &Settings) -> Self {
         Self {
             settings: settings.clone(),
@@ -141,7 +142,7 @@ impl Locked {
             let result = if settings.fencing {
                 work.run_fenced(&oracle).await
             } else {
-                // The process does not know that it was paused, and writes.
+                // A holder that was paused does not notice, and writes even if its lease has expired.
                 work.run_unfenced(&kv.clone().with_grace(GRACE)).await
             };
             Ended::Worked {
@@ -189,7 +190,7 @@ impl Locked {
         })
     }
 
-    /// Starts the activity that follows the one that has ended. It may end at once too, hence the loop.
+    /// Starts the coroutine that follows `ended` in the cycle. That coroutine may end without waiting, hence the loop.
     fn finish(&mut self, cx: &mut Cx<'_>, ended: Option<Ended>) {
         let mut next = ended;
         while let Some(ended) = next.take() {

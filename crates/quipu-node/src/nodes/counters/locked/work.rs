@@ -14,7 +14,7 @@ pub(super) struct Work<'a, K> {
 }
 
 impl<K: Kv> Work<'_, K> {
-    /// Reads the sum and overwrites it. The write uses `late`, a client that may still ask after the deadline.
+    /// Reads the sum and overwrites it. The write uses `late`, a client that may send requests after the deadline.
     pub(super) async fn run_unfenced(&mut self, late: &K) -> Result<i64, Failure> {
         let sum = read_int_with_retries(self.kv, KEY, self.attempts)
             .await
@@ -35,14 +35,14 @@ impl<K: Kv> Work<'_, K> {
         let token = self.token(oracle).await.map_err(Failure::before_change)?;
 
         // True once a swap was sent whose outcome is unknown.
-        let mut unsettled = false;
+        let mut indeterminate = false;
         // True from a rejection until the record was read again. The refused swap may be a duplicate of one that
         // succeeded.
         let mut refused = false;
         let mut last_error = KvError::Refused("no attempt was allowed".into());
 
         for _ in 0..self.attempts {
-            let after = |error| Failure::after(error, unsettled || refused);
+            let after = |error| Failure::after(error, indeterminate || refused);
             let stored = read_with_retries(self.kv, KEY, self.attempts)
                 .await
                 .map_err(after)?;
@@ -58,7 +58,7 @@ impl<K: Kv> Work<'_, K> {
                 )));
             }
 
-            let increased = self.batch.apply(sum, unsettled);
+            let increased = self.batch.apply(sum, indeterminate);
             let next = Value::map([("value", Value::from(increased)), ("token", token.into())]);
             let create = stored.is_none();
             let swapped = self
@@ -68,16 +68,18 @@ impl<K: Kv> Work<'_, K> {
 
             match swapped {
                 Ok(()) => return Ok(increased),
-                Err(error @ KvError::Refused(_)) => return Err(Failure::after(error, unsettled)),
+                Err(error @ KvError::Refused(_)) => {
+                    return Err(Failure::after(error, indeterminate));
+                }
                 Err(error) => {
                     refused = error.is_definite();
-                    unsettled |= !refused;
+                    indeterminate |= !refused;
                     last_error = error;
                 }
             }
         }
 
-        Err(Failure::after(last_error, unsettled || refused))
+        Err(Failure::after(last_error, indeterminate || refused))
     }
 
     /// Draws a fencing token. Retries after a timeout, because a skipped token does no harm.
