@@ -22,7 +22,7 @@
     - A client is told [Never] only if its request was taken out of the tally before it left the node ([never]).
 
     Rust: [crates/quipu-node/src/nodes/counters/chain]: [link.rs] ([Link::after] is [next], [Proposal::follows] is [grows]),
-    [clients.rs] ([push] numbers the requests, [settle] and [give_up] answer them).
+    [clients.rs] ([push] numbers the requests, [confirm] and [give_up] answer them).
 
     Left out: sums are unbounded integers here. Values that no node wrote are not considered, nor the write to an
     own key by which a node may catch up (other keys are free to be used in any way). Progress is no question
