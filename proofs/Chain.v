@@ -21,7 +21,7 @@
       ([success]). Which node has learnt the link, and how, makes no difference.
     - A client is told [Never] only if its request was taken out of the tally before it left the node ([never]).
 
-    Rust: [crates/quipu-node/src/nodes/counters/chain]: [link.rs] ([Link::after] is [next], [Proposal::follows] is [grows]),
+    Rust: [crates/quipu-node/src/nodes/counters/chain]: [link.rs] ([Link::after] is [next], [Proposal::can_replace] is [grows]),
     [clients.rs] ([push] numbers the requests, [confirm] and [give_up] answer them).
 
     Left out: sums are unbounded integers here. Values that no node wrote are not considered, nor the write to an
